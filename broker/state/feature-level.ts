@@ -51,6 +51,8 @@ export const baseLevel = backendsLevel
 export const integrityLevel = 12
 /** The state hash covers the code and the details of a rejected command. At no level does it cover the message. */
 export const errorDetailsLevel = 13
+/** Compact stored formats: index blocks, binary producer state and incremental checkpoints. */
+export const compactStateLevel = 14
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
