@@ -8,7 +8,7 @@
 // The broker sets the base offset and the leader epoch when it serves the batch; the CRC-32C does not cover them.
 
 import { getU64 } from '../../wire/bytes/u64.ts'
-import { kafkaCodecs } from './decompress.ts'
+import { type KafkaCodec, kafkaCodecs } from './decompress.ts'
 import { corrupt } from './output-buffer.ts'
 import type { StoredHeader } from './stored-header.ts'
 
@@ -38,6 +38,12 @@ export const attribute = { codec: 7, logAppendTime: 8, transactional: 16, contro
 
 export function isKafkaBatch(stored: Uint8Array): boolean {
   return stored[0] === 0xb1 && stored[1] === kafkaVersion
+}
+
+/** The codec of a stored Kafka batch whose header was already validated. */
+export function kafkaCodecOf(stored: Uint8Array): KafkaCodec {
+  const id = (stored[wrapperBytes + at.attributes + 1] as number) & attribute.codec
+  return kafkaCodecs[id] as KafkaCodec
 }
 
 /** Parses the header of a stored batch without checking the CRC or the records. @throws BATCH_CORRUPT */

@@ -115,7 +115,7 @@ export class Connection
     const { pushes, memberships, principal = anonymous } = this.authenticated?.session ?? {}
     return {
       id: this.id,
-      client: this.handshake.name,
+      client: this.handshake.client.name,
       principal: principal.name,
       remoteAddress: this.address,
       openedAt: this.openedAt,
@@ -217,7 +217,7 @@ export class Connection
 
   completeHandshake(id: number | null, principal: Principal, waiting: readonly Uint8Array[]): void {
     const { context } = this
-    const session = new Session(context, this, this.handshake.name, principal)
+    const session = new Session(context, this, this.handshake.client, principal)
     const { account } = session
     const pipeline = new RequestPipeline(context, session, account, this.inbound.onWriteShed)
     this.authenticated = { session, pipeline }

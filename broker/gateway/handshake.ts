@@ -5,9 +5,8 @@ import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
-import { checkHello, credentialOf } from './hello.ts'
+import { type ClientInfo, credentialOf, parseHello } from './hello.ts'
 
-const clientNameLengthMax = 100
 /** Maximum frame size before authentication. */
 const helloBytesMax = 65_536
 /** Maximum number of frames queued during authentication. */
@@ -25,8 +24,8 @@ export interface PendingConnection {
 }
 
 export class Handshake {
-  /** The client name from the hello. */
-  name = ''
+  /** From the hello. */
+  client: ClientInfo = { name: '', kafkaCodecs: [] }
   private readonly context: GatewayContext
   private readonly connection: PendingConnection
   /** Messages that arrived during authentication. */
@@ -72,8 +71,7 @@ export class Handshake {
     try {
       const frame: Frame = unpackFrame(bytes)
       if (typeof frame.id === 'number') id = frame.id
-      checkHello(frame)
-      this.name = String(frame.client).slice(0, clientNameLengthMax)
+      this.client = parseHello(frame)
       if (!authenticator.required) this.connection.completeHandshake(id, anonymous, [])
       else void this.authenticate(id, credentialOf(frame) ?? this.connection.offeredToken)
     } catch (error) {

@@ -2,26 +2,37 @@
 
 import { supportedCodecs } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { optMap, optStr, str, uint } from '../../wire/frames/fields.ts'
+import { optArray, optMap, optStr, str, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { type KafkaCodec, kafkaCodecs } from '../batches/decompress.ts'
 import type { Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
 
 const protocolVersions = [1]
+const clientNameLengthMax = 100
+
+/** What a client says about itself. */
+export interface ClientInfo {
+  readonly name: string
+  /** The codecs of the stored Kafka batches that it reads. */
+  readonly kafkaCodecs: readonly KafkaCodec[]
+}
 
 /** @throws HELLO_REQUIRED, UNSUPPORTED_PROTOCOL, INVALID_REQUEST; all are fatal for the connection */
-export function checkHello(frame: Frame): void {
+export function parseHello(frame: Frame): ClientInfo {
   if (frame.op !== 'hello') {
     const first = typeof frame.op === 'string' ? JSON.stringify(frame.op.slice(0, 60)) : 'nothing'
     throw new LogloomError('HELLO_REQUIRED', `the first frame was ${first}, not hello`)
   }
   const protocol = uint(frame, 'protocol')
-  str(frame, 'client')
+  const name = str(frame, 'client').slice(0, clientNameLengthMax)
   if (!protocolVersions.includes(protocol))
     throw new LogloomError('UNSUPPORTED_PROTOCOL', `protocol ${protocol} is not supported`, {
       supported: protocolVersions,
     })
+  const announced = optArray(frame, 'kafkaCodecs') ?? []
+  return { name, kafkaCodecs: kafkaCodecs.filter(codec => announced.includes(codec)) }
 }
 
 /** The token in a `hello` or `authenticate` frame. @throws INVALID_REQUEST */

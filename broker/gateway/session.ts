@@ -11,6 +11,7 @@ import { type LaneSlot, Lanes } from '../service/lanes.ts'
 import { Memberships } from '../service/memberships.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
 import { toAuthError } from './handshake.ts'
+import type { ClientInfo } from './hello.ts'
 import type { Output } from './output.ts'
 import { PushScheduler } from './push-scheduler.ts'
 import type { Receiver } from './subscription.ts'
@@ -29,6 +30,7 @@ export interface SessionConnection {
 
 export class Session implements MemberCaller, Receiver {
   readonly name: string
+  readonly kafkaCodecs: ClientInfo['kafkaCodecs']
   readonly address: string
   readonly output: Output
   readonly account: Account
@@ -47,12 +49,13 @@ export class Session implements MemberCaller, Receiver {
   constructor(
     context: GatewayContext,
     connection: SessionConnection,
-    name: string,
+    client: ClientInfo,
     principal: Principal,
   ) {
     this.context = context
     this.connection = connection
-    this.name = name
+    this.name = client.name
+    this.kafkaCodecs = client.kafkaCodecs
     this.address = connection.address
     this.output = connection.output
     this.currentPrincipal = principal

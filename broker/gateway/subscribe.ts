@@ -5,6 +5,7 @@ import { optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { count } from '../load/count.ts'
 import { asOfPosition } from '../service/as-of.ts'
+import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { existingTopic, startOffset } from '../service/fetch.ts'
 import { readFormat } from '../service/items.ts'
@@ -25,7 +26,7 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
 export async function subscribe(
   context: GatewayContext,
   request: SubscribeRequest,
-  { pushes }: { readonly pushes: PushScheduler },
+  { pushes, kafkaCodecs }: Pick<Caller, 'kafkaCodecs'> & { readonly pushes: PushScheduler },
 ): Promise<Frame> {
   const { from } = request
   const asOf = await asOfPosition(context, request.asOf)
@@ -34,7 +35,7 @@ export async function subscribe(
   const { partition } = state
   const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
-  const format = readFormat(request)
+  const format = readFormat(request, kafkaCodecs)
   const next = await startOffset(context, from, topic, partition, past)
   const until = past?.end
   if (typeof from === 'number' && past === undefined)

@@ -2,10 +2,10 @@
 // cache lets consumers at the same position share one conversion.
 
 import { toKafka, toNative } from '../batches/convert.ts'
-import { isKafkaBatch } from '../batches/kafka-batch.ts'
+import { isKafkaBatch, kafkaCodecOf } from '../batches/kafka-batch.ts'
 import { readStoredHeader } from '../batches/stored-batch.ts'
 import type { ReadItem, ReadResult } from '../engine/reader.ts'
-import { batchBytesOf } from './items.ts'
+import { batchBytesOf, type ReadFormat } from './items.ts'
 
 export const convertedBytesMax = 16 << 20
 
@@ -21,21 +21,24 @@ export class BatchConverter {
   private bytes = 0
 
   /**
-   * Converts a read result to the native format. It is returned unchanged if nothing needs converting. Otherwise, views
-   * of the tail cache are copied, because they are valid only synchronously. A batch that cannot be converted becomes a
-   * `lost` gap.
+   * Converts the Kafka batches that `format` does not accept to the native format. The result is returned unchanged if
+   * there are none. Otherwise, views of the tail cache are copied, because they are valid only synchronously. A batch
+   * that cannot be converted becomes a `lost` gap.
    */
   asNative(
     topicId: number,
     partition: number,
     result: ReadResult,
+    { kafkaCodecs }: ReadFormat,
   ): ReadResult | Promise<ReadResult> {
     const { items } = result
-    if (!items.some(item => item.kind === 'batch' && isKafkaBatch(item.batch))) return result
+    const needsConversion = (batch: Uint8Array): boolean =>
+      isKafkaBatch(batch) && !kafkaCodecs.includes(kafkaCodecOf(batch))
+    if (!items.some(item => item.kind === 'batch' && needsConversion(item.batch))) return result
     const partitionKey = `${topicId}/${partition}`
     const converted = items.map(async (item): Promise<ReadItem> => {
       if (item.kind === 'gap') return item
-      if (!isKafkaBatch(item.batch)) return { ...item, batch: item.batch.slice() }
+      if (!needsConversion(item.batch)) return { ...item, batch: new Uint8Array(item.batch) }
       return this.convert(partitionKey, item, toNative).then(
         batch => ({ ...item, batch }),
         (): ReadItem => ({

@@ -2,6 +2,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { KafkaCodec } from '../batches/decompress.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { LaneSlot } from './lanes.ts'
@@ -34,6 +35,8 @@ export interface Caller {
   readonly principal: Principal
   readonly name: string
   readonly address: string
+  /** The codecs of the stored Kafka batches that the client reads, from its `hello`. Default: none. */
+  readonly kafkaCodecs?: readonly KafkaCodec[]
   /** The caller's permissions; undefined means full access. */
   readonly access: Access | undefined
   /** True after a disconnect or during shutdown. Long polls must complete immediately. */

@@ -37,7 +37,7 @@ export async function fetch(
   const topic = await existingTopic(context, request.topic)
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
-  const format = readFormat(request)
+  const format = readFormat(request, caller.kafkaCodecs)
   const maxBytes = Math.min(request.maxBytes ?? maxBytesDefault, settings.fetchBytesMax)
   const minBytes = Math.min(request.minBytes ?? 1, maxBytes)
   const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
@@ -68,10 +68,9 @@ export async function fetch(
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)
-    const result =
-      format.records || request.stored === true
-        ? read
-        : await context.converter.asNative(topic.id, partition, read)
+    const result = format.records
+      ? read
+      : await context.converter.asNative(topic.id, partition, read, format)
     const now = performance.now()
     // Waiting adds nothing to a point-in-time read, or to one that a limit has ended.
     const isComplete =

@@ -4,6 +4,7 @@ import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { type BatchRecord, type Codec, codecOf, supportedCodecs } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { type KafkaCodec, kafkaCodecs } from '../batches/decompress.ts'
 import { isKafkaBatch } from '../batches/kafka-batch.ts'
 import { walkStored } from '../batches/stored-batch.ts'
 import type { StoredHeader } from '../batches/stored-header.ts'
@@ -16,15 +17,23 @@ export interface ReadFormat {
   readonly name: string
   readonly records: boolean
   readonly codecs: ReadonlySet<string>
+  /** Kafka batches with these codecs are returned as stored. Others are converted. */
+  readonly kafkaCodecs: readonly KafkaCodec[]
 }
 
-export function readFormat({ format = 'batches', codecs: requested }: FormatOptions): ReadFormat {
+/** `announced` are the codecs of the Kafka batches that the client reads; see {@link Caller.kafkaCodecs}. */
+export function readFormat(
+  { format = 'batches', codecs: requested, stored }: FormatOptions,
+  announced: readonly KafkaCodec[] = [],
+): ReadFormat {
+  const unconverted = stored === undefined ? announced : stored ? kafkaCodecs : []
   const codecs =
     requested === undefined ? allCodecs : allCodecs.filter(codec => requested.includes(codec))
   return {
-    name: `${format}:${codecs.join()}`,
+    name: `${format}:${codecs.join()}:${unconverted.join()}`,
     records: format === 'records',
     codecs: new Set(codecs),
+    kafkaCodecs: unconverted,
   }
 }
 
@@ -270,7 +279,7 @@ function unacceptedCodec(
   batch: Uint8Array,
   accepted: ReadonlySet<string>,
 ): StoredHeader['codec'] | undefined {
-  // The broker can decompress all Kafka codecs.
+  // The broker can decompress all Kafka codecs, and has converted those that the client cannot.
   if (isKafkaBatch(batch)) return undefined
   const codec = codecOf(batch)
   return accepted.has(codec) ? undefined : codec

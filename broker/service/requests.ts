@@ -67,6 +67,8 @@ export interface InitProducerRequest {
 export interface FormatOptions {
   readonly format?: 'batches' | 'records' | undefined
   readonly codecs?: readonly unknown[] | undefined
+  /** Whether Kafka batches are returned as stored or converted. Default: as announced in `hello`. */
+  readonly stored?: boolean | undefined
 }
 
 export interface ReadRequest extends PartitionRef, FormatOptions {
@@ -81,8 +83,6 @@ interface Poll extends FormatOptions {
 }
 
 export interface FetchRequest extends ReadRequest, Poll {
-  /** Returns batches of Kafka clients as they are stored, instead of converting them. */
-  readonly stored?: boolean | undefined
   readonly minBytes?: number | undefined
 }
 

@@ -113,7 +113,9 @@ async function itemsOf(
       // Each record may be in a small batch of its own.
       await yieldIfNeeded()
       const read = await detachFromCache(broker.read(topicId, partition, from, 1))
-      const result = format.records ? read : await converter.asNative(topicId, partition, read)
+      const result = format.records
+        ? read
+        : await converter.asNative(topicId, partition, read, format)
       traffic.fetchBytes += result.bytes
       call.readBytes += result.bytes
       try {

@@ -53,7 +53,7 @@ export async function shareFetch(
   const lockMs = lockMsOf(request)
   const maxBytes = Math.min(request.maxBytes ?? maxBytesDefault, settings.fetchBytesMax)
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
-  const format = readFormat(request)
+  const format = readFormat(request, caller.kafkaCodecs)
   const abort = registerFetch(caller, memberKey(name, memberId))
   const lease = { group: name, memberId, maxRecords, maxBytes, lockMs }
   try {

@@ -97,13 +97,13 @@ export class SharedReads {
     return result instanceof Promise ? result.then(filter) : filter(result)
   }
 
-  /** Converts batches to the native format. The `records` format can decode both, so it needs no conversion. */
+  /** Converts the batches that the client cannot read. The `records` format needs no conversion. */
   private convert(params: ReadParams, result: Read | Promise<Read>): Read | Promise<Read> {
     const { format, partition, topicId } = params
     if (format.records) return detachFromCache(result)
     if (result instanceof Promise)
-      return result.then(found => this.converter.asNative(topicId, partition, found))
-    return this.converter.asNative(topicId, partition, result)
+      return result.then(found => this.converter.asNative(topicId, partition, found, format))
+    return this.converter.asNative(topicId, partition, result, format)
   }
 
   private store(key: string, cached: CachedRead): void {
