@@ -108,7 +108,11 @@ export interface Loglet {
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]>
 
-  /** Reads parts of entries; results are in the order of `slices`. A slice outside its entry is a RangeError. */
+  /**
+   * Reads parts of entries; results are in the order of `slices`, and may be views of one buffer. A slice outside its
+   * entry is a RangeError. A call may have tens of thousands of small slices, in any order, so a loglet SHOULD coalesce
+   * neighbors and read each stored value once.
+   */
   readSlices(slices: readonly Slice[], signal?: AbortSignal): Promise<readonly SliceResult[]>
 
   /**

@@ -101,6 +101,35 @@ export const readRules: Rules = rule => {
     assert.deepEqual(await loglet.readSlices([]), [])
   })
 
+  rule(
+    'returns thousands of adjacent, scattered and overlapping slices, sorted or not',
+    async loglet => {
+      const sizes = range(0, 24).map(n => (n % 8 === 3 ? 150_000 : 2000 + n))
+      await Promise.all(sizes.map((size, n) => loglet.append(entryOf(n, size))))
+      const entries = sizes.map((size, n) => bytesOf(n, size))
+      const every = (stride: number, length: number): Slice[] =>
+        sizes.flatMap((size, at) =>
+          range(0, Math.floor((size - length) / stride) + 1).map(n =>
+            slice(at, n * stride, length),
+          ),
+        )
+      const shuffled = (slices: readonly Slice[]): Slice[] =>
+        slices.map((_, i) => slices[(i * 7919) % slices.length] as Slice)
+      for (const requested of [every(3001, 280), every(100, 90), shuffled(every(200, 280))]) {
+        const results = await loglet.readSlices(requested)
+        assert.equal(results.length, requested.length)
+        requested.forEach(({ position: at, start, length }, i) => {
+          const result = results[i]
+          const expected = (entries[at] as Uint8Array).subarray(start, start + length)
+          assert.ok(
+            result instanceof Uint8Array && Buffer.compare(result, expected) === 0,
+            `slice ${i}`,
+          )
+        })
+      }
+    },
+  )
+
   rule('rejects a slice outside its entry with a RangeError', async loglet => {
     await Promise.all(range(0, 8).map(n => loglet.append(entryOf(n, 100))))
     for (const bad of [slice(3, 0, 101), slice(3, 100, 1), slice(3, -1, 5), slice(5, 99, 2)])

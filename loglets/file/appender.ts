@@ -67,6 +67,8 @@ export interface AppenderOptions {
   readonly onDurable: (next: number, sealed: boolean) => void
   /** Called when a new segment file has replaced the newest one. */
   readonly onRoll: (file: SegmentFile) => void
+  /** Called once the previous file has its index and trailer. */
+  readonly onFinished: (segment: SegmentFile) => Promise<void>
   readonly onFatal: (error: LogletFailedError) => void
   /** Called when there were no appends for a while and a watermark record covers everything that is synced. */
   readonly onIdle: () => void
@@ -391,7 +393,7 @@ export class Appender {
     for (const { items, positions, offsets } of groups)
       items.forEach((item, i) => {
         if (item.type === recordType.data)
-          this.index.add(positions[i] as number, offsets[i] as number)
+          this.index.add(positions[i] as number, offsets[i] as number, item.bytes)
       })
     this.visible = last.after
     // The tail moves before the acks are sent, so an acked entry is always below the tail.
@@ -476,6 +478,7 @@ export class Appender {
   private writeTrailer(segment: SegmentFile, mark: Watermark, points: readonly number[]): void {
     this.finishing = this.finishing
       .then(() => segment.use(file => finishSegmentFile(file, mark, points)))
+      .then(() => this.options.onFinished(segment))
       .catch(error => {
         this.fail(error)
       })

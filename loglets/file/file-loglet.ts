@@ -13,13 +13,13 @@ import {
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Disk } from '../ports/ports.ts'
+import { joinResults, positionOfSlice, readSorted, runEnd } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { upperBound } from '../upper-bound.ts'
 import type { Appender, AppendTarget } from './appender.ts'
 import type { OpenFiles } from './open-files.ts'
 import type { CorruptRange } from './recovery.ts'
 import { gapItem, type SegmentFile } from './segment-file.ts'
-import type { SliceOutcome, SliceRequest } from './slice-reader.ts'
 import { writeTrimPoint } from './trim-point.ts'
 
 /** Most corrupt ranges that are remembered from reads. */
@@ -143,27 +143,7 @@ export class FileLoglet implements Loglet {
   ): Promise<readonly SliceResult[]> {
     signal?.throwIfAborted()
     if (this.closing !== undefined) throw this.closedError()
-    const { tail } = this.parts.watch
-    const results: SliceResult[] = []
-    const requests: (SliceRequest & { readonly at: number })[] = []
-    slices.forEach(({ position, start, length }, at) => {
-      if (position >= tail)
-        throw new RangeError(`slice of position ${position} is beyond the tail ${tail}`)
-      if (position < this.trimmed) results[at] = { gap: 'trimmed' }
-      else requests.push({ position, start, length, at })
-    })
-    requests.sort((a, b) => a.position - b.position || a.start - b.start)
-    for (let i = 0; i < requests.length; ) {
-      const location = this.locate((requests[i] as SliceRequest).position)
-      const next = requests.findIndex((w, n) => n > i && w.position >= location.to)
-      const group = requests.slice(i, next < 0 ? requests.length : next)
-      const outcomes = await this.slicesAt(location, group)
-      group.forEach((request, n) => {
-        results[request.at] = outcomes[n] as SliceResult
-      })
-      i += group.length
-    }
-    return results
+    return readSorted(slices, positionOfSlice, sorted => this.readSortedSlices(sorted))
   }
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {
@@ -238,49 +218,49 @@ export class FileLoglet implements Loglet {
     }
   }
 
+  private async readSortedSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
+    const { tail } = this.parts.watch
+    const last = slices.at(-1)?.position ?? -1
+    if (last >= tail) throw new RangeError(`slice of position ${last} is beyond the tail ${tail}`)
+    const runs: (readonly SliceResult[])[] = []
+    for (let i = 0; i < slices.length; ) {
+      const { position } = slices[i] as Slice
+      const location = position < this.trimmed ? undefined : this.locate(position)
+      const end = runEnd(slices, i, location?.to ?? this.trimmed, positionOfSlice)
+      const run = slices.slice(i, end)
+      runs.push(
+        location === undefined
+          ? run.map(() => ({ gap: 'trimmed' }))
+          : await this.slicesAt(location, run),
+      )
+      i = end
+    }
+    return joinResults(runs)
+  }
+
   private async slicesAt(
-    location: FileLocation,
-    group: readonly SliceRequest[],
-  ): Promise<SliceResult[]> {
-    const { segment, end } = location
-    if (segment === undefined) return group.map(() => ({ gap: 'lost', detail: 'no segment file' }))
+    { segment, end }: FileLocation,
+    slices: readonly Slice[],
+  ): Promise<readonly SliceResult[]> {
+    if (segment === undefined) return slices.map(() => ({ gap: 'lost', detail: 'no segment file' }))
+    const lost = (slice: Slice): SliceResult => this.lostSlice(slice, segment)
     try {
-      const outcomes = await this.parts.openFiles.read(async () => {
-        const found = await segment.readSlices(group, end)
+      return await this.parts.openFiles.read(async () => {
+        const found = await segment.readSlices(slices, end, lost)
         await this.limitOpenFiles(segment)
         return found
       })
-      return group.map((request, n) =>
-        this.sliceResult(request, outcomes[n] as SliceOutcome, segment),
-      )
     } catch (error) {
       if (error instanceof RangeError) throw error
+      const { position } = slices[0] as Slice
       // A trim may have overtaken the read.
-      const rest = group.filter(w => w.position >= this.trimmed)
-      if (rest.length < group.length) {
-        const later = rest.length > 0 ? await this.slicesAt(location, rest) : []
-        return [...group.slice(rest.length).map((): SliceResult => ({ gap: 'trimmed' })), ...later]
-      }
-      const { position } = group[0] as SliceRequest
+      if (position < this.trimmed) return this.readSortedSlices(slices)
       this.lostOrThrow(error, position, position + 1, segment)
-      return group.map(w => this.lostSlice(w, segment))
+      return slices.map(lost)
     }
   }
 
-  private sliceResult(
-    request: SliceRequest,
-    outcome: SliceOutcome,
-    segment: SegmentFile,
-  ): SliceResult {
-    if (outcome.kind === 'bytes') return outcome.bytes
-    if (outcome.kind === 'lost') return this.lostSlice(request, segment)
-    const { position, start, length } = request
-    throw new RangeError(
-      `slice [${start}, ${start + length}) is outside entry ${position} of ${outcome.entryBytes} bytes`,
-    )
-  }
-
-  private lostSlice({ position }: SliceRequest, segment: SegmentFile): SliceResult {
+  private lostSlice({ position }: Slice, segment: SegmentFile): SliceResult {
     const detail = `position ${position} cannot be read from ${segment.path}`
     this.recordCorruption(position, position + 1, detail)
     return { gap: 'lost', detail }
@@ -301,8 +281,8 @@ export class FileLoglet implements Loglet {
     if (this.foundByReads.size < corruptRangesMax) this.foundByReads.set(from, { from, to, detail })
   }
 
-  /** The newest file stays open until the loglet is sealed, because the writer uses it. */
-  private async limitOpenFiles(segment: SegmentFile): Promise<void> {
+  /** Allows a file to be closed. The newest stays open until the loglet is sealed, because the writer uses it. */
+  async limitOpenFiles(segment: SegmentFile): Promise<void> {
     const { segments, watch, appender, openFiles } = this.parts
     if (segment === segments.at(-1) && !watch.sealed) return
     await openFiles.touch(segment, async () => {

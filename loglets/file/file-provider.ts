@@ -248,6 +248,7 @@ export class FileLogletProvider implements LogletProvider {
         syncIntervalMs,
         onDurable: (next, sealed) => watch.merge(next, sealed),
         onRoll: segment => segments.push(segment),
+        onFinished: segment => loglet.limitOpenFiles(segment),
         onFatal: error => {
           watch.end(error)
           void this.handleFailure(directory, syncIntervalMs, error)

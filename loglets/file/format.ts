@@ -21,7 +21,7 @@
 // synced.
 
 import { crc32, extendCrc } from '../../wire/bytes/crc32.ts'
-import { getU64, setU64 } from '../../wire/bytes/u64.ts'
+import { getU32, getU64, readU64, setU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 
 export const fileHeaderBytes = 64
@@ -114,6 +114,11 @@ export function decodeRecordHeader(
     previousCrc: view.getUint32(28),
     crc: view.getUint32(32),
   }
+}
+
+/** Whether the header at `at` names this position. A quick check for a header whose CRC was verified earlier. */
+export function isHeaderOf(bytes: Uint8Array, at: number, position: number): boolean {
+  return getU32(bytes, at) === recordMagic && readU64(bytes, at + 8) === position
 }
 
 /** Whether the body after the header at `at` is the one that was written. */

@@ -6,17 +6,21 @@ import type { SegmentFile } from './segment-file.ts'
 
 /** Each open file also keeps its index in memory. */
 export const openFilesMax = 256
+/** Memory for the entry tables of the open files: about 2.8 million entries. */
+const tableBytesDefault = 32 << 20
 /** Each read may have to open a closed file. */
 const concurrentReadsMax = 64
 
 export class OpenFiles {
   private readonly max: number
+  private readonly tableBytesMax: number
   /** Most recently used last, each with a function that closes it, or returns false while it is being written. */
   private readonly used = new Map<SegmentFile, () => Promise<boolean>>()
   private readonly reads = new WeightedSemaphore(concurrentReadsMax)
 
-  constructor(max = openFilesMax) {
+  constructor(max = openFilesMax, tableBytesMax = tableBytesDefault) {
     this.max = max
+    this.tableBytesMax = tableBytesMax
   }
 
   /** Limits concurrent reads: a reader of a thousand loglets would otherwise have all their files open together. */
@@ -24,12 +28,12 @@ export class OpenFiles {
     return this.reads.run(1, work)
   }
 
-  /** Marks a read-only file as used. Closes the least recently used files if too many are open. */
+  /** Marks a read-only file as used. Closes the least recently used files if a limit is exceeded. */
   async touch(segment: SegmentFile, close: () => Promise<boolean>): Promise<void> {
     this.used.delete(segment)
     this.used.set(segment, close)
     let busy = 0
-    while (this.used.size - busy > this.max) {
+    while (this.used.size - busy > (this.tableBytes() > this.tableBytesMax ? 1 : this.max)) {
       const [oldest, closeOldest] = this.used.entries().next().value as [
         SegmentFile,
         () => Promise<boolean>,
@@ -44,5 +48,11 @@ export class OpenFiles {
   /** Forgets a removed file. */
   forget(segment: SegmentFile): void {
     this.used.delete(segment)
+  }
+
+  private tableBytes(): number {
+    let bytes = 0
+    for (const segment of this.used.keys()) bytes += segment.tableBytes
+    return bytes
   }
 }

@@ -174,7 +174,7 @@ class DurablePrefix {
     this.next = nextOf(header)
     this.lastCrc = header.crc
     if (header.type === recordType.seal) this.sealed = true
-    if (header.type === recordType.data) this.index.add(header.position, at)
+    if (header.type === recordType.data) this.index.add(header.position, at, header.length)
   }
 }
 

@@ -92,7 +92,7 @@ async function writeSuffix(
         salt,
       )
       await file.write([head, body], end)
-      if (type === recordType.data) index.add(position, end)
+      if (type === recordType.data) index.add(position, end, body.length)
       end += recordHeaderBytes + body.length
     }
     await file.datasync()

@@ -4,7 +4,7 @@
 // The handle and the index are loaded on first use and released when too many files are open. A file is never closed
 // during a read: descriptors are reused, and a late read would get the bytes of another file.
 
-import type { GapKind, LogItem, Position } from '../contract.ts'
+import type { GapKind, LogItem, Position, Slice, SliceResult } from '../contract.ts'
 import type { Disk, DiskFile } from '../ports/ports.ts'
 import {
   bodyMatches,
@@ -18,7 +18,7 @@ import {
   trailerBytes,
 } from './format.ts'
 import { scanRecords } from './scan.ts'
-import { readSlicesOf, type SliceOutcome, type SliceRequest } from './slice-reader.ts'
+import { readSlicesOf } from './slice-reader.ts'
 import { SparseIndex } from './sparse-index.ts'
 
 const readAheadBytes = 64 * 1024
@@ -32,6 +32,8 @@ export class SegmentFile {
   private readonly disk: Disk
   private handle: Promise<DiskFile> | undefined
   private index: Promise<SparseIndex> | undefined
+  /** The value of `index`, once it is loaded. */
+  private loaded: SparseIndex | undefined
   /** Size of a closed file, which no longer grows. */
   private closedSize: number | undefined
   private readers = 0
@@ -60,6 +62,12 @@ export class SegmentFile {
   /** Takes over the index that the writer has built. */
   useIndex(index: SparseIndex): void {
     this.index = Promise.resolve(index)
+    this.loaded = index
+  }
+
+  /** Memory held by the entry table, which {@link release} frees. */
+  get tableBytes(): number {
+    return this.loaded?.entries.bytes ?? 0
   }
 
   /** Releases the handle and the index; false while a read is running. */
@@ -68,6 +76,7 @@ export class SegmentFile {
     const { handle } = this
     this.handle = undefined
     this.index = undefined
+    this.loaded = undefined
     if (handle !== undefined) await (await handle).close()
     return true
   }
@@ -93,11 +102,12 @@ export class SegmentFile {
     )
   }
 
-  /** Parts of entries, in request order. The requests must be sorted by position. */
+  /** See {@link readSlicesOf}. */
   readSlices(
-    requests: readonly SliceRequest[],
+    slices: readonly Slice[],
     end: number | undefined,
-  ): Promise<readonly SliceOutcome[]> {
+    lost: (slice: Slice) => SliceResult,
+  ): Promise<readonly SliceResult[]> {
     return this.use(async file =>
       readSlicesOf(
         {
@@ -106,7 +116,8 @@ export class SegmentFile {
           index: await this.loadedIndex(file),
           end: end ?? (await this.size(file)),
         },
-        requests,
+        slices,
+        lost,
       ),
     )
   }
@@ -135,7 +146,7 @@ export class SegmentFile {
     end: number,
   ): Promise<LogItem[]> {
     const items: LogItem[] = []
-    let at = (await this.loadedIndex(file)).before(from)?.at ?? fileHeaderBytes
+    let at = (await this.loadedIndex(file)).rangeOf(from).at
     let expected = from
     let bytes = 0
     let chunk: Uint8Array = new Uint8Array(0)
@@ -207,9 +218,14 @@ export class SegmentFile {
   private loadedIndex(file: DiskFile): Promise<SparseIndex> {
     if (this.index === undefined) {
       this.index = this.loadIndex(file)
-      this.index.catch(() => {
-        this.index = undefined
-      })
+      this.index.then(
+        index => {
+          this.loaded = index
+        },
+        () => {
+          this.index = undefined
+        },
+      )
     }
     return this.index
   }
@@ -229,7 +245,7 @@ export class SegmentFile {
     const index = new SparseIndex()
     for await (const item of scanRecords(file, fileHeaderBytes, size, this.salt))
       if (item.kind === 'record' && item.header.type === recordType.data)
-        index.add(item.header.position, item.at)
+        index.add(item.header.position, item.at, item.header.length)
     return index
   }
 }

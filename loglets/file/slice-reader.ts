@@ -1,171 +1,182 @@
-// Scattered reads in one segment file: one pass for all slices of a call, so that adjacent slices share reads.
+// Scattered reads in one segment file. The entry table gives each slice's file offset, neighbors are coalesced into one
+// read, and the results are views of a shared buffer.
 //
 // Slices are not checked against their entry's CRC, since that would mean reading the whole entry. Data inside an entry
-// needs its own CRC if it must be checked, as record batches have.
+// needs its own CRC if it must be checked, as record batches have. A record header is checked when its entry is added
+// to the table, and again whenever a read includes it.
 
-import type { DiskFile } from '../ports/ports.ts'
-import { decodeRecordHeader, fileHeaderBytes, recordHeaderBytes, recordType } from './format.ts'
-import { scanRecords } from './scan.ts'
-import { pointBytes, type ReadCursor, type SparseIndex } from './sparse-index.ts'
+import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
+import type { Slice, SliceResult } from '../contract.ts'
+import { readRanges } from '../ports/read-ranges.ts'
+import { checkSlice, emptyResults } from '../slices.ts'
+import { type Chunk, EntrySearch, runSearches, type SegmentSource } from './entry-search.ts'
+import type { EntryExtent } from './entry-table.ts'
+import { isHeaderOf, recordHeaderBytes } from './format.ts'
 
-export interface SliceRequest {
-  readonly position: number
-  readonly start: number
-  readonly length: number
-}
-
-/** A copy that the reader owns, or the reason why there is none. */
-export type SliceOutcome =
-  | { readonly kind: 'bytes'; readonly bytes: Uint8Array }
-  | { readonly kind: 'lost' }
-  | { readonly kind: 'outside'; readonly entryBytes: number }
-
-export interface SliceSource {
-  readonly file: DiskFile
-  readonly salt: number
-  readonly index: SparseIndex
-  /** File offset at which the records end. */
-  readonly end: number
-}
-
-/** Slices that end within this many bytes of the start of their entry are read together with its header. */
-const wholeBytesMax = 256 * 1024
-/** Adjacent entries are read in one call up to this size: a push of 1 MiB plus the bytes between its batches. */
-const runBytesMax = 1152 << 10
+/** The slices of a group share a buffer and are processed in one step: a push of 1 MiB, plus a margin. */
+const groupBytesMax = 1152 << 10
+const groupSlicesMax = 4096
+const groupsInFlightMax = 2
 /**
- * Slices are views of the buffer if at least this fraction of it was requested. Otherwise they are copied, so that they
- * do not keep the whole buffer alive.
+ * A gap before a slice is read too if it is no longer than the slice, within these limits. The lower one covers a
+ * record header and the framing between batches. Above the upper one, a separate read is cheaper.
  */
-const denseFraction = 1 / 2
+const gapBytesMin = 128
+const gapBytesMax = 32 << 10
 
-/** Results are in request order. The requests must be sorted by position. */
+/** Slices `[from, to)`, and the searches for those of their entries that are not in the table. */
+interface Group {
+  readonly from: number
+  readonly to: number
+  readonly searches: readonly EntrySearch[]
+}
+
+/**
+ * Reads slices that are sorted by position and start. `lost` provides the result for an unreadable one.
+ * @throws {RangeError} for a slice outside its entry
+ */
 export async function readSlicesOf(
-  source: SliceSource,
-  requests: readonly SliceRequest[],
-): Promise<readonly SliceOutcome[]> {
-  const scanner = new SliceScanner(source, runsOf(requests))
-  const outcomes: SliceOutcome[] = []
-  for (const request of requests) outcomes.push(await scanner.read(request, outcomes.length))
-  const [first] = requests
-  if (first !== undefined && scanner.stop !== undefined)
-    source.index.remember(scanner.stop, first.position)
-  return outcomes
+  source: SegmentSource,
+  slices: readonly Slice[],
+  lost: (slice: Slice) => SliceResult,
+): Promise<readonly SliceResult[]> {
+  const results = emptyResults(slices.length)
+  await forEachConcurrentDrained(groupsOf(source, slices), groupsInFlightMax, async group => {
+    const chunks = group.searches.length > 0 ? await runSearches(source.file, group.searches) : []
+    const plan = new ReadPlan(slices, group, results, lost)
+    plan.build(source, chunks)
+    plan.deliver(await readRanges(source.file, plan.ranges))
+  })
+  return results
 }
 
-interface Run {
-  /** Lower bound on the bytes from the header of a request's entry to the end of the adjacent entries after it. */
-  readonly bytes: number
-  /** How many of those bytes are requested. */
-  readonly requestedBytes: number
+function groupsOf(source: SegmentSource, slices: readonly Slice[]): readonly Group[] {
+  const groups: Group[] = []
+  for (let i = 0; i < slices.length; ) {
+    const from = i
+    const searches: EntrySearch[] = []
+    let search: EntrySearch | undefined
+    let known = -1
+    let bytes = 0
+    for (; i < slices.length && i - from < groupSlicesMax; i++) {
+      const { position, length } = slices[i] as Slice
+      // A search may read its whole range, so a group must not end inside it.
+      if (search !== undefined && position < search.endPosition) search.request(position, length)
+      else if (bytes >= groupBytesMax) break
+      else if (position === known || source.index.entries.get(position) !== undefined)
+        known = position
+      else {
+        search = new EntrySearch(source, position)
+        if (search.readsWhole) bytes += search.end - search.at
+        search.request(position, length)
+        searches.push(search)
+      }
+      bytes += length
+    }
+    groups.push({ from, to: i, searches })
+  }
+  return groups
 }
 
-/** For each request, the rest of its run of adjacent entries. */
-function runsOf(requests: readonly SliceRequest[]): readonly Run[] {
-  const runs: Run[] = []
-  let bytes = 0
+/** The reads for one group, and where its slices and record headers are in their concatenated bytes. */
+class ReadPlan {
+  readonly ranges: { readonly at: number; length: number }[] = []
+  private bytes = 0
+  /** Triples, for each slice to be read: its index, its offset, and the offset of its record header or -1. */
+  private readonly pending: number[] = []
+  private readonly slices: readonly Slice[]
+  private readonly group: Group
+  private readonly results: SliceResult[]
+  private readonly lost: (slice: Slice) => SliceResult
+
+  constructor(
+    slices: readonly Slice[],
+    group: Group,
+    results: SliceResult[],
+    lost: (slice: Slice) => SliceResult,
+  ) {
+    this.slices = slices
+    this.group = group
+    this.results = results
+    this.lost = lost
+  }
+
+  /** Resolves the slices that are lost or lie in `chunks`, and plans reads for the others. */
+  build({ index }: SegmentSource, chunks: readonly Chunk[]): void {
+    const { slices, group, results } = this
+    const cut = chunkCutter(chunks, slices, group)
+    let position = -1
+    let entry: EntryExtent | undefined
+    for (let i = group.from; i < group.to; i++) {
+      const slice = slices[i] as Slice
+      const isNewEntry = slice.position !== position
+      position = slice.position
+      if (isNewEntry) entry = index.entries.get(position)
+      if (entry === undefined) {
+        results[i] = this.lost(slice)
+        continue
+      }
+      checkSlice(slice, entry.length)
+      const at = entry.at + recordHeaderBytes + slice.start
+      const found = cut?.(at, slice.length)
+      if (found !== undefined) results[i] = found
+      else this.add(i, at, slice.length, isNewEntry ? entry.at : -1)
+    }
+  }
+
+  /** Resolves the remaining slices. `bytes` is short if the file was truncated. */
+  deliver(bytes: Uint8Array): void {
+    const { slices, pending, results } = this
+    const { buffer, byteOffset, length } = bytes
+    let corrupt = -1
+    for (let n = 0; n < pending.length; n += 3) {
+      const i = pending[n] as number
+      const offset = pending[n + 1] as number
+      const header = pending[n + 2] as number
+      const slice = slices[i] as Slice
+      if (header >= 0 && !isHeaderOf(bytes, header, slice.position)) corrupt = slice.position
+      results[i] =
+        slice.position === corrupt || offset + slice.length > length
+          ? this.lost(slice)
+          : new Uint8Array(buffer, byteOffset + offset, slice.length)
+    }
+  }
+
+  /** Plans slice `i` at file offset `at`. The header at `headerAt` (-1: none) is included if it is near enough. */
+  private add(i: number, at: number, length: number, headerAt: number): void {
+    const gapBytes = Math.max(gapBytesMin, Math.min(length, gapBytesMax))
+    let range = this.ranges[this.ranges.length - 1]
+    if (range === undefined || at < range.at || at - (range.at + range.length) > gapBytes) {
+      range = { at: headerAt >= 0 && at - headerAt <= gapBytes ? headerAt : at, length: 0 }
+      this.ranges.push(range)
+    }
+    const shift = this.bytes - range.length - range.at
+    const growth = Math.max(0, at + length - (range.at + range.length))
+    range.length += growth
+    this.bytes += growth
+    this.pending.push(i, at + shift, headerAt >= range.at ? headerAt + shift : -1)
+  }
+}
+
+/**
+ * Returns a function that takes file ranges, in ascending order, out of `chunks`. They are copied if less than half of
+ * the bytes are requested, so that they do not keep a large buffer alive.
+ */
+function chunkCutter(
+  chunks: readonly Chunk[],
+  slices: readonly Slice[],
+  { from, to }: Group,
+): ((at: number, length: number) => Uint8Array | undefined) | undefined {
+  if (chunks.length === 0) return undefined
   let requestedBytes = 0
-  for (let i = requests.length - 1; i >= 0; i--) {
-    const { length, position, start } = requests[i] as SliceRequest
-    const next = requests[i + 1]?.position ?? Number.NEGATIVE_INFINITY
-    const own = recordHeaderBytes + Math.max(0, start + length)
-    // If several slices of one entry are requested, the last one determines the end.
-    if (next === position) bytes = Math.max(bytes, own)
-    else bytes = own + (next === position + 1 ? bytes : 0)
-    requestedBytes =
-      Math.max(0, length) + (next === position || next === position + 1 ? requestedBytes : 0)
-    runs[i] = { bytes, requestedBytes }
-  }
-  return runs
-}
-
-class SliceScanner {
-  /** File offset of a record header at or before the next requested record. */
-  at = fileHeaderBytes
-  /** The last record that was found. */
-  stop: ReadCursor | undefined
-  private readonly source: SliceSource
-  private readonly runs: readonly Run[]
-  private chunk: Uint8Array = new Uint8Array(0)
-  /** Most of the chunk is requested. */
-  private isDense = false
-  private start = 0
-
-  constructor(source: SliceSource, runs: readonly Run[]) {
-    this.source = source
-    this.runs = runs
-  }
-
-  async read({ position, start, length }: SliceRequest, i: number): Promise<SliceOutcome> {
-    const { file, index, end } = this.source
-    const point = index.before(position)
-    if (point !== undefined && point.at > this.at) this.at = point.at
-    const run = this.runs[i] as Run
-    const isKnown = point?.position === position || i > 0
-    // If the record's offset is known, read it together with its neighbors; otherwise it is between two index points.
-    const isDense = run.requestedBytes >= run.bytes * denseFraction
-    const whole = run.bytes <= wholeBytesMax || isDense ? Math.min(run.bytes, runBytesMax) : 0
-    const ahead = isKnown ? Math.max(recordHeaderBytes, whole) : pointBytes
-    while (this.at < end) {
-      const header = await this.header(ahead, isDense && isKnown)
-      if (header === undefined) {
-        if (!(await this.skipCorruption(position))) return { kind: 'lost' }
-        continue
-      }
-      const size = recordHeaderBytes + header.length
-      if (header.type !== recordType.data || header.position < position) {
-        this.at += size
-        continue
-      }
-      if (header.position > position || this.at + size > end) return { kind: 'lost' }
-      if (start < 0 || length < 0 || start + length > header.length)
-        return { kind: 'outside', entryBytes: header.length }
-      this.stop = { position, at: this.at, end: this.at + size }
-      // The rest of the run begins with an entry that is only partly in the chunk.
-      if (isDense && !this.holds(this.at, Math.min(whole, size))) await this.fill(whole, true)
-      const bytes = await this.bytes(file, this.at + recordHeaderBytes + start, length)
-      return bytes.length === length ? { kind: 'bytes', bytes } : { kind: 'lost' }
-    }
-    return { kind: 'lost' }
-  }
-
-  /** The header at the current offset. */
-  private async header(
-    ahead: number,
-    isDense: boolean,
-  ): Promise<ReturnType<typeof decodeRecordHeader>> {
-    if (!this.holds(this.at, recordHeaderBytes)) await this.fill(ahead, isDense)
-    return decodeRecordHeader(this.chunk, this.at - this.start, this.source.salt)
-  }
-
-  /** Reads a chunk from the current offset. */
-  private async fill(bytes: number, isDense: boolean): Promise<void> {
-    const { file, end } = this.source
-    this.chunk = await file.read(this.at, Math.min(bytes, end - this.at))
-    this.start = this.at
-    this.isDense = isDense
-  }
-
-  /** Moves to the next record with an intact header; false if that lies past the position. */
-  private async skipCorruption(position: number): Promise<boolean> {
-    const { file, salt, end } = this.source
-    for await (const item of scanRecords(file, this.at + 1, end, salt)) {
-      if (item.kind !== 'record' || item.header.type !== recordType.data) continue
-      this.at = item.at
-      return item.header.position <= position
-    }
-    this.at = end
-    return false
-  }
-
-  private async bytes(file: DiskFile, at: number, length: number): Promise<Uint8Array> {
-    if (!this.holds(at, length)) return file.read(at, length)
-    const from = at - this.start
-    return this.isDense || length >= this.chunk.length * denseFraction
-      ? this.chunk.subarray(from, from + length)
-      : this.chunk.slice(from, from + length)
-  }
-
-  private holds(at: number, length: number): boolean {
-    return at >= this.start && at + length <= this.start + this.chunk.length
+  for (let i = from; i < to; i++) requestedBytes += (slices[i] as Slice).length
+  const isDense = 2 * requestedBytes >= chunks.reduce((sum, { bytes }) => sum + bytes.length, 0)
+  let n = 0
+  return (at, length) => {
+    while (n + 1 < chunks.length && (chunks[n + 1] as Chunk).at <= at) n++
+    const { at: start, bytes } = chunks[n] as Chunk
+    if (at < start || at + length > start + bytes.length) return undefined
+    const view = new Uint8Array(bytes.buffer, bytes.byteOffset + at - start, length)
+    return isDense ? view : view.slice()
   }
 }

@@ -18,6 +18,7 @@ import {
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
+import { checkSlice } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 
 /** Memory limit shared by all loglets of one provider, in bytes. */
@@ -173,15 +174,13 @@ export class MemoryLoglet implements Loglet {
     return undefined
   }
 
-  private slice({ position: at, start, length }: Slice): SliceResult {
+  private slice(slice: Slice): SliceResult {
+    const { position: at, start, length } = slice
     const { entries, trim, tail } = this.store
     if (at < trim) return { gap: 'trimmed' }
     const stored = entries[at - trim]
     if (stored === undefined) throw new RangeError(`position ${at} is not below the tail ${tail}`)
-    if (start < 0 || length < 0 || start + length > stored.length)
-      throw new RangeError(
-        `bytes ${start} to ${start + length} are outside entry ${at}, which has ${stored.length} bytes`,
-      )
+    checkSlice(slice, stored.length)
     return stored.slice(start, start + length)
   }
 

@@ -34,6 +34,12 @@ export interface Disk {
   syncDir(path: string): Promise<void>
 }
 
+/** `length` bytes from file offset `at`. */
+export interface FileRange {
+  readonly at: number
+  readonly length: number
+}
+
 export interface DiskFile {
   /**
    * Writes the buffers consecutively from `at`, continuing after short writes. After an error (ENOSPC) any prefix may
@@ -42,6 +48,11 @@ export interface DiskFile {
   write(buffers: readonly Uint8Array[], at: number): Promise<void>
   /** Reads up to `length` bytes at `at`; shorter only at the end of the file. */
   read(at: number, length: number): Promise<Uint8Array>
+  /**
+   * Reads the ranges into one buffer, back to back. The result ends where the first range crosses the end of the file.
+   * Optional: `read-ranges.ts` falls back to `read`.
+   */
+  readRanges?(ranges: readonly FileRange[]): Promise<Uint8Array>
   /** fdatasync. After an error, unsynced data in this file must never be trusted. */
   datasync(): Promise<void>
   truncate(length: number): Promise<void>

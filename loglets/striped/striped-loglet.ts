@@ -29,7 +29,7 @@ import {
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { TailWatch } from '../tail-watch.ts'
-import { dataFrame, fillerFrame, prefixBytes } from './frame.ts'
+import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { PendingAcks } from './pending-acks.ts'
 import { firstOpenStripe, globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
@@ -160,30 +160,22 @@ export class StripedLoglet implements Loglet {
     slices: readonly Slice[],
     signal?: AbortSignal,
   ): Promise<readonly SliceResult[]> {
-    for (const { start, length } of slices)
-      if (start < 0 || length < 0)
-        throw new RangeError(`invalid slice: start ${start}, length ${length}`)
-    const groups = new Map<number, number[]>()
-    slices.forEach((slice, i) => {
-      const stripe = stripeOf(slice.position, this.stripes.length)
-      const group = groups.get(stripe)
-      if (group === undefined) groups.set(stripe, [i])
-      else group.push(i)
-    })
-    const results: SliceResult[] = []
-    await Promise.all(
-      [...groups].map(async ([stripe, group]) => {
-        const found = await this.readStripe(
-          stripe,
-          group.map(i => this.localSlice(slices[i] as Slice)),
-          signal,
-        )
-        group.forEach((i, j) => {
-          results[i] = found[j] as SliceResult
-        })
-      }),
+    const count = this.stripes.length
+    const groups = this.stripes.map((): Slice[] => [])
+    for (const { position: at, start, length } of slices) {
+      const group = groups[stripeOf(at, count)]
+      if (group === undefined || start < 0 || length < 0)
+        throw new RangeError(`invalid slice: position ${at}, start ${start}, length ${length}`)
+      group.push({ position: position(localOf(at, count)), start: start + prefixBytes, length })
+    }
+    const found = await Promise.all(
+      this.stripes.map((loglet, i) => readStripe(loglet, groups[i] as Slice[], signal)),
     )
-    return results
+    const taken = groups.map(() => 0)
+    return slices.map(slice => {
+      const stripe = stripeOf(slice.position, count)
+      return found[stripe]?.[(taken[stripe] as number)++] as SliceResult
+    })
   }
 
   async sync(): Promise<void> {
@@ -435,39 +427,39 @@ export class StripedLoglet implements Loglet {
     }
   }
 
-  private localSlice({ position: at, start, length }: Slice): Slice {
-    const local = position(localOf(at, this.stripes.length))
-    return { position: local, start: start + prefixBytes, length }
-  }
-
-  private async readStripe(
-    stripe: number,
-    slices: readonly Slice[],
-    signal?: AbortSignal,
-  ): Promise<readonly SliceResult[]> {
-    const loglet = this.stripes[stripe] as Loglet
-    try {
-      return await loglet.readSlices(slices, signal)
-    } catch (error) {
-      if (!(error instanceof RangeError)) throw error
-      const found: SliceResult[] = []
-      for (const slice of slices) found.push(await readOne(loglet, slice, signal))
-      return found
-    }
-  }
-
   private throwIfClosed(): void {
     if (this.closed !== undefined) throw closedError('unknown')
   }
 }
 
 /** A filler has no bytes, so a slice that seems out of range may be a gap. @throws {RangeError} */
-async function readOne(loglet: Loglet, slice: Slice, signal?: AbortSignal): Promise<SliceResult> {
-  const head = { position: slice.position, start: 0, length: prefixBytes }
-  const [prefix] = await loglet.readSlices([head], signal)
-  if (prefix instanceof Uint8Array && prefix[0] === 0) return { gap: 'filler' }
-  const [result] = await loglet.readSlices([slice], signal)
-  return result as SliceResult
+async function readStripe(
+  loglet: Loglet,
+  slices: readonly Slice[],
+  signal?: AbortSignal,
+): Promise<readonly SliceResult[]> {
+  if (slices.length === 0) return []
+  try {
+    return await loglet.readSlices(slices, signal)
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+  }
+  const positions = [...new Set(slices.map(slice => slice.position))]
+  const prefixes = await loglet.readSlices(
+    positions.map(at => ({ position: at, start: 0, length: prefixBytes })),
+    signal,
+  )
+  const isFiller = (prefix: SliceResult | undefined): boolean =>
+    prefix instanceof Uint8Array && frameKind(prefix) === 'filler'
+  const fillers = new Set(positions.filter((_, i) => isFiller(prefixes[i])))
+  const found = await loglet.readSlices(
+    slices.filter(slice => !fillers.has(slice.position)),
+    signal,
+  )
+  let next = 0
+  return slices.map(slice =>
+    fillers.has(slice.position) ? { gap: 'filler' } : (found[next++] as SliceResult),
+  )
 }
 
 /** An unavailable stripe can be sealed and read later, so its tail is treated as unknown. Rethrows other errors. */

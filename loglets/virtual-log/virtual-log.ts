@@ -23,6 +23,7 @@ import {
 import type { MetaStore } from '../metastore/metastore.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
+import { joinResults, readSorted, runEnd } from '../slices.ts'
 import { AppendError } from './append-error.ts'
 import { ChainView } from './chain-view.ts'
 import type { VirtualLogEvent } from './events.ts'
@@ -189,37 +190,25 @@ export class VirtualLog {
     }
   }
 
-  /** Scattered reads, results in the order of `slices`. @throws {RangeError} for a slice outside its entry */
-  async readSlices(
-    slices: readonly LsnSlice[],
-    signal?: AbortSignal,
-  ): Promise<readonly SliceResult[]> {
-    const results: SliceResult[] = []
-    const groups = new Map<SegmentReader, number[]>()
-    slices.forEach((slice, i) => {
-      const reader = slice.lsn < this.trimPoint ? undefined : this.view.readerAt(slice.lsn)
-      if (reader === undefined) results[i] = { gap: 'trimmed' }
-      else {
-        const group = groups.get(reader)
-        if (group === undefined) groups.set(reader, [i])
-        else group.push(i)
+  /**
+   * Scattered reads, results in the order of `slices`. Fastest if they are sorted by LSN and start.
+   * @throws {RangeError} for a slice outside its entry
+   */
+  readSlices(slices: readonly LsnSlice[], signal?: AbortSignal): Promise<readonly SliceResult[]> {
+    return readSorted(slices, lsnOfSlice, async sorted => {
+      const { trimPoint } = this
+      const runs: Promise<readonly SliceResult[]>[] = []
+      for (let i = 0; i < sorted.length; ) {
+        const at = (sorted[i] as LsnSlice).lsn
+        const reader = at < trimPoint ? undefined : this.view.readerAt(at)
+        const to =
+          reader === undefined ? trimPoint : (reader.segment.end ?? Number.POSITIVE_INFINITY)
+        const run = sorted.slice(i, runEnd(sorted, i, to, lsnOfSlice))
+        runs.push(this.readSegmentSlices(reader, run, signal))
+        i += run.length
       }
+      return joinResults(await Promise.all(runs))
     })
-    const pick = (group: readonly number[]): LsnSlice[] => group.map(i => slices[i] as LsnSlice)
-    await Promise.all(
-      [...groups].map(async ([reader, group]) => {
-        const requested = pick(group)
-        const first = (requested[0] as LsnSlice).lsn
-        let found = await this.read(reader, first, () => reader.readSlices(requested, signal))
-        const suspect = found?.some(r => !(r instanceof Uint8Array) && r.gap !== 'filler')
-        if (suspect && (await this.hasMoved(reader, first))) found = undefined
-        found ??= await this.readSlices(requested, signal)
-        group.forEach((i, j) => {
-          results[i] = found[j] as SliceResult
-        })
-      }),
-    )
-    return results
   }
 
   /** Resolves with a readable tail greater than `beyond`, across reconfigurations. */
@@ -447,9 +436,26 @@ export class VirtualLog {
     }
   }
 
+  /** Reads sorted slices of one segment. Without a reader they are trimmed. */
+  private async readSegmentSlices(
+    reader: SegmentReader | undefined,
+    slices: readonly LsnSlice[],
+    signal?: AbortSignal,
+  ): Promise<readonly SliceResult[]> {
+    if (reader === undefined) return slices.map(() => ({ gap: 'trimmed' }))
+    const first = (slices[0] as LsnSlice).lsn
+    const found = await this.read(reader, first, () => reader.readSlices(slices, signal))
+    const suspect = found?.some(r => !(r instanceof Uint8Array) && r.gap !== 'filler')
+    if (found === undefined || (suspect && (await this.hasMoved(reader, first))))
+      return this.readSlices(slices, signal)
+    return found
+  }
+
   /** Re-reads the chain. True when `at` is served by another loglet now. */
   private async hasMoved(reader: SegmentReader, at: Lsn): Promise<boolean> {
     await this.view.refresh()
     return at < this.trimPoint || this.view.readerAt(at) !== reader
   }
 }
+
+const lsnOfSlice = (slice: LsnSlice): number => slice.lsn
