@@ -154,6 +154,7 @@ export class Broker {
       cache: this.cache,
       onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
       sync: () => this.sync(),
+      defer,
     })
     this.persister = new Persister({
       machine,

@@ -1,7 +1,9 @@
 // Reads batches from their indexed log locations, as scattered slices, and verifies each CRC. Missing batches are
 // reported, and the caller determines the cause.
 
+import type { Chain } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
+import { upperBound } from '../../loglets/upper-bound.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { checkStored, verifyStored } from '../batches/stored-batch.ts'
 import type { IndexEntry } from '../state/topics.ts'
@@ -15,7 +17,40 @@ export interface MissingBatch {
   readonly detail: string
 }
 
-export function isMissing(found: Uint8Array | MissingBatch | undefined): found is MissingBatch {
+export type FoundBatch = Uint8Array | MissingBatch
+/** Where a batch is in the log. */
+export type Location = Pick<IndexEntry, 'lsn' | 'start' | 'length'>
+
+/** The limits of one `readSlices` call. Verifying its result takes about a millisecond. */
+const chunkBatchesMax = 2048
+const chunkBytesMax = 2 << 20
+
+/** Orders batches as they are in the log. */
+export function byLocation(a: Location, b: Location): number {
+  return a.lsn - b.lsn || a.start - b.start || a.length - b.length
+}
+
+/** Splits sorted batches into chunks for {@link readBatches}: bounded in size, and each within one segment. */
+export function chunksOf<T extends Location>(sorted: readonly T[], { segments }: Chain): T[][] {
+  const chunks: T[][] = []
+  let chunk: T[] = []
+  let bytes = 0
+  let segmentEnd = -1
+  for (const batch of sorted) {
+    bytes += batch.length
+    if (batch.lsn >= segmentEnd || bytes > chunkBytesMax || chunk.length === chunkBatchesMax) {
+      segmentEnd =
+        segments[upperBound(segments, batch.lsn, ({ start }) => start)]?.start ?? Infinity
+      bytes = batch.length
+      chunk = []
+      chunks.push(chunk)
+    }
+    chunk.push(batch)
+  }
+  return chunks
+}
+
+export function isMissing(found: FoundBatch | undefined): found is MissingBatch {
   return found !== undefined && 'detail' in found
 }
 
@@ -26,9 +61,9 @@ export function isMissing(found: Uint8Array | MissingBatch | undefined): found i
  */
 export async function readBatches(
   log: VirtualLog,
-  entries: readonly IndexEntry[],
+  entries: readonly Location[],
   { willBeStored = false }: { readonly willBeStored?: boolean } = {},
-): Promise<readonly (Uint8Array | MissingBatch)[]> {
+): Promise<readonly FoundBatch[]> {
   const slices = entries.map(e => ({ lsn: e.lsn as Lsn, start: e.start, length: e.length }))
   const results = await readWithRefresh(log, () => log.readSlices(slices))
   const corrupt = new Set<Lsn>()

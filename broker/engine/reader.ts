@@ -1,5 +1,5 @@
 // Reads one partition's batches: from the index to the tail cache, or to scattered log slices on a cache miss
-// (architecture.md 5.2). Reading a topic never reads other topics' bytes.
+// (architecture.md 5.2). Uncached reads that start together are joined (joined-reads.ts).
 //
 // Batches read from the log are verified against their CRC. A corrupt batch is reported as a `lost` gap, never skipped
 // silently.
@@ -21,7 +21,8 @@ import {
 } from '../state/topics.ts'
 import type { AbortedRange, TransactionHistory } from '../state/transactions/history.ts'
 import { isAborted } from './aborted.ts'
-import { isMissing, type MissingBatch, readBatches } from './batch-reads.ts'
+import { isMissing, type MissingBatch } from './batch-reads.ts'
+import { JoinedReads } from './joined-reads.ts'
 import type { TailCache } from './tail-cache.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
@@ -76,6 +77,8 @@ export interface ReaderOptions {
   readonly onCorruption: (lsn: number, detail: string) => void
   /** Resolves when all writes that any broker has acknowledged so far are applied locally. */
   readonly sync: () => Promise<void>
+  /** Runs a function once the reads to be joined have started. Default: in a microtask. */
+  readonly defer?: (fn: () => void) => void
 }
 
 /** The result of an uncached read. An entry that is in neither map is corrupt. */
@@ -106,9 +109,11 @@ export interface ReadOptions {
 export class Reader {
   private readonly options: ReaderOptions
   private readonly times: TimeSearch
+  private readonly joined: JoinedReads
 
   constructor(options: ReaderOptions) {
     this.options = options
+    this.joined = new JoinedReads(options.log, options.defer ?? queueMicrotask)
     this.times = new TimeSearch({
       ...options,
       cached: entry => this.cached(entry),
@@ -306,10 +311,7 @@ export class Reader {
     const found: ColdRead = { batches: new Map(), gone: new Map() }
     let pending = entries.map(entry => ({ requested: entry, current: entry }))
     for (let moves = 0; pending.length > 0; moves++) {
-      const slices = await readBatches(
-        this.options.log,
-        pending.map(({ current }) => current),
-      )
+      const slices = await this.joined.read(pending.map(({ current }) => current))
       // The broker that trimmed the log has applied the command that freed it, but this broker may be lagging.
       if (slices.some(slice => isMissing(slice) && slice.trimmed)) await sync()
       pending = pending.flatMap(({ requested, current }, i) => {

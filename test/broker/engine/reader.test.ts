@@ -31,7 +31,7 @@ function partitionOfThree() {
 
 /** A fully trimmed log. */
 const trimmedLog = {
-  chain: { version: 1 },
+  chain: { version: 1, segments: [] },
   readSlices: (slices: readonly unknown[]) =>
     Promise.resolve(slices.map(() => ({ gap: 'trimmed' }))),
 } as unknown as VirtualLog
