@@ -9,12 +9,11 @@ import {
   compressBatch,
   supportedCodecs,
 } from '../../wire/batches/batch.ts'
+import { corrupt } from '../../wire/batches/batch-body.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
+import { at, attribute, kafkaCodecs, kafkaHeaderBytes } from '../../wire/kafka/kafka-batch.ts'
 import { crc32c } from './crc32c.ts'
-import { kafkaCodecs } from './decompress.ts'
-import { at, attribute, kafkaHeaderBytes } from './kafka-batch.ts'
-import { RecordWriter } from './kafka-records.ts'
-import { corrupt } from './output-buffer.ts'
+import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
 
 const gzipped = promisify(gzip) as (bytes: Uint8Array) => Promise<Uint8Array>

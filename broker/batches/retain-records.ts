@@ -3,12 +3,19 @@
 // negative timestamps and a timestamp type.
 
 import { compress } from '#platform'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
+import {
+  at,
+  attribute,
+  declaredTimestamps,
+  kafkaCodecs,
+  recordsOf,
+  wrapperBytes,
+} from '../../wire/kafka/kafka-batch.ts'
+import { walkRecords } from '../../wire/kafka/kafka-records.ts'
 import { rebuild } from './convert.ts'
-import { kafkaCodecs, withDecompressed } from './decompress.ts'
-import { at, attribute, declaredTimestamps, wrapperBytes } from './kafka-batch.ts'
-import { walkRecords } from './kafka-records.ts'
-import { readStoredHeader, recordsOf, setMaxTimestamp, storedHeaderBytes } from './stored-batch.ts'
-import type { StoredHeader } from './stored-header.ts'
+import { withDecompressed } from './decompress.ts'
+import { readStoredHeader, setMaxTimestamp, storedHeaderBytes } from './stored-batch.ts'
 
 /** Keeps only the offset deltas in `kept`, which MUST match a record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function retainRecords(stored: Uint8Array, kept: ReadonlySet<number>): Promise<Uint8Array> {

@@ -1,5 +1,5 @@
 // Format-independent access to stored batches, which are either native (protocol.md 4.1) or Kafka batches
-// (kafka-batch.ts). Code that stores, relocates, compacts or reads batches uses this module.
+// (wire/kafka). Code that stores, relocates, compacts or reads batches uses this module.
 
 import { checkBatch, readBatchHeader, verifyBatch, walkBatch } from '../../wire/batches/batch.ts'
 import type { RecordWalk } from '../../wire/batches/body-scan.ts'
@@ -7,8 +7,7 @@ import { combineCrc, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
 import { getU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { crc32c } from './crc32c.ts'
-import { withDecompressed } from './decompress.ts'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   declaredTimestamps,
@@ -16,11 +15,13 @@ import {
   kafkaHeaderBytes,
   kafkaVersion,
   readKafkaHeader,
+  recordsOf,
+  verifyKafkaBatch,
   wrapperBytes,
-} from './kafka-batch.ts'
-import { walkRecords } from './kafka-records.ts'
-import { corrupt } from './output-buffer.ts'
-import type { StoredHeader } from './stored-header.ts'
+} from '../../wire/kafka/kafka-batch.ts'
+import { walkRecords } from '../../wire/kafka/kafka-records.ts'
+import { crc32c } from './crc32c.ts'
+import { withDecompressed } from './decompress.ts'
 
 /** Neither CRC nor records are checked. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function readStoredHeader(batch: Uint8Array): StoredHeader {
@@ -45,10 +46,7 @@ export function checkStored(
 
 /** Checks the header and CRC, without a size limit. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function verifyStored(batch: Uint8Array): StoredHeader {
-  if (!isKafkaBatch(batch)) return verifyBatch(batch)
-  const actual = crc32(batch.subarray(wrapperBytes))
-  if (viewOf(batch).getUint32(4) !== actual) corrupt('CRC-32 mismatch in a Kafka batch')
-  return readKafkaHeader(batch)
+  return isKafkaBatch(batch) ? verifyKafkaBatch(batch) : verifyBatch(batch)
 }
 
 /**
@@ -104,9 +102,4 @@ export function setMaxTimestamp(stored: Uint8Array, maxTimestamp: number): Uint8
   view.setBigInt64(at.maxTimestamp, BigInt(Math.min(maxTimestamp, Number.MAX_SAFE_INTEGER)))
   view.setUint32(at.crc, crc32c(batch.subarray(at.attributes)))
   return wrapInPlace(stored, wrapperBytes, batch.length)
-}
-
-/** The records of a Kafka batch, still compressed. */
-export function recordsOf(stored: Uint8Array): Uint8Array {
-  return stored.subarray(wrapperBytes + kafkaHeaderBytes)
 }

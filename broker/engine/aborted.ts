@@ -1,7 +1,7 @@
 // Recognizes the batches of aborted transactions by the producer in their header. They stay in the log until the
 // cleaner removes them.
 
-import { transactionalProducerOf } from '../batches/kafka-batch.ts'
+import { transactionalProducerOf } from '../../wire/kafka/kafka-batch.ts'
 import type { AbortedRange } from '../state/transactions/history.ts'
 
 /** Whether the batch at `base` belongs to one of the aborted transactions. Only its header is needed. */

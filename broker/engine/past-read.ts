@@ -3,7 +3,7 @@
 // Records of transactions that were open at that position are hidden, even if they committed later. The result is
 // flagged if compaction may have removed a record in favor of one written after the position.
 
-import { transactionalProducerOf } from '../batches/kafka-batch.ts'
+import { transactionalProducerOf } from '../../wire/kafka/kafka-batch.ts'
 import { type PastState, pastLimits } from '../state/past.ts'
 import type { PartitionState } from '../state/topics.ts'
 import { isAborted } from './aborted.ts'

@@ -1,22 +1,22 @@
 // Validates a produced Kafka batch as Kafka does, and wraps it for the log.
 
+import { corrupt } from '../../wire/batches/batch-body.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { crc32c } from '../batches/crc32c.ts'
-import { kafkaCodecs } from '../batches/decompress.ts'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
   declaredTimestamps,
   i64,
+  kafkaCodecs,
   kafkaHeaderBytes,
   readKafkaHeader,
   wrapperBytes,
-} from '../batches/kafka-batch.ts'
-import { VarintReader } from '../batches/kafka-records.ts'
-import { corrupt } from '../batches/output-buffer.ts'
+} from '../../wire/kafka/kafka-batch.ts'
+import { VarintReader } from '../../wire/kafka/kafka-records.ts'
+import { crc32c } from '../batches/crc32c.ts'
 import { setMaxTimestamp, walkStored, wrapInPlace } from '../batches/stored-batch.ts'
-import type { StoredHeader } from '../batches/stored-header.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import { ApiError, kafkaError } from './errors.ts'
 

@@ -1,8 +1,8 @@
 // Converts batches to the consumer's format, so that native and Kafka clients can read each other's records. An LRU
 // cache lets consumers at the same position share one conversion.
 
+import { isKafkaBatch, kafkaCodecOf } from '../../wire/kafka/kafka-batch.ts'
 import { toKafka, toNative } from '../batches/convert.ts'
-import { isKafkaBatch, kafkaCodecOf } from '../batches/kafka-batch.ts'
 import { readStoredHeader } from '../batches/stored-batch.ts'
 import type { ReadItem, ReadResult } from '../engine/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'

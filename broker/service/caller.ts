@@ -2,7 +2,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import type { KafkaCodec } from '../batches/decompress.ts'
+import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { LaneSlot } from './lanes.ts'

@@ -7,8 +7,8 @@
 
 import { getU64, setU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { checkStored } from '../batches/stored-batch.ts'
-import type { StoredHeader } from '../batches/stored-header.ts'
 import { type RestoredBatch, removedLength } from '../state/restore/commands.ts'
 
 export const itemHeaderBytes = 28

@@ -5,7 +5,7 @@
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
 import type { ErrorCode } from '../../wire/errors.ts'
-import type { StoredHeader } from '../batches/stored-header.ts'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import type { GroupCommand, GroupCommit } from './groups/commands.ts'
 import type { ProducerIdentity } from './producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'

@@ -10,7 +10,7 @@
 
 import { backendOf, unsyncedMsOf } from '../../loglets/durability.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { StoredHeader } from '../batches/stored-header.ts'
+import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { featureLevel, firstFeatureLevel } from '../host/release-level.ts'
 import type { Command, CommandType } from './commands.ts'
 import {

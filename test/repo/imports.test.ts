@@ -14,7 +14,7 @@ const importers: Readonly<Record<string, RegExp>> = {
   pino: /^broker\/host\/logger\.ts$/,
   jose: /^broker\/security\/(jwt|jwks)\.ts$/,
   re2js: /^broker\/state\/groups\/pattern\.ts$/,
-  fzstd: /^broker\/batches\/zstd\.ts$/,
+  fzstd: /^wire\/kafka\/zstd\.ts$/,
   commander: /^broker\/cli\//,
 }
 

@@ -2,8 +2,8 @@
 // producers are returned unchanged.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
-import { isKafkaBatch, wrapperBytes } from '../../batches/kafka-batch.ts'
 import { detachFromCache } from '../../engine/reader.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'

@@ -1,7 +1,7 @@
 // Snapshot and restore commands (docs/adr/0007-snapshots.md). An archive's topics are identified by their `index` in
 // it, because they get new ids in this cluster and may get new names.
 
-import type { StoredHeader } from '../../batches/stored-header.ts'
+import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
 import type { AclBinding } from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'
 import type { Quota } from '../../security/quota.ts'

@@ -3,7 +3,7 @@
 // A transaction's batches and offsets take effect atomically. Nothing is added to a transaction that has ended, and a
 // request to end one transaction never ends another.
 
-import type { StoredHeader } from '../../batches/stored-header.ts'
+import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
 import type { Command, Decision } from '../commands.ts'
 import {
   type ApplyContext,

@@ -4,7 +4,8 @@
 import { readFileSync } from 'node:fs'
 import { array, assert, asyncProperty, integer, oneof, record, uint8Array } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type KafkaCodec, withDecompressed } from '../../../broker/batches/decompress.ts'
+import { withDecompressed } from '../../../broker/batches/decompress.ts'
+import type { KafkaCodec } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import {
   lz4Block,

@@ -2,15 +2,10 @@
 
 import { kafkaBatch } from '../../../broker/batches/convert.ts'
 import { crc32c } from '../../../broker/batches/crc32c.ts'
-import {
-  at,
-  attribute,
-  readKafkaHeader,
-  wrapperBytes,
-} from '../../../broker/batches/kafka-batch.ts'
-import { RecordWriter } from '../../../broker/batches/kafka-records.ts'
+import { RecordWriter } from '../../../broker/batches/record-writer.ts'
 import { wrapInPlace } from '../../../broker/batches/stored-batch.ts'
-import type { StoredHeader } from '../../../broker/batches/stored-header.ts'
+import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
+import { at, attribute, readKafkaHeader, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 
 export interface TestBatch {
   readonly batch: Uint8Array

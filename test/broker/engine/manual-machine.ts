@@ -1,7 +1,6 @@
 // A state machine driven by the test. Entries are encoded into an array that stands in for the log, and applied
 // synchronously. The test decides when state commits begin and end.
 
-import { wrapperBytes } from '../../../broker/batches/kafka-batch.ts'
 import { readStoredHeader, wrapInPlace } from '../../../broker/batches/stored-batch.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
@@ -10,6 +9,7 @@ import { StateMachine } from '../../../broker/state/state-machine.ts'
 import type { PartitionState } from '../../../broker/state/topics.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, type RecordInput, readBatchHeader } from '../../../wire/index.ts'
+import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 
 export class ManualMachine {
   readonly store = new MemoryStore()

@@ -2,13 +2,13 @@
 
 import { array, assert, asyncProperty, constantFrom, integer, nat, oneof, record } from 'fast-check'
 import { expect, it } from 'vitest'
-import { at } from '../../../broker/batches/kafka-batch.ts'
 import { retainRecords } from '../../../broker/batches/retain-records.ts'
 import { readStoredHeader } from '../../../broker/batches/stored-batch.ts'
 import { Reader } from '../../../broker/engine/reader.ts'
 import { TailCache } from '../../../broker/engine/tail-cache.ts'
 import type { TimedOffset } from '../../../broker/engine/time-search.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { at } from '../../../wire/kafka/kafka-batch.ts'
 import { batchOf } from '../../kafka/compare/batches.ts'
 import { ManualMachine } from './manual-machine.ts'
 

@@ -2,8 +2,8 @@
 
 import { kafkaBatch } from '../../../broker/batches/convert.ts'
 import { crc32c } from '../../../broker/batches/crc32c.ts'
-import { at } from '../../../broker/batches/kafka-batch.ts'
-import { RecordWriter } from '../../../broker/batches/kafka-records.ts'
+import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { at } from '../../../wire/kafka/kafka-batch.ts'
 import type { Codec } from './codecs.ts'
 
 export interface BatchOptions {

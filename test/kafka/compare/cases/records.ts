@@ -1,9 +1,9 @@
 // Produce, Fetch, ListOffsets, DeleteRecords.
 
-import { at } from '../../../../broker/batches/kafka-batch.ts'
 import { fetch, listOffsets, produce } from '../../../../broker/kafka/messages/records.ts'
 import { deleteRecords } from '../../../../broker/kafka/messages/topics.ts'
 import { initProducerId } from '../../../../broker/kafka/messages/transactions.ts'
+import { at } from '../../../../wire/kafka/kafka-batch.ts'
 import { type BatchOptions, batchOf, someTime } from '../batches.ts'
 import type { Side, TopicPartition } from '../side.ts'
 import {

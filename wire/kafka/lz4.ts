@@ -8,8 +8,11 @@
 //
 // Frame checksums are ignored, since the enclosing batch has its own.
 
-import { viewOf } from '../../wire/bytes/view.ts'
-import { corrupt, OutputBuffer } from './output-buffer.ts'
+import { runSliced } from '../async/time-slice.ts'
+import { corrupt } from '../batches/batch-body.ts'
+import { viewOf } from '../bytes/view.ts'
+import type { Decompressor } from './decompress.ts'
+import { OutputBuffer } from './output-buffer.ts'
 
 const magic = 0x184d_2204
 const flag = { contentChecksum: 4, contentSize: 8, blockChecksum: 16, dictionary: 1 } as const
@@ -17,8 +20,9 @@ const uncompressed = 0x8000_0000
 /** Match lengths are unbounded, so matches longer than this are copied in steps. */
 const longMatchBytes = 32 << 10
 
-/** Yields regularly so that other work can run. @throws BATCH_CORRUPT, OutputLimitError */
-export function* decompressLz4(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
+export const decompressLz4: Decompressor = (bytes, bytesMax) => runSliced(steps(bytes, bytesMax))
+
+function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const view = viewOf(bytes)
   const u32 = (at: number): number =>
     at + 4 <= bytes.length ? view.getUint32(at, true) : corrupt('an LZ4 frame is truncated')

@@ -1,4 +1,4 @@
-// Decompresses Zstandard where Node cannot (before 22.15, and for multi-frame bodies), using the lazily loaded fzstd.
+// Decompresses Zstandard with zlib, or else with fzstd: in browsers, before Node 22.15, and for multi-frame bodies.
 //
 //   frame  28 b5 2f fd · descriptor · [window] · [dictionary] · [content size] ·
 //          { u24 (size · type · last), block } … · [u32 checksum]
@@ -7,8 +7,13 @@
 // block at a time after a rewritten header whose window is no larger than the possible output, and frames with both
 // many blocks and a large window are rejected.
 
-import { viewOf } from '../../wire/bytes/view.ts'
-import { corrupt, OutputBuffer } from './output-buffer.ts'
+import { Decompress } from 'fzstd'
+import { decompress, platformCodecs } from '#platform'
+import { runSliced } from '../async/time-slice.ts'
+import { corrupt } from '../batches/batch-body.ts'
+import { viewOf } from '../bytes/view.ts'
+import type { Decompressor } from './decompress.ts'
+import { OutputBuffer } from './output-buffer.ts'
 
 const magic = 0xfd2f_b528
 /** Magic number of a skippable frame; the last digit may vary. */
@@ -19,8 +24,13 @@ const blockBytesMax = 128 << 10
 /** Limit on the total window bytes shifted for one body: enough for 64 MiB in full blocks at compression level 19. */
 const movedBytesMax = 2 ** 32
 
+export const decompressZstd: Decompressor = async (bytes, bytesMax) =>
+  platformCodecs.includes('zstd') && isOneFrame(bytes, bytesMax)
+    ? decompress('zstd', bytes, bytesMax)
+    : runSliced(steps(bytes, bytesMax))
+
 /** Whether the body is a single frame. Node decompresses only the first of several. @throws BATCH_CORRUPT */
-export function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
+function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
   const view = viewOf(bytes)
   if (bytes.length < 4 || isSkippable(view, 0)) return false
   const { checksumBytes, ends } = frameAt(view, 0, bytesMax)
@@ -30,22 +40,7 @@ export function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
 const isSkippable = (view: DataView, at: number): boolean =>
   (view.getUint32(at, true) & ~15) >>> 0 === skippable
 
-/** Returns a generator that decompresses in steps and throws BATCH_CORRUPT or OutputLimitError. */
-export async function decompressZstd(
-  bytes: Uint8Array,
-  bytesMax: number,
-): Promise<Generator<void, Uint8Array>> {
-  const { Decompress } = await import('fzstd')
-  return steps(bytes, bytesMax, Decompress)
-}
-
-type Decompressor = typeof import('fzstd').Decompress
-
-function* steps(
-  bytes: Uint8Array,
-  bytesMax: number,
-  Decompress: Decompressor,
-): Generator<void, Uint8Array> {
+function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const view = viewOf(bytes)
   const out = new OutputBuffer(4 * bytes.length, bytesMax)
   for (let at = 0; at < bytes.length; ) {

@@ -4,17 +4,18 @@
 //           with a distance of 1, 2 or 4 bytes.
 //   xerial  82 "SNAPPY" 00 · i32 version · i32 compatible version · { i32 length, raw } …
 
-import { viewOf } from '../../wire/bytes/view.ts'
-import { corrupt, OutputBuffer } from './output-buffer.ts'
+import { runSliced } from '../async/time-slice.ts'
+import { corrupt } from '../batches/batch-body.ts'
+import { viewOf } from '../bytes/view.ts'
+import type { Decompressor } from './decompress.ts'
+import { OutputBuffer } from './output-buffer.ts'
 
 const xerialMagic = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0]
 const xerialHeaderBytes = 16
 
-/** Yields regularly so that other work can run. @throws BATCH_CORRUPT, OutputLimitError */
-export function* decompressSnappy(
-  bytes: Uint8Array,
-  bytesMax: number,
-): Generator<void, Uint8Array> {
+export const decompressSnappy: Decompressor = (bytes, bytesMax) => runSliced(steps(bytes, bytesMax))
+
+function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const isFramed = xerialMagic.every((byte, i) => bytes[i] === byte)
   if (!isFramed) {
     const out = new OutputBuffer(uvarint(bytes, 0).value, bytesMax)

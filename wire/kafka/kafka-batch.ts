@@ -7,10 +7,15 @@
 //
 // The broker sets the base offset and the leader epoch when it serves the batch; the CRC-32C does not cover them.
 
-import { getU64 } from '../../wire/bytes/u64.ts'
-import { type KafkaCodec, kafkaCodecs } from './decompress.ts'
-import { corrupt } from './output-buffer.ts'
-import type { StoredHeader } from './stored-header.ts'
+import type { BatchHeader } from '../batches/batch.ts'
+import { corrupt } from '../batches/batch-body.ts'
+import { crc32 } from '../bytes/crc32.ts'
+import { getU64 } from '../bytes/u64.ts'
+import { viewOf } from '../bytes/view.ts'
+
+/** Indexed by Kafka's codec id. */
+export const kafkaCodecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
+export type KafkaCodec = (typeof kafkaCodecs)[number]
 
 /** Size of Logloom's header before the Kafka batch. */
 export const wrapperBytes = 8
@@ -35,6 +40,28 @@ export const at = {
 } as const
 
 export const attribute = { codec: 7, logAppendTime: 8, transactional: 16, control: 32 } as const
+
+/** The header fields of a stored batch, in a common form for both formats. */
+export interface StoredHeader
+  extends Pick<
+    BatchHeader,
+    | 'keyed'
+    | 'count'
+    | 'span'
+    | 'baseSequence'
+    | 'baseTimestamp'
+    | 'maxTimestamp'
+    | 'producerId'
+    | 'producerEpoch'
+  > {
+  readonly codec: KafkaCodec
+  /** Set for a batch in Kafka's format; its producer follows Kafka's rules. */
+  readonly kafka?: {
+    readonly transactional: boolean
+    /** LogAppendTime: all records have the batch's max timestamp, the time when the broker accepted them. */
+    readonly appendTime: boolean
+  }
+}
 
 export function isKafkaBatch(stored: Uint8Array): boolean {
   return stored[0] === 0xb1 && stored[1] === kafkaVersion
@@ -78,6 +105,19 @@ export function readKafkaHeader(stored: Uint8Array): StoredHeader {
     baseSequence: hasProducer ? view.getInt32(at.baseSequence) : 0,
     kafka: { appendTime, transactional: (attributes & attribute.transactional) !== 0 },
   }
+}
+
+/** Checks the header and the CRC-32, which also covers the batch's own CRC-32C. @throws BATCH_CORRUPT */
+export function verifyKafkaBatch(stored: Uint8Array): StoredHeader {
+  const covered = stored.subarray(wrapperBytes)
+  if (covered.length > 0 && viewOf(stored).getUint32(4) !== crc32(covered))
+    corrupt('CRC-32 mismatch in a Kafka batch')
+  return readKafkaHeader(stored)
+}
+
+/** The records of a Kafka batch, still compressed. */
+export function recordsOf(stored: Uint8Array): Uint8Array {
+  return stored.subarray(wrapperBytes + kafkaHeaderBytes)
 }
 
 /** The producer id of a transactional batch, or undefined for other batches. Reads only the header. */

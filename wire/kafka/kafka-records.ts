@@ -4,13 +4,12 @@
 //           varint header count · { bytes name, bytes value } …
 //   bytes   varint length (−1 for null), then the data
 
-import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
-import type { BatchRecord } from '../../wire/batches/batch.ts'
-import { noHeaders, utf8 } from '../../wire/batches/batch-body.ts'
-import type { RecordWalk } from '../../wire/batches/body-scan.ts'
-import { wireLimits } from '../../wire/limits.ts'
-import { corrupt } from './output-buffer.ts'
-import type { StoredHeader } from './stored-header.ts'
+import { yieldIfNeeded } from '../async/time-slice.ts'
+import type { BatchRecord } from '../batches/batch.ts'
+import { corrupt, noHeaders, utf8 } from '../batches/batch-body.ts'
+import type { RecordWalk } from '../batches/body-scan.ts'
+import { wireLimits } from '../limits.ts'
+import type { StoredHeader } from './kafka-batch.ts'
 
 const recordsPerCheck = 256
 
@@ -133,75 +132,3 @@ class RecordReader {
 }
 
 const empty = new Uint8Array(0)
-
-/** Appends records to a growing buffer. */
-export class RecordWriter {
-  private bytes = Buffer.allocUnsafe(4096)
-  private at = 0
-
-  constructor(bytesExpected = 0) {
-    if (bytesExpected > this.bytes.length) this.bytes = Buffer.allocUnsafe(bytesExpected)
-  }
-
-  /** `timestampDelta` may be negative. */
-  add(record: BatchRecord, timestampDelta: number): void {
-    const { key, value, headers, offsetDelta } = record
-    const encodedHeaders = headers.map(
-      ([name, headerValue]) => [Buffer.from(name), headerValue] as const,
-    )
-    let length = 1 + varintBytes(timestampDelta) + varintBytes(offsetDelta)
-    length += fieldBytes(key) + fieldBytes(value) + varintBytes(encodedHeaders.length)
-    for (const [name, headerValue] of encodedHeaders)
-      length += fieldBytes(name) + fieldBytes(headerValue)
-    this.reserve(length + 5)
-    this.varint(length)
-    this.bytes[this.at++] = 0
-    this.varint(timestampDelta)
-    this.varint(offsetDelta)
-    this.field(key)
-    this.field(value)
-    this.varint(encodedHeaders.length)
-    for (const [name, headerValue] of encodedHeaders) {
-      this.field(name)
-      this.field(headerValue)
-    }
-  }
-
-  done(): Uint8Array {
-    return this.bytes.subarray(0, this.at)
-  }
-
-  private reserve(length: number): void {
-    if (this.at + length <= this.bytes.length) return
-    const grown = Buffer.allocUnsafe(Math.max(2 * this.bytes.length, this.at + length))
-    grown.set(this.done())
-    this.bytes = grown
-  }
-
-  private field(value: Uint8Array | null): void {
-    this.varint(value?.length ?? -1)
-    if (value === null) return
-    this.bytes.set(value, this.at)
-    this.at += value.length
-  }
-
-  private varint(value: number): void {
-    let rest = zigzag(value)
-    for (; rest >= 128; rest = Math.floor(rest / 128)) this.bytes[this.at++] = (rest % 128) | 0x80
-    this.bytes[this.at++] = rest
-  }
-}
-
-function zigzag(value: number): number {
-  return value < 0 ? -2 * value - 1 : 2 * value
-}
-
-function varintBytes(value: number): number {
-  let size = 1
-  for (let rest = zigzag(value); rest >= 128; rest = Math.floor(rest / 128)) size++
-  return size
-}
-
-function fieldBytes(value: Uint8Array | null): number {
-  return value === null ? 1 : varintBytes(value.length) + value.length
-}

@@ -1,6 +1,8 @@
 // Output buffer for LZ77-style decompression. It grows up to a limit and supports back-references.
 
-import { LogloomError } from '../../wire/errors.ts'
+import { allocate } from '#platform'
+import { corrupt } from '../batches/batch-body.ts'
+import { OutputLimitError } from './decompress.ts'
 
 /** Maximum output between yields. */
 const stepBytes = 32 << 10
@@ -10,10 +12,6 @@ const stepPartsMax = 1024
 const grownBytesMax = 4 << 20
 /** Matches shorter than this are copied byte by byte. */
 const longMatchBytes = 256
-
-export class OutputLimitError extends Error {
-  override readonly name = 'OutputLimitError'
-}
 
 export class OutputBuffer {
   private memory: Uint8Array
@@ -25,7 +23,7 @@ export class OutputBuffer {
   /** Starts with a capacity of `expected` bytes and grows up to `bytesMax`. */
   constructor(expected: number, bytesMax: number) {
     this.bytesMax = bytesMax
-    this.memory = Buffer.allocUnsafeSlow(Math.min(expected, bytesMax))
+    this.memory = allocate(Math.min(expected, bytesMax))
   }
 
   get length(): number {
@@ -86,12 +84,8 @@ export class OutputBuffer {
     if (needed <= this.memory.length) return
     if (needed > this.bytesMax) throw new OutputLimitError()
     const capacity = Math.max(2 * this.memory.length, needed)
-    const grown = Buffer.allocUnsafeSlow(capacity > grownBytesMax ? this.bytesMax : capacity)
+    const grown = allocate(capacity > grownBytesMax ? this.bytesMax : capacity)
     grown.set(this.bytes())
     this.memory = grown
   }
-}
-
-export function corrupt(reason: string): never {
-  throw new LogloomError('BATCH_CORRUPT', reason)
 }
