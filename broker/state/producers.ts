@@ -4,16 +4,17 @@
 // `produce`, and one command lane for publish and admin requests. A lane keeps its next sequence number and its last
 // five decisions, so a retry gets the original decision before any condition is checked.
 
-import { packFrame } from '../../wire/frames/frame.ts'
+import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { Decision } from './commands.ts'
 import { rejectedUnstored } from './decisions.ts'
-import { laneKey, prefixRange, producerKey } from './keys.ts'
+import { prefixRange, producerKey } from './keys.ts'
+import { Lane } from './lane.ts'
+import { legacyLane, loadLane, packLane } from './lane-rows.ts'
+import { PartitionLanes } from './partition-lanes.ts'
 import type { Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
-/** Decisions kept per lane, which is also the limit on its in-flight requests (protocol.md 5). */
-export const decisionsPerLane = 5
 /** Sequences wrap here, as Kafka's do. */
 export const sequenceModulus = 2 ** 31
 /** Maximum transactional ids in the cluster. */
@@ -25,20 +26,6 @@ export const producersPerOwnerMax = 10_000
 const evictionBatchSize = producersPerOwnerMax / 10
 /** Log time after which an idle transactional id expires (Kafka's transactional.id.expiration.ms). */
 export const transactionalIdExpirationMs = 7 * 86_400_000
-/** Maximum stored lanes cached in memory. */
-const cleanLanesMax = 20_000
-
-interface Recorded {
-  readonly sequence: number
-  readonly count: number
-  readonly decision: Decision
-}
-
-export interface Lane {
-  epoch: number
-  next: number
-  decisions: Recorded[]
-}
 
 export interface Producer {
   readonly id: number
@@ -57,31 +44,27 @@ interface Owned {
   readonly unnamed: Set<Producer>
 }
 
-interface CachedLane {
-  readonly lane: Lane
-  readonly key: Uint8Array
-}
-
 export class Producers {
   nextProducerId = 1
   private readonly store: StateStore
   private readonly producers = new Map<number, Producer>()
   private readonly byTransactionalId = new Map<string, Producer>()
   private readonly byOwner = new Map<string, Owned>()
-  private readonly lanes = new Map<string, CachedLane>()
+  private readonly lanes: PartitionLanes
   private readonly dirtyProducers = new Set<Producer>()
-  private readonly dirtyLanes = new Set<CachedLane>()
   private deletions: StoreOp[] = []
 
   constructor(store: StateStore) {
     this.store = store
+    this.lanes = new PartitionLanes(store)
   }
 
   load(): void {
     for (const [, value] of this.store.range(prefixRange(5))) {
       const row = unpackTrusted(value)
       const id = row.id as number
-      const commands = decodeLane(row.l as Row)
+      const commands = new Lane(id, 0)
+      loadLane(commands, row.l as Uint8Array | Frame)
       const name = row.x as string | undefined
       const owner = row.o as string | undefined
       const producer: Producer = {
@@ -157,25 +140,13 @@ export class Producers {
 
   /** Removes producers and their lanes. */
   expire(producers: readonly Producer[]): void {
-    const ids = new Set<string>()
     for (const producer of producers) {
       const { id } = producer
-      ids.add(String(id))
       this.unindex(producer)
       this.dirtyProducers.delete(producer)
       this.deletions.push({ type: 'delete', key: producerKey(id) })
-      this.deletions.push({
-        type: 'deleteRange',
-        low: laneKey(id, 0, 0),
-        high: laneKey(id, 0xffff_ffff, 0xffff_ffff),
-      })
+      this.lanes.delete(id)
     }
-    if (ids.size === 0) return
-    for (const [name, cached] of this.lanes)
-      if (ids.has(name.slice(0, name.indexOf('/')))) {
-        this.lanes.delete(name)
-        this.dirtyLanes.delete(cached)
-      }
   }
 
   /**
@@ -206,20 +177,14 @@ export class Producers {
         `producer ${identity.id} is at epoch ${producer.epoch}, but the request has epoch ${identity.epoch}`,
         { producerEpoch: producer.epoch },
       )
-    const cached =
-      target === 'command' ? undefined : this.lane(producer, target.topicId, target.partition)
-    const lane = cached?.lane ?? producer.commands
-    if (lane.epoch < identity.epoch) {
-      lane.epoch = identity.epoch
-      lane.next = 0
-      lane.decisions = []
-    }
+    const lane =
+      target === 'command'
+        ? producer.commands
+        : this.lanes.get(producer.id, producer.epoch, target.topicId, target.partition)
+    if (lane.epoch < identity.epoch) lane.reset(identity.epoch)
     if (identity.sequence !== lane.next) {
-      const recorded = lane.decisions.find(
-        d => d.sequence === identity.sequence && d.count === count,
-      )
-      if (recorded !== undefined)
-        return recorded.decision.ok ? { ...recorded.decision, duplicate: true } : recorded.decision
+      const recorded = lane.find(identity.sequence, count)
+      if (recorded !== undefined) return recorded.ok ? { ...recorded, duplicate: true } : recorded
       return rejectedUnstored(
         'OUT_OF_ORDER_SEQUENCE',
         `sequence ${identity.sequence} is neither the next one nor a recent duplicate`,
@@ -229,10 +194,9 @@ export class Producers {
     const decision = decide()
     if (!decision.ok && !decision.decided) return decision
     lane.next = (lane.next + count) % sequenceModulus
-    lane.decisions.push({ sequence: identity.sequence, count, decision })
-    if (lane.decisions.length > decisionsPerLane) lane.decisions.shift()
+    lane.record(identity.sequence, count, decision)
     this.touch(producer, logTime)
-    if (cached !== undefined) this.dirtyLanes.add(cached)
+    if (target !== 'command') this.lanes.markDirty(lane)
     return decision
   }
 
@@ -256,9 +220,8 @@ export class Producers {
         producerId: id,
       })
     const producer = this.producers.get(id) ?? this.insert(id, epoch, logTime)
-    const cached = this.lane(producer, target.topicId, target.partition)
-    const { lane } = cached
-    const isNew = lane.decisions.length === 0 && lane.next === 0
+    const lane = this.lanes.get(id, producer.epoch, target.topicId, target.partition)
+    const isNew = lane.size === 0 && lane.next === 0
     const isNamed = producer.transactionalId !== undefined
     const current = isNamed ? producer.epoch : isNew ? epoch : lane.epoch
     if (epoch < current || (isNamed && epoch > current))
@@ -270,10 +233,8 @@ export class Producers {
     const isNewEpoch = epoch > lane.epoch
     const expected = isNewEpoch ? 0 : lane.next
     if (!isNew && sequence !== expected) {
-      const recorded = isNewEpoch
-        ? undefined
-        : lane.decisions.find(d => d.sequence === sequence && d.count === count)
-      if (recorded?.decision.ok === true) return { ...recorded.decision, duplicate: true }
+      const recorded = isNewEpoch ? undefined : lane.find(sequence, count)
+      if (recorded?.ok === true) return { ...recorded, duplicate: true }
       return rejectedUnstored(
         'OUT_OF_ORDER_SEQUENCE',
         `sequence ${sequence} is neither the next one nor a recent duplicate`,
@@ -282,31 +243,27 @@ export class Producers {
     }
     const decision = decide()
     if (!decision.ok) return { ...decision, decided: false }
-    lane.decisions = isNewEpoch ? [] : lane.decisions
+    if (isNewEpoch) lane.reset(epoch)
     lane.epoch = epoch
     lane.next = (sequence + count) % sequenceModulus
-    lane.decisions.push({ sequence, count, decision })
-    if (lane.decisions.length > decisionsPerLane) lane.decisions.shift()
+    lane.record(sequence, count, decision)
     producer.epoch = Math.max(producer.epoch, epoch)
     this.touch(producer, logTime)
-    this.dirtyLanes.add(cached)
+    this.lanes.markDirty(lane)
     return decision
   }
 
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
+  /** `isCompact` selects the form of lanes: true from `compactStateLevel` on. */
+  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<() => void> {
     for (const deletion of this.deletions) ops.push(deletion)
     this.deletions = []
     for (const producer of this.dirtyProducers) {
-      ops.push({ type: 'put', key: producerKey(producer.id), value: encodeProducer(producer) })
+      const value = encodeProducer(producer, isCompact)
+      ops.push({ type: 'put', key: producerKey(producer.id), value })
       yield
     }
     this.dirtyProducers.clear()
-    for (const { lane, key } of this.dirtyLanes) {
-      ops.push({ type: 'put', key, value: packFrame(encodeLane(lane)) })
-      yield
-    }
-    this.dirtyLanes.clear()
-    return () => this.evictLanes()
+    return yield* this.lanes.takeChanges(ops, isCompact)
   }
 
   private insert(
@@ -322,7 +279,7 @@ export class Producers {
       id,
       epoch,
       lastSeen: logTime,
-      commands: { epoch, next: 0, decisions: [] },
+      commands: new Lane(id, epoch),
       ...(transactionalId === undefined ? {} : { transactionalId }),
       ...(owner === undefined ? {} : { owner }),
     }
@@ -364,65 +321,16 @@ export class Producers {
     else owned.named--
     if (owned.named === 0 && owned.unnamed.size === 0) this.byOwner.delete(owner)
   }
-
-  private lane(producer: Producer, topicId: number, partition: number): CachedLane {
-    const name = `${producer.id}/${topicId}/${partition}`
-    const known = this.lanes.get(name)
-    if (known !== undefined) return known
-    const key = laneKey(producer.id, topicId, partition)
-    const value = this.store.get(key)
-    const lane =
-      value === undefined
-        ? { epoch: producer.epoch, next: 0, decisions: [] }
-        : decodeLane(unpackTrusted(value))
-    const cached = { lane, key }
-    this.lanes.set(name, cached)
-    return cached
-  }
-
-  /** Evicts stored lanes from the cache, oldest first. */
-  private evictLanes(): void {
-    let excess = this.lanes.size - cleanLanesMax
-    if (excess <= 0) return
-    for (const [name, cached] of this.lanes) {
-      if (excess <= 0) return
-      if (this.dirtyLanes.has(cached)) continue
-      this.lanes.delete(name)
-      excess--
-    }
-  }
 }
 
-interface Row {
-  readonly [key: string]: unknown
-}
-
-function encodeProducer(producer: Producer): Uint8Array {
+function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {
   const { id, epoch, lastSeen, commands, transactionalId: x, owner: o } = producer
   return packFrame({
     id,
     e: epoch,
     s: lastSeen,
-    l: encodeLane(commands),
+    l: isCompact ? packLane(commands) : legacyLane(commands),
     ...(x === undefined ? {} : { x }),
     ...(o === undefined ? {} : { o }),
   })
-}
-
-/** Decisions are stored as JSON strings. */
-function encodeLane(lane: Lane): { [key: string]: unknown } {
-  return {
-    e: lane.epoch,
-    n: lane.next,
-    d: lane.decisions.map(d => [d.sequence, d.count, JSON.stringify(d.decision)]),
-  }
-}
-
-function decodeLane(row: Row): Lane {
-  const decisions = (row.d as [number, number, string][]).map(([sequence, count, decision]) => ({
-    sequence,
-    count,
-    decision: JSON.parse(decision) as Decision,
-  }))
-  return { epoch: row.e as number, next: row.n as number, decisions }
 }

@@ -17,7 +17,13 @@ import {
   type Rejection,
   wrongGroupKind,
 } from './decisions.ts'
-import { baseLevel, errorDetailsLevel, featureLevel, integrityLevel } from './feature-level.ts'
+import {
+  baseLevel,
+  compactStateLevel,
+  errorDetailsLevel,
+  featureLevel,
+  integrityLevel,
+} from './feature-level.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
 import type { Coordinated, GroupCommand } from './groups/commands.ts'
 import { GroupMachine } from './groups/group-machine.ts'
@@ -242,7 +248,7 @@ export class StateMachine {
   *gatherChanges(): Steps<MachineChanges> {
     const ops: StoreOp[] = []
     const topicsDone = yield* this.topics.takeChanges(ops)
-    const producersDone = yield* this.producers.takeChanges(ops)
+    const producersDone = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
     const transactionsDone = yield* this.transactions.takeChanges(ops)
     yield* this.sessions.takeChanges(ops)
     yield* this.groups.registry.takeChanges(ops)

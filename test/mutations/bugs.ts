@@ -266,14 +266,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'producers: rejections are not recorded',
     file: 'broker/state/producers.ts',
-    find: `lane.decisions.push({ sequence: identity.sequence, count, decision })`,
-    replace: `if (decision.ok) lane.decisions.push({ sequence: identity.sequence, count, decision })`,
+    find: `lane.record(identity.sequence, count, decision)`,
+    replace: `if (decision.ok) lane.record(identity.sequence, count, decision)`,
     scenario: 'broker',
   },
   {
     name: 'producers: lanes are not stored',
     file: 'broker/state/producers.ts',
-    find: `if (cached !== undefined) this.dirtyLanes.add(cached)`,
+    find: `if (target !== 'command') this.lanes.markDirty(lane)`,
     replace: ``,
     scenario: 'broker',
   },
