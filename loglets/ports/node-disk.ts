@@ -17,10 +17,18 @@ import {
   writev,
 } from 'node:fs'
 import { dirname, join } from 'node:path'
-import type { Disk, DiskFile } from './ports.ts'
+import { forEachConcurrentDrained } from '../../wire/async/map-concurrent.ts'
+import type { Disk, DiskFile, FileRange } from './ports.ts'
+import { rangeReadsMax } from './read-ranges.ts'
+import { ReadWorker } from './read-worker.ts'
 
 /** Linux takes at most this many buffers in one writev. */
 const buffersPerWriteMax = 1024
+/** Fewer ranges are not worth a message to the worker. */
+const workerRangesMin = 8
+
+/** Shared by all disks of the process. */
+const readWorker = new ReadWorker()
 
 /** A disk whose paths are relative to the directory `root`. */
 export function nodeDisk(root: string): Disk {
@@ -81,6 +89,23 @@ class NodeFile implements DiskFile {
   read(at: number, length: number): Promise<Uint8Array> {
     const buffer = Buffer.allocUnsafeSlow(length)
     return this.fill(buffer, at, 0)
+  }
+
+  async readRanges(ranges: readonly FileRange[]): Promise<Uint8Array> {
+    const bytes = ranges.reduce((sum, { length }) => sum + length, 0)
+    const cached =
+      ranges.length < workerRangesMin ? undefined : await readWorker.read(this.fd, ranges, bytes)
+    const buffer = cached === undefined ? Buffer.allocUnsafeSlow(bytes) : Buffer.from(cached.buffer)
+    const rest = ranges.slice(cached?.count ?? 0)
+    let next = bytes - rest.reduce((sum, { length }) => sum + length, 0)
+    let end = bytes
+    await forEachConcurrentDrained(rest, rangeReadsMax, async ({ at, length }) => {
+      const offset = next
+      next += length
+      const found = await this.fill(buffer.subarray(offset, next), at, 0)
+      if (found.length < length) end = Math.min(end, offset + found.length)
+    })
+    return buffer.subarray(0, end)
   }
 
   datasync(): Promise<void> {

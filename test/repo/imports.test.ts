@@ -182,6 +182,7 @@ describe('time, randomness and files', () => {
     'loglets/ports/node-clock.ts',
     'loglets/zookeeper/frames.ts',
     'loglets/etcd/grpc.ts',
+    'loglets/ports/read-worker.ts',
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',
     'loglets/s3/signature.ts',
