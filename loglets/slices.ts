@@ -1,6 +1,7 @@
 // Helpers for `readSlices`. A call may have tens of thousands of small slices, so each layer works on them in storage
 // order, where the slices of one segment, file, block or entry are a contiguous run.
 
+import { forEachConcurrentDrained } from '../wire/async/map-concurrent.ts'
 import type { Slice, SliceResult } from './contract.ts'
 import { upperBound } from './upper-bound.ts'
 
@@ -53,6 +54,33 @@ export function joinResults(runs: readonly (readonly SliceResult[])[]): readonly
   const results: SliceResult[] = []
   for (const run of runs) for (const result of run) results.push(result)
   return results
+}
+
+/** Reads consecutive runs, at most `concurrency` at a time, and joins their results. */
+export async function readRuns<T>(
+  runs: readonly T[],
+  concurrency: number,
+  read: (run: T) => Promise<readonly SliceResult[]>,
+): Promise<readonly SliceResult[]> {
+  const results: (readonly SliceResult[])[] = []
+  await forEachConcurrentDrained(runs, concurrency, async (run, i) => {
+    results[i] = await read(run)
+  })
+  return joinResults(results)
+}
+
+/** Copies the slices into one new buffer, which is much cheaper than one each. `copy` fills and returns `target`. */
+export function copySlices(
+  slices: readonly Slice[],
+  copy: (slice: Slice, target: Uint8Array) => SliceResult,
+): SliceResult[] {
+  const buffer = new ArrayBuffer(slices.reduce((sum, { length }) => sum + length, 0))
+  let offset = 0
+  return slices.map(slice => {
+    const target = new Uint8Array(buffer, offset, slice.length)
+    offset += slice.length
+    return copy(slice, target)
+  })
 }
 
 /** @throws {RangeError} unless the slice lies within an entry of `entryBytes` */

@@ -22,7 +22,7 @@ export interface BlockReaderOptions {
 }
 
 /** Larger parts speed up sequential reads but slow down small ones. */
-const partBytes = 1 << 20
+export const partBytes = 1 << 20
 const wholeBytesMax = 2 << 20
 /** Maximum number of sequential readers tracked for read-ahead. */
 const streamsMax = 32
@@ -47,9 +47,8 @@ export class ObjectRange {
     return this.copy(from, to)
   }
 
-  /** A copy of bytes `[from, to)` of the object. */
-  copy(from: number, to: number): Uint8Array {
-    const copy = new Uint8Array(to - from)
+  /** Copies bytes `[from, to)` of the object into `copy`, and returns it. */
+  copy(from: number, to: number, copy: Uint8Array = new Uint8Array(to - from)): Uint8Array {
     let { start } = this
     for (const part of this.parts) {
       const end = start + part.length

@@ -4,7 +4,6 @@
 // An entry that fails its checksum is reported as `lost`. Slices are not verified here: the broker uses them to read
 // batches, which have their own CRC.
 
-import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import {
   type GapItem,
   type GapKind,
@@ -14,7 +13,16 @@ import {
   type Slice,
   type SliceResult,
 } from '../contract.ts'
-import type { BlockReader, ObjectRange } from './block-reader.ts'
+import {
+  checkSlice,
+  copySlices,
+  joinResults,
+  positionOfSlice,
+  readRuns,
+  readSorted,
+  runEnd,
+} from '../slices.ts'
+import { type BlockReader, partBytes } from './block-reader.ts'
 import type { Blocks } from './blocks.ts'
 import { decodeTable, preambleBytes } from './format.ts'
 import type { Block } from './index-page.ts'
@@ -87,37 +95,100 @@ export async function readNext(
   return items
 }
 
-export async function readSlices(
+/** Decodes each block's entry table once, and reads each part of a block once. */
+export function readSlices(
   context: ReadContext,
   slices: readonly Slice[],
 ): Promise<readonly SliceResult[]> {
-  const results: SliceResult[] = []
-  await forEachConcurrent(slices, context.concurrency, async (slice, i) => {
-    results[i] = await readSlice(context, slice)
+  return readSorted(slices, positionOfSlice, async sorted => {
+    const runs = await splitByBlock(context, sorted)
+    const concurrency = Math.max(1, Math.floor(context.concurrency / runs.length))
+    return readRuns(runs, context.concurrency, run => readBlockSlices(context, run, concurrency))
   })
-  return results
 }
 
-async function readSlice(
+/** Splits sorted slices into runs that each lie in one block, or below the trim point. */
+async function splitByBlock(
   context: ReadContext,
-  { position: at, start, length }: Slice,
-): Promise<SliceResult> {
-  if (at < (context.markers.trim?.before ?? 0)) return { gap: 'trimmed' }
-  const opened = await openBlock(context, at)
-  if ('gap' in opened) return { gap: opened.gap }
-  const [from, to] = opened.bounds(at)
-  if (start < 0 || length < 0 || start + length > to - from)
-    throw new RangeError(
-      `bytes ${start} to ${start + length} are outside entry ${at}, which has ${to - from}`,
-    )
-  const range: ObjectRange | undefined = await context.reader.read(
-    opened.block,
-    from + start,
-    from + start + length,
-  )
-  if (range !== undefined) return range.copy(from + start, from + start + length)
-  const { gap } = await gapAt(context, at, opened.block)
-  return { gap }
+  slices: readonly Slice[],
+): Promise<readonly (readonly Slice[])[]> {
+  const runs: (readonly Slice[])[] = []
+  for (let i = 0; i < slices.length; ) {
+    const at = (slices[i] as Slice).position
+    let to = context.markers.trim?.before ?? 0
+    if (at >= to) {
+      const block = await findBlock(context, at)
+      to = block === undefined ? at + 1 : block.first + block.count
+    }
+    const run = slices.slice(i, runEnd(slices, i, to, positionOfSlice))
+    runs.push(run)
+    i += run.length
+  }
+  return runs
+}
+
+async function readBlockSlices(
+  context: ReadContext,
+  slices: readonly Slice[],
+  concurrency: number,
+): Promise<readonly SliceResult[]> {
+  const first = (slices[0] as Slice).position
+  const before = context.markers.trim?.before ?? 0
+  const opened =
+    first < before ? { gap: 'trimmed' as const, end: before } : await openBlock(context, first)
+  if ('gap' in opened) return withGap(context, slices, opened)
+  const runs: Slice[][] = []
+  let part = -1
+  for (const slice of slices) {
+    const [from, to] = opened.bounds(slice.position)
+    checkSlice(slice, to - from)
+    const previous = part
+    part = Math.floor((from + slice.start) / partBytes)
+    if (part === previous) runs.at(-1)?.push(slice)
+    else runs.push([slice])
+  }
+  return readRuns(runs, concurrency, run => readPartSlices(context, opened, run))
+}
+
+/** Reads slices that start in the same part of a block. */
+async function readPartSlices(
+  context: ReadContext,
+  opened: OpenedBlock,
+  slices: readonly Slice[],
+): Promise<readonly SliceResult[]> {
+  const offsetOf = (slice: Slice): number => opened.bounds(slice.position)[0] + slice.start
+  const first = slices[0] as Slice
+  const end = slices.reduce((max, slice) => Math.max(max, offsetOf(slice) + slice.length), 0)
+  const range = await context.reader.read(opened.block, offsetOf(first), end)
+  if (range !== undefined)
+    return copySlices(slices, (slice, target) => {
+      const from = offsetOf(slice)
+      return range.copy(from, from + slice.length, target)
+    })
+  if (slices.length === 1)
+    return [{ gap: (await gapAt(context, first.position, opened.block)).gap }]
+  // The object may only be truncated. Bisect, to return the slices before that point.
+  const head = await readPartSlices(context, opened, slices.slice(0, slices.length >>> 1))
+  const rest = slices.slice(head.length)
+  const last = head.at(-1) as SliceResult
+  const isLost = !(last instanceof Uint8Array) && last.gap === 'lost'
+  return joinResults([
+    head,
+    isLost ? rest.map(() => last) : await readPartSlices(context, opened, rest),
+  ])
+}
+
+/** The results of one block's slices, the first of which lies in a gap. A trim may end within the block. */
+async function withGap(
+  context: ReadContext,
+  slices: readonly Slice[],
+  { gap, end }: Gap,
+): Promise<readonly SliceResult[]> {
+  const results = slices.slice(0, runEnd(slices, 0, end, positionOfSlice)).map(() => ({ gap }))
+  const rest = slices.slice(results.length)
+  return rest.length === 0
+    ? results
+    : joinResults([results, await readBlockSlices(context, rest, 1)])
 }
 
 /** The first position at or after `at` whose entry no longer fits in `maxBytes`. */
@@ -128,12 +199,17 @@ function endWithinLimit({ bounds }: OpenedBlock, at: number, to: number, maxByte
   return end
 }
 
-async function openBlock(context: ReadContext, at: number): Promise<OpenedBlock | Gap> {
-  const { blocks, reader, id } = context
+/** @throws {RangeError} at or past the tail */
+async function findBlock({ blocks, id }: ReadContext, at: number): Promise<Block | undefined> {
   if (at >= blocks.tail) await blocks.catchUp()
   if (at >= blocks.tail)
     throw new RangeError(`position ${at} of loglet ${id} is not below the tail ${blocks.tail}`)
-  const block = await blocks.find(at)
+  return blocks.find(at)
+}
+
+async function openBlock(context: ReadContext, at: number): Promise<OpenedBlock | Gap> {
+  const { reader } = context
+  const block = await findBlock(context, at)
   const size = Math.min(preambleBytes(block?.count ?? 0, true), block?.bytes ?? 0)
   const preamble = block === undefined ? undefined : await reader.readTable(block, size)
   if (block === undefined || preamble === undefined) return gapAt(context, at, block)

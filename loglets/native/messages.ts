@@ -18,7 +18,7 @@
 // Every message carries `knownTail`, a lower bound on the global tail; receivers keep the maximum. `store` must be the
 // id of the server's data directory, or it responds with UNKNOWN_LOGLET, which does not count toward any quorum.
 
-import type { Entry, GapKind, LogItem, SliceResult } from '../contract.ts'
+import type { Entry, GapKind, LogItem, Slice, SliceResult } from '../contract.ts'
 import { position } from '../contract.ts'
 import type { Message, MessageValue } from '../ports/net.ts'
 
@@ -158,12 +158,16 @@ export function slicesMessage(results: readonly SliceResult[]): readonly Message
   return results.map(result => (result instanceof Uint8Array ? result : result.gap))
 }
 
-/** @throws {NativeError} */
-export function parseSlices(values: readonly MessageValue[]): SliceResult[] {
-  return values.map(value => {
-    if (value instanceof Uint8Array) return value
+/** Validates that each slice has the requested length. @throws {NativeError} */
+export function parseSlices(
+  values: readonly MessageValue[],
+  requested: readonly Slice[],
+): SliceResult[] {
+  return values.map((value, i) => {
+    if (value instanceof Uint8Array && value.length === requested[i]?.length) return value
     const gap = gapKinds.find(k => k === value)
-    if (gap === undefined) throw new NativeError('INVALID_REPLY', 'a slice has no kind')
+    if (gap === undefined)
+      throw new NativeError('INVALID_REPLY', 'a slice is neither a gap nor of the requested length')
     return { gap }
   })
 }

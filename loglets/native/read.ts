@@ -11,11 +11,15 @@ import {
   type SliceResult,
 } from '../contract.ts'
 import { RemoteError } from '../ports/net.ts'
+import { positionOfSlice, readRuns, readSorted } from '../slices.ts'
 import { listField, nativeErrors, parseItems, parseSlices, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
 import { callServer, type LogletContext, noQuorumError } from './quorum.ts'
+import { planRequests, splitRanges } from './slice-requests.ts'
 
 const readTimeoutMs = 5000
+/** For one call of `readSlices`. */
+const requestsInFlightMax = 4
 
 /** See the contract's `readNext`. @throws {LogletUnavailableError} if no server that has the position responds */
 export async function readNext(
@@ -47,22 +51,37 @@ export async function readNext(
 }
 
 /** See the contract's `readSlices`. */
-export async function readSlices(
+export function readSlices(
   context: LogletContext,
+  slices: readonly Slice[],
+  signal?: AbortSignal,
+): Promise<readonly SliceResult[]> {
+  return readSorted(slices, positionOfSlice, sorted => {
+    const servers = [...localFirst(context)]
+    return readRuns(planRequests(sorted), requestsInFlightMax, async ranges =>
+      splitRanges(ranges, await requestSlices(context, servers, ranges, signal)),
+    )
+  })
+}
+
+/** Tries the servers in order. One that fails moves to the end, so that later requests do not wait for it again. */
+async function requestSlices(
+  context: LogletContext,
+  servers: LogServerId[],
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
   const results: SliceResult[] = slices.map(() => ({ gap: 'lost' }))
   let missing = slices.map((_, i) => i)
   const failures: string[] = []
-  for (const server of localFirst(context)) {
+  for (const server of servers.slice()) {
     if (missing.length === 0) break
     try {
       const requested = missing.map(i => slices[i] as Slice)
       const fields = { slices: requested.map(s => [s.position, s.start, s.length]) }
       const options = { timeoutMs: readTimeoutMs, signal }
       const reply = await callServer(context, server, verbs.slices, fields, options)
-      const found = parseSlices(listField(reply, 'slices'))
+      const found = parseSlices(listField(reply, 'slices'), requested)
       missing.forEach((i, n) => {
         results[i] = found[n] ?? { gap: 'lost' }
       })
@@ -71,6 +90,7 @@ export async function readSlices(
       throwIfAborted(context, signal)
       if (error instanceof RemoteError && error.code === nativeErrors.outOfRange)
         throw new RangeError(error.message)
+      servers.push(...servers.splice(servers.indexOf(server), 1))
       if (!isUnknownLoglet(error)) failures.push(`${server.node}: ${(error as Error).message}`)
     }
   }

@@ -13,13 +13,8 @@ import {
   type Slice,
   type SliceResult,
 } from '../contract.ts'
-import {
-  type AppendId,
-  appendIdOfEntry,
-  decodeEntry,
-  partCount,
-  type StoredEntry,
-} from './layout.ts'
+import { checkSlice, copySlices, positionOfSlice, readRuns, readSorted } from '../slices.ts'
+import { type AppendId, appendIdOfEntry, decodeEntry, type StoredEntry } from './layout.ts'
 import type { LogletStore } from './store.ts'
 
 const concurrentReadsMax = 64
@@ -56,7 +51,7 @@ export class EntryReader {
       for (const each of found) {
         const length = 'gap' in each ? 0 : each.stored.length
         if (items.length > 0 && bytes + length > maxBytes) return items
-        const whole = 'gap' in each ? each : await this.readRange(at, each, 0, length)
+        const whole = 'gap' in each ? each : await this.readWhole(at, each)
         if (whole instanceof Uint8Array) {
           items.push({ kind: 'entry', position: position(at), bytes: detach(whole) })
           this.expectedBytes += (length - this.expectedBytes) * smoothingFactor
@@ -70,37 +65,22 @@ export class EntryReader {
     return items
   }
 
-  async readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
-    const results: SliceResult[] = []
-    const slicesByPosition = new Map<number, number[]>()
-    slices.forEach(({ position: at }, i) => {
-      const others = slicesByPosition.get(at)
-      if (others === undefined) slicesByPosition.set(at, [i])
-      else others.push(i)
-    })
-    // Group by entry, so that each is read once and released after its slices are copied.
-    await Promise.all(
-      [...slicesByPosition].map(async ([at, group]) => {
+  /** Reads each node once. */
+  readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
+    return readSorted(slices, positionOfSlice, sorted => {
+      const runs: Slice[][] = []
+      for (const slice of sorted) {
+        const run = runs.at(-1)
+        if (run?.[0]?.position === slice.position) run.push(slice)
+        else runs.push([slice])
+      }
+      return readRuns(runs, concurrentReadsMax, async run => {
+        const at = (run[0] as Slice).position
         const found: EntryNode | Gap =
           at < this.store.trimmed ? { gap: 'trimmed' } : await this.readEntryNode(at)
-        for (const i of group) results[i] = await this.readSlice(slices[i] as Slice, found)
-      }),
-    )
-    return results
-  }
-
-  private async readSlice(
-    { position: at, start, length }: Slice,
-    found: EntryNode | Gap,
-  ): Promise<SliceResult> {
-    if ('gap' in found) return found
-    const end = start + length
-    if (start < 0 || length < 0 || end > found.stored.length)
-      throw new RangeError(
-        `bytes ${start} to ${end} are outside entry ${at}, which has ${found.stored.length}`,
-      )
-    const bytes = await this.readRange(at, found, start, end)
-    return bytes instanceof Uint8Array && found.stored.bytes !== undefined ? bytes.slice() : bytes
+        return 'gap' in found ? run.map(() => found) : this.readEntrySlices(at, found, run)
+      })
+    })
   }
 
   /** Reads the node of an entry. */
@@ -111,34 +91,47 @@ export class EntryReader {
     return stored === undefined ? { gap: 'lost' } : { stored, data }
   }
 
-  /** Reads bytes `[start, end)` of an entry, fetching only the parts that are needed. */
-  private async readRange(
+  private async readWhole(at: number, node: EntryNode): Promise<SliceResult> {
+    const whole = { position: position(at), start: 0, length: node.stored.length }
+    return node.stored.bytes ?? ((await this.readEntrySlices(at, node, [whole]))[0] as SliceResult)
+  }
+
+  /** Copies slices of one entry. Of a large entry, it fetches only the parts that they need. */
+  private async readEntrySlices(
     at: number,
     { stored, data }: EntryNode,
-    start: number,
-    end: number,
-  ): Promise<Uint8Array | Gap> {
-    if (stored.bytes !== undefined) return stored.bytes.subarray(start, end)
-    const { layout } = this.store
+    slices: readonly Slice[],
+  ): Promise<readonly SliceResult[]> {
+    for (const slice of slices) checkSlice(slice, stored.length)
+    if (stored.bytes !== undefined) {
+      const { bytes } = stored
+      return copySlices(slices, ({ start, length }, target) => {
+        target.set(bytes.subarray(start, start + length))
+        return target
+      })
+    }
     const author = appendIdOfEntry(data) as AppendId
     const size = stored.partBytes
-    const bytes = new Uint8Array(end - start)
-    const last = Math.min(Math.ceil(end / size), partCount(stored))
-    const parts: Promise<Gap | undefined>[] = []
-    for (let i = Math.floor(start / size); i < last; i++)
-      parts.push(
-        this.readNode(at, layout.part(author, i)).then(part => {
-          if (!(part instanceof Uint8Array)) return part
-          const from = i * size
-          bytes.set(part.subarray(Math.max(0, start - from), end - from), Math.max(0, from - start))
-          return undefined
-        }),
-      )
-    const gap = (await Promise.all(parts)).find(each => each !== undefined)
-    if (gap !== undefined) return gap
-    // A slice cannot be verified here. The broker uses slices to read batches, which have their own CRC.
-    const isChecked = stored.crc !== undefined && bytes.length === stored.length
-    return isChecked && crc32(bytes) !== stored.crc ? { gap: 'lost' } : bytes
+    const needed = new Set<number>()
+    for (const { start, length } of slices)
+      for (let i = Math.floor(start / size); i * size < start + length; i++) needed.add(i)
+    const parts = new Map<number, Uint8Array | Gap>()
+    await Promise.all(
+      [...needed].map(async i =>
+        parts.set(i, await this.readNode(at, this.store.layout.part(author, i))),
+      ),
+    )
+    return copySlices(slices, ({ start, length }, target) => {
+      const end = start + length
+      for (let from = start - (start % size); from < end; from += size) {
+        const part = parts.get(from / size) as Uint8Array | Gap
+        if (!(part instanceof Uint8Array)) return part
+        target.set(part.subarray(Math.max(0, start - from), end - from), Math.max(0, from - start))
+      }
+      // A slice cannot be verified here. The broker uses slices to read batches, which have their own CRC.
+      const isChecked = stored.crc !== undefined && length === stored.length
+      return isChecked && crc32(target) !== stored.crc ? { gap: 'lost' } : target
+    })
   }
 
   /** Reads one node of the entry at position `at`. */

@@ -142,6 +142,46 @@ it('reads a small slice of a large block without the rest', async () => {
   expect(store.bytesRead).toBeLessThanOrEqual(2 << 20)
 })
 
+it('reads each part of a block once, however many slices lie in it', async () => {
+  const first = await create()
+  await Promise.all(
+    Array.from({ length: 16 }, (_, n) => first.append([new Uint8Array(1 << 18).fill(n)])),
+  )
+  await first.close()
+  const second = await open()
+  await second.checkTail()
+  store.bytesRead = 0
+  store.requests = []
+  const slices = Array.from({ length: 8000 }, (_, i) => ({
+    position: position(i % 16),
+    start: i * 32,
+    length: 280,
+  }))
+  const results = await second.readSlices(slices)
+  expect(results.map(bytes => (bytes as Uint8Array)[279])).toEqual(
+    slices.map(slice => slice.position),
+  )
+  expect(store.bytesRead).toBeLessThan((4 << 20) + 1000)
+  expect(store.requests.length).toBeLessThan(10)
+})
+
+it('returns the slices before the end of a truncated block', async () => {
+  const first = await create()
+  await first.append([new Uint8Array(10_000)])
+  await first.close()
+  const second = await open()
+  const get = store.get.bind(store)
+  store.get = async (key, range) => (await get(key, range))?.subarray(0, 7500)
+  const slices = Array.from({ length: 10 }, (_, i) => ({
+    position: position(0),
+    start: i * 1000,
+    length: 1000,
+  }))
+  const results = await second.readSlices(slices)
+  expect(results.slice(0, 7)).toEqual(slices.slice(0, 7).map(() => new Uint8Array(1000)))
+  expect(results.slice(7)).toEqual(slices.slice(7).map(() => ({ gap: 'lost' })))
+})
+
 it('deletes trimmed blocks, and resumes a deletion that another process started', async () => {
   const first = await create()
   for (let n = 0; n < 20; n++) await first.append([Uint8Array.of(n, 1)])

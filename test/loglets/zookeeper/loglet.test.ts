@@ -87,6 +87,30 @@ describe('a zookeeper loglet', () => {
       expect(ensemble.requests - read).toBe(2)
     }))
 
+  it('reads each node once, however many slices lie in it', () =>
+    inWorld(4, async ({ ensemble, provider }) => {
+      const loglet = await provider().create(id, params)
+      await Promise.all([
+        loglet.append(entryOf('small', 60_000)),
+        loglet.append(entryOf('large', 600_000)),
+      ])
+      const slices = [1, 0].flatMap(at =>
+        Array.from({ length: 1000 }, (_, i) => ({
+          position: position(at),
+          start: i * (at ? 600 : 60),
+          length: 12,
+        })),
+      )
+      const before = ensemble.requests
+      await namesOf(loglet, 0, 2)
+      const nodes = ensemble.requests - before
+      const texts = (await loglet.readSlices(slices)).map(bytes =>
+        Buffer.from(bytes as Uint8Array).toString(),
+      )
+      expect(texts).toEqual(slices.map(slice => (slice.position ? 'large large ' : 'small small ')))
+      expect(ensemble.requests - before).toBe(2 * nodes)
+    }))
+
   it('deletes trimmed entries, and resumes after its process has exited', () =>
     inWorld(5, async ({ ensemble, clock, provider }) => {
       const loglet = await provider().create(id, params)
