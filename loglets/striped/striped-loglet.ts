@@ -29,10 +29,11 @@ import {
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { TailWatch } from '../tail-watch.ts'
-import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
+import { dataFrame, fillerFrame } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { PendingAcks } from './pending-acks.ts'
-import { firstOpenStripe, globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
+import { readStripedSlices } from './read-slices.ts'
+import { firstOpenStripe, globalOf, localBelow, openTail } from './stripe-map.ts'
 
 export interface StripedPorts {
   readonly clock: Pick<Clock, 'sleep'>
@@ -156,26 +157,8 @@ export class StripedLoglet implements Loglet {
     return items
   }
 
-  async readSlices(
-    slices: readonly Slice[],
-    signal?: AbortSignal,
-  ): Promise<readonly SliceResult[]> {
-    const count = this.stripes.length
-    const groups = this.stripes.map((): Slice[] => [])
-    for (const { position: at, start, length } of slices) {
-      const group = groups[stripeOf(at, count)]
-      if (group === undefined || start < 0 || length < 0)
-        throw new RangeError(`invalid slice: position ${at}, start ${start}, length ${length}`)
-      group.push({ position: position(localOf(at, count)), start: start + prefixBytes, length })
-    }
-    const found = await Promise.all(
-      this.stripes.map((loglet, i) => readStripe(loglet, groups[i] as Slice[], signal)),
-    )
-    const taken = groups.map(() => 0)
-    return slices.map(slice => {
-      const stripe = stripeOf(slice.position, count)
-      return found[stripe]?.[(taken[stripe] as number)++] as SliceResult
-    })
+  readSlices(slices: readonly Slice[], signal?: AbortSignal): Promise<readonly SliceResult[]> {
+    return readStripedSlices(this.stripes, slices, signal)
   }
 
   async sync(): Promise<void> {
@@ -430,36 +413,6 @@ export class StripedLoglet implements Loglet {
   private throwIfClosed(): void {
     if (this.closed !== undefined) throw closedError('unknown')
   }
-}
-
-/** A filler has no bytes, so a slice that seems out of range may be a gap. @throws {RangeError} */
-async function readStripe(
-  loglet: Loglet,
-  slices: readonly Slice[],
-  signal?: AbortSignal,
-): Promise<readonly SliceResult[]> {
-  if (slices.length === 0) return []
-  try {
-    return await loglet.readSlices(slices, signal)
-  } catch (error) {
-    if (!(error instanceof RangeError)) throw error
-  }
-  const positions = [...new Set(slices.map(slice => slice.position))]
-  const prefixes = await loglet.readSlices(
-    positions.map(at => ({ position: at, start: 0, length: prefixBytes })),
-    signal,
-  )
-  const isFiller = (prefix: SliceResult | undefined): boolean =>
-    prefix instanceof Uint8Array && frameKind(prefix) === 'filler'
-  const fillers = new Set(positions.filter((_, i) => isFiller(prefixes[i])))
-  const found = await loglet.readSlices(
-    slices.filter(slice => !fillers.has(slice.position)),
-    signal,
-  )
-  let next = 0
-  return slices.map(slice =>
-    fillers.has(slice.position) ? { gap: 'filler' } : (found[next++] as SliceResult),
-  )
 }
 
 /** An unavailable stripe can be sealed and read later, so its tail is treated as unknown. Rethrows other errors. */

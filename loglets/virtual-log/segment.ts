@@ -112,6 +112,7 @@ export class SegmentReader {
     return segment.holes === undefined ? converted : applyHoles(converted, segment.holes)
   }
 
+  /** The slices must be in the segment. */
   async readSlices(
     slices: readonly LsnSlice[],
     signal?: AbortSignal,
@@ -123,7 +124,7 @@ export class SegmentReader {
     const read = (requested: readonly LsnSlice[]): Promise<readonly SliceResult[]> =>
       loglet.readSlices(
         requested.map(s => ({
-          position: this.toPosition(s.lsn),
+          position: position(s.lsn - segment.start),
           start: s.start,
           length: s.length,
         })),
