@@ -6,6 +6,7 @@
 // device, where concurrent reads are faster. The caller reads the remaining ranges, and gets any error from those.
 
 import { Worker } from 'node:worker_threads'
+import { nodeClock } from './node-clock.ts'
 import type { FileRange } from './ports.ts'
 
 export interface PartialRead {
@@ -60,14 +61,14 @@ export class ReadWorker {
   ): Promise<PartialRead | undefined> {
     const worker = this.started()
     if (worker === undefined) return undefined
-    if (this.pending.length === 0) this.lastProgressMs = performance.now()
-    else if (performance.now() - this.lastProgressMs > stallMs) return undefined
+    if (this.pending.length === 0) this.lastProgressMs = nodeClock.now()
+    else if (nodeClock.now() - this.lastProgressMs > stallMs) return undefined
     const packed = new Float64Array(2 * ranges.length)
     ranges.forEach(({ at, length }, i) => {
       packed[2 * i] = at
       packed[2 * i + 1] = length
     })
-    worker.postMessage({ fd, ranges: packed, bytes })
+    worker.postMessage({ fd, ranges: packed, bytes }, [])
     worker.ref()
     return new Promise(resolve => this.pending.push(resolve))
   }
@@ -78,7 +79,7 @@ export class ReadWorker {
       // Without the process's flags and NODE_OPTIONS, which may preload modules.
       const worker = new Worker(source, { eval: true, execArgv: [], env: {} })
       worker.on('message', (read: PartialRead) => {
-        this.lastProgressMs = performance.now()
+        this.lastProgressMs = nodeClock.now()
         this.pending.shift()?.(read)
         if (this.pending.length === 0) worker.unref()
       })
