@@ -8,7 +8,6 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { checkStored, verifyStored } from '../batches/stored-batch.ts'
 import type { IndexEntry } from '../state/topics.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
-import { isRemoteAt } from './remote-gaps.ts'
 
 /** Why a batch cannot be read. */
 export interface MissingBatch {
@@ -66,27 +65,43 @@ export async function readBatches(
 ): Promise<readonly FoundBatch[]> {
   const slices = entries.map(e => ({ lsn: e.lsn as Lsn, start: e.start, length: e.length }))
   const results = await readWithRefresh(log, () => log.readSlices(slices))
-  const corrupt = new Set<Lsn>()
+  /** The indexes of the batches that failed their CRC, by LSN. */
+  const corrupt = new Map<Lsn, number[]>()
   const batches = entries.map((entry, i) => {
     const slice = results[i]
     if (!(slice instanceof Uint8Array)) {
       const gap = slice?.gap
       return { trimmed: gap === 'trimmed', detail: `bytes are ${gap ?? 'missing'}` }
     }
-    try {
-      if (willBeStored) checkStored(slice, { bytesMax: Number.MAX_SAFE_INTEGER })
-      else verifyStored(slice)
-      return slice
-    } catch (error) {
-      corrupt.add(entry.lsn as Lsn)
-      return {
-        trimmed: false,
-        detail: `batch at byte ${entry.start}: ${(error as Error).message}`,
-      }
-    }
+    const batch = verified(slice, entry, willBeStored)
+    if (batch === slice) return batch
+    const indexes = corrupt.get(entry.lsn as Lsn) ?? []
+    indexes.push(i)
+    corrupt.set(entry.lsn as Lsn, indexes)
+    return batch
   })
-  // Remote storage is cached. Reading the whole entry verifies it and evicts a corrupt copy from the caches.
-  for (const at of corrupt)
-    if (isRemoteAt(log.chain, at)) await log.readNext(at, (at + 1) as Lsn, 1)
+  // Loglets verify only whole entries. Reading one finds an intact replica, and evicts a corrupt copy from the caches.
+  for (const [at, indexes] of corrupt) {
+    const [item] = await log.readNext(at, (at + 1) as Lsn, 1)
+    if (item?.kind !== 'entry') continue
+    for (const i of indexes) {
+      const entry = entries[i] as Location
+      batches[i] = verified(
+        item.bytes.subarray(entry.start, entry.start + entry.length),
+        entry,
+        willBeStored,
+      )
+    }
+  }
   return batches
+}
+
+function verified(batch: Uint8Array, { start }: Location, willBeStored: boolean): FoundBatch {
+  try {
+    if (willBeStored) checkStored(batch, { bytesMax: Number.MAX_SAFE_INTEGER })
+    else verifyStored(batch)
+    return batch
+  } catch (error) {
+    return { trimmed: false, detail: `batch at byte ${start}: ${(error as Error).message}` }
+  }
 }
