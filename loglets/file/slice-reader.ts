@@ -60,7 +60,7 @@ function groupsOf(source: SegmentSource, slices: readonly Slice[]): readonly Gro
     let bytes = 0
     for (; i < slices.length && i - from < groupSlicesMax; i++) {
       const { position, length } = slices[i] as Slice
-      // A search may read its whole range, so a group must not end inside it.
+      // A search may read its whole range, so the slices in it stay together, even past the byte limit.
       if (search !== undefined && position < search.endPosition) search.request(position, length)
       else if (bytes >= groupBytesMax) break
       else if (position === known || source.index.entries.get(position) !== undefined)
