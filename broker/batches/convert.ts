@@ -1,31 +1,49 @@
 // Converts batches between the native (Logloom) format and Kafka's, for consumers that support only one of them.
 // Records and offsets are preserved. Producer fields are dropped, since consumers do not need them.
 
-import { promisify } from 'node:util'
-import { gzip } from 'node:zlib'
-import {
-  type BatchProducer,
-  type BatchRecord,
-  compressBatch,
-  supportedCodecs,
-} from '../../wire/batches/batch.ts'
+import { compress } from '#platform'
+import { type BatchProducer, type BatchRecord, compressBatch } from '../../wire/batches/batch.ts'
 import { corrupt } from '../../wire/batches/batch-body.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
-import { at, attribute, kafkaCodecs, kafkaHeaderBytes } from '../../wire/kafka/kafka-batch.ts'
+import {
+  at,
+  attribute,
+  type KafkaCodec,
+  kafkaCodecs,
+  kafkaHeaderBytes,
+} from '../../wire/kafka/kafka-batch.ts'
 import { crc32c } from './crc32c.ts'
 import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
 
-const gzipped = promisify(gzip) as (bytes: Uint8Array) => Promise<Uint8Array>
+/** Smaller bodies are sent uncompressed, because a call to zlib costs about 0.1 ms whatever the size. */
+const gzipBytesMin = 2 << 10
+/** Larger bodies get the default level, so that they stay within the message size limits of clients. */
+const fastGzipBytesMax = 4 << 20
 
-/** Converts a Kafka batch. Compressed input becomes gzip, which all consumers support. @throws BATCH_CORRUPT */
-export function toNative(stored: Uint8Array): Promise<Uint8Array> {
-  return rebuild(stored)
+/**
+ * The gzip level for a converted body, or undefined to send it uncompressed. A producer's choice to compress is kept
+ * for the sake of slow links, with gzip because all consumers support it. Level 1 takes half the time of the default
+ * level, for up to 15% more bytes.
+ */
+function gzipLevel(original: KafkaCodec, bodyBytes: number): number | undefined {
+  if (original === 'none' || bodyBytes < gzipBytesMin) return undefined
+  return bodyBytes <= fastGzipBytesMax ? 1 : 6
+}
+
+/** Converts a Kafka batch. @throws BATCH_CORRUPT */
+export async function toNative(stored: Uint8Array): Promise<Uint8Array> {
+  const { codec } = readStoredHeader(stored)
+  const batch = await rebuild(stored)
+  const level = gzipLevel(codec, batch.length)
+  if (level !== undefined) return compressBatch(batch, 'gzip', level)
+  // The builder's buffer is much larger than a small batch, and the converter's cache counts only the batch.
+  return batch.length < gzipBytesMin ? batch.slice() : batch
 }
 
 /**
- * Builds a native batch from the records whose offset deltas are in `kept` (default: all), preserving their offsets. At
- * least one record MUST remain.
+ * Builds an uncompressed native batch from the records whose offset deltas are in `kept` (default: all), preserving
+ * their offsets. At least one record MUST remain.
  * @throws BATCH_CORRUPT, UNSUPPORTED_CODEC
  */
 export async function rebuild(
@@ -33,7 +51,7 @@ export async function rebuild(
   kept?: ReadonlySet<number>,
   producer?: BatchProducer,
 ): Promise<Uint8Array> {
-  const { baseTimestamp, codec, count, kafka, span } = readStoredHeader(stored)
+  const { baseTimestamp, count, span } = readStoredHeader(stored)
   const isSparse = kept !== undefined || span !== count
   const build = async (from: number): Promise<Uint8Array | undefined> => {
     const builder = new BatchBuilder({
@@ -52,13 +70,11 @@ export async function rebuild(
     return isOlder ? undefined : builder.build(producer, isSparse ? span : undefined)
   }
   // Some Kafka clients send records with timestamps before the base timestamp.
-  const batch =
+  return (
     (await build(baseTimestamp)) ??
     (await build(0)) ??
     corrupt('none of its records can be converted')
-  // Some consumers of Kafka batches support only gzip.
-  const nativeCodec = kafka === undefined ? supportedCodecs.find(each => each === codec) : undefined
-  return compressBatch(batch, codec === 'none' ? 'none' : (nativeCodec ?? 'gzip'))
+  )
 }
 
 /** Converts a native batch to a Kafka batch with base offset 0. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
@@ -74,9 +90,9 @@ export async function toKafka(stored: Uint8Array): Promise<Uint8Array> {
     },
   })
   const plain = writer.done()
-  const isCompressed = codec !== 'none'
-  return kafkaBatch(isCompressed ? await gzipped(plain) : plain, {
-    attributes: isCompressed ? kafkaCodecs.indexOf('gzip') : 0,
+  const level = gzipLevel(codec, plain.length)
+  return kafkaBatch(level === undefined ? plain : await compress('gzip', plain, level), {
+    attributes: kafkaCodecs.indexOf(level === undefined ? 'none' : 'gzip'),
     span,
     count,
     baseTimestamp,

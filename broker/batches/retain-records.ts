@@ -3,6 +3,7 @@
 // negative timestamps and a timestamp type.
 
 import { compress } from '#platform'
+import { codecOf, compressBatch } from '../../wire/batches/batch.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
@@ -18,11 +19,15 @@ import { withDecompressed } from './decompress.ts'
 import { readStoredHeader, setMaxTimestamp, storedHeaderBytes } from './stored-batch.ts'
 
 /** Keeps only the offset deltas in `kept`, which MUST match a record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
-export function retainRecords(stored: Uint8Array, kept: ReadonlySet<number>): Promise<Uint8Array> {
+export async function retainRecords(
+  stored: Uint8Array,
+  kept: ReadonlySet<number>,
+): Promise<Uint8Array> {
   const header = readStoredHeader(stored)
   if (header.kafka !== undefined) return retainKafkaRecords(stored, header, kept)
   const { baseSequence, producerEpoch, producerId } = header
-  return rebuild(stored, kept, { producerId, producerEpoch, baseSequence })
+  const batch = await rebuild(stored, kept, { producerId, producerEpoch, baseSequence })
+  return compressBatch(batch, codecOf(stored))
 }
 
 async function retainKafkaRecords(

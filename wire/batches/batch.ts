@@ -113,11 +113,18 @@ export function stampProducer(batch: Uint8Array, producer: BatchProducer): void 
   view.setUint32(4, combineCrc(change, view.getUint32(4), batch.length - batchHeaderBytes))
 }
 
-/** Compresses a batch, preserving its records and producer fields. Returns the input if compression saves nothing. */
-export async function compressBatch(batch: Uint8Array, codec: Codec): Promise<Uint8Array> {
+/**
+ * Compresses a batch, preserving its records and producer fields. Returns the input if compression saves nothing.
+ * `gzipLevel` applies only in Node.
+ */
+export async function compressBatch(
+  batch: Uint8Array,
+  codec: Codec,
+  gzipLevel?: number,
+): Promise<Uint8Array> {
   if (codec === 'none' || readBatchHeader(batch).codec !== 'none') return batch
   requireCodec(codec)
-  const body = await compress(codec, batch.subarray(batchHeaderBytes))
+  const body = await compress(codec, batch.subarray(batchHeaderBytes), gzipLevel)
   if (body.length >= batch.length - batchHeaderBytes) return batch
   const result = new Uint8Array(batchHeaderBytes + body.length)
   result.set(batch.subarray(0, batchHeaderBytes))

@@ -55,9 +55,13 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
   return native === undefined ? zlib.crc32(bytes, seed) : native.crc32(bytes, seed)
 }
 
-export function compress(codec: 'gzip' | 'zstd', bytes: Uint8Array): Promise<Uint8Array> {
+export function compress(
+  codec: 'gzip' | 'zstd',
+  bytes: Uint8Array,
+  gzipLevel?: number,
+): Promise<Uint8Array> {
   const run = promisify((codec === 'gzip' ? zlib.gzip : zstdCompress) as typeof zlib.gzip)
-  return run(bytes)
+  return run(bytes, gzipLevel === undefined ? {} : { level: gzipLevel })
 }
 
 /** Decompresses `bytes`; rejects if the result would exceed `bytesMax`. */
