@@ -62,6 +62,16 @@ export class VarintReader {
   }
 
   varint(): number {
+    // Most varints have one or two bytes, for which integer arithmetic suffices.
+    const first = this.bytes[this.at] ?? 128
+    const second = first < 128 ? 0 : (this.bytes[this.at + 1] ?? 128)
+    if (second >= 128) return this.longVarint()
+    this.at += first < 128 ? 1 : 2
+    const value = (first & 0x7f) | (second << 7)
+    return (value >>> 1) ^ -(value & 1)
+  }
+
+  private longVarint(): number {
     let value = 0
     for (let scale = 1; scale < 2 ** 70; scale *= 128) {
       const byte = this.bytes[this.at++] ?? this.fail('a record ends inside a varint')
@@ -75,11 +85,15 @@ export class VarintReader {
 class RecordReader {
   private readonly header: StoredHeader
   private readonly input: VarintReader
+  private readonly buffer: ArrayBufferLike
+  private readonly byteOffset: number
   private headersSeen = 0
 
   constructor(bytes: Uint8Array, header: StoredHeader) {
     this.input = new VarintReader(bytes, corrupt)
     this.header = header
+    this.buffer = bytes.buffer
+    this.byteOffset = bytes.byteOffset
   }
 
   get remaining(): number {
@@ -127,7 +141,8 @@ class RecordReader {
     const start = input.at
     input.at += length
     if (input.at > input.bytes.length) corrupt(`a field of ${length} bytes extends past the end`)
-    return input.bytes.subarray(start, input.at)
+    // Twice as fast as `subarray`, which has to look up the array's species.
+    return new Uint8Array(this.buffer, this.byteOffset + start, length)
   }
 }
 

@@ -10,7 +10,9 @@ const stepBytes = 32 << 10
 const stepPartsMax = 1024
 /** The buffer doubles up to this size. Beyond it, the full limit is allocated, since untouched pages cost nothing. */
 const grownBytesMax = 4 << 20
-/** Matches shorter than this are copied byte by byte. */
+/** Shorter literals and matches are copied byte by byte, which is faster than a call. */
+const shortCopyBytes = 32
+/** Overlapping matches shorter than this are copied byte by byte. */
 const longMatchBytes = 256
 
 export class OutputBuffer {
@@ -46,8 +48,10 @@ export class OutputBuffer {
   literal(from: Uint8Array, start: number, length: number): void {
     if (start + length > from.length) corrupt('literals extend past the end')
     this.reserve(length)
-    this.memory.set(from.subarray(start, start + length), this.at)
-    this.at += length
+    const { memory, at } = this
+    if (length >= shortCopyBytes) memory.set(from.subarray(start, start + length), at)
+    else for (let i = 0; i < length; i++) memory[at + i] = from[start + i] as number
+    this.at = at + length
   }
 
   /** Copies `length` bytes from `distance` bytes back, overlap allowed. @throws BATCH_CORRUPT, OutputLimitError */
@@ -57,7 +61,7 @@ export class OutputBuffer {
     this.reserve(length)
     const { memory, at } = this
     const from = at - distance
-    if (distance >= length) memory.copyWithin(at, from, from + length)
+    if (distance >= length && length >= shortCopyBytes) memory.copyWithin(at, from, from + length)
     else if (length < longMatchBytes)
       for (let i = 0; i < length; i++) memory[at + i] = memory[from + i] as number
     // Double the repeated part until it is long enough.
