@@ -10,6 +10,7 @@ import {
   RequestChannel,
   wireLimits,
 } from '../../wire/index.ts'
+import { kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { badPush } from './credit-window.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'
 
@@ -161,6 +162,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
     const hello = {
       protocol: protocolVersion,
       client: o.clientId,
+      kafkaCodecs,
       ...(token === undefined ? {} : { auth: { token } }),
     }
     const link = new Link(

@@ -1,10 +1,12 @@
 // The records that a queue delivers, and their extraction from a fetch response.
 
 import { decodeBatch } from '../../wire/index.ts'
+import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'
 import type { Delivered } from '../connection/validate-response.ts'
 import type { RawRecord } from '../consumer/dead-letter.ts'
+import { KafkaDecoder } from '../reader/kafka-decoder.ts'
 import type { RecordFields } from '../reader/read-record.ts'
 
 /**
@@ -39,13 +41,17 @@ export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
 /** Processes one record for {@link Queue.run}. Returning acknowledges the record, and throwing releases it. */
 export type QueueHandler<V, K> = (record: QueueRecord<V, K>) => unknown
 
-/** The records by offset. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+/** The records by offset, or undefined if the broker has to convert them. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export async function recordsIn({ topic, partition, items }: Delivered) {
   const found = new Map<number, { readonly raw: RawRecord; readonly timestamp: number }>()
+  const kafka = new KafkaDecoder()
   for (const item of items) {
     if (item['batch'] === undefined) continue
     const base = Number(item['offset'])
-    for (const record of await decodeBatch(plainBytes(item['batch'] as Uint8Array))) {
+    const batch = plainBytes(item['batch'] as Uint8Array)
+    const records = await (isKafkaBatch(batch) ? kafka.decode(batch) : decodeBatch(batch))
+    if (records === undefined) return undefined
+    for (const record of records) {
       const { offsetDelta, timestamp } = record
       const offset = (base + offsetDelta) as Offset
       const key = record.key && plainBytes(record.key)

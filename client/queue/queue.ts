@@ -26,6 +26,7 @@ import { LoopBody } from '../consumer/loop-body.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { type Decoder, decoderOf, headerText, undecodable } from '../reader/decoder.ts'
+import { notConverted } from '../reader/kafka-decoder.ts'
 import { gapOf, handleLostGap, warnLost } from '../reader/lost-records.ts'
 import type { ReadGap } from '../reader/read-options.ts'
 import { AckBatcher, type AckKind, ackOf, notHeld, rangesOf } from './ack-batcher.ts'
@@ -74,6 +75,8 @@ export class Queue<V = string, K = string> {
   readonly #closeDeadline: CloseDeadline
   /** In-flight appends that acknowledge records. */
   readonly #sending = new Set<Promise<unknown>>()
+  /** True once the broker has been asked to convert Kafka batches. */
+  #isConverted = false
 
   /** Use {@link Client.queue} instead. */
   constructor(
@@ -473,6 +476,7 @@ export class Queue<V = string, K = string> {
       maxBytes,
       maxWaitMs: pollMs,
       recordLockDurationMs,
+      ...(this.#isConverted ? { stored: false } : {}),
     }
     const response = await link.channel.request('shareFetch', fields, { timeoutMs })
     // These records have already been released.
@@ -513,6 +517,13 @@ export class Queue<V = string, K = string> {
     for (const row of rows) {
       const { topic, partition } = row
       const found = await recordsIn(row)
+      if (found === undefined) {
+        if (this.#isConverted) throw notConverted(topic, partition)
+        this.#isConverted = true
+        this.#changed.notify()
+        // This does not count as a delivery. The next fetch gets the records again.
+        return this.#releaseUnreceived()
+      }
       const lost = new Set<ReadGap>()
       for (const item of row.items)
         if (item['gap'] === 'lost') lost.add(gapOf(topic, partition, item))

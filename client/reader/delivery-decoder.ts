@@ -4,14 +4,15 @@ import {
   type BatchRecord,
   decodeBatch,
   decodeBatchSync,
-  type Frame,
   LogloomError,
   readBatchHeader,
 } from '../../wire/index.ts'
+import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
 import { asLogloomError } from '../base/failures.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Decoder, undecodable } from './decoder.ts'
+import { KafkaDecoder } from './kafka-decoder.ts'
 import { gapOf, handleLostGap } from './lost-records.ts'
 import type { Delivery } from './partition-feed.ts'
 import type { ReadGap, ReadSettings } from './read-options.ts'
@@ -20,6 +21,9 @@ import { ReadRecord, type RecordSource } from './read-record.ts'
 export class DeliveryDecoder<V, K> {
   /** The records decoded so far. They remain valid if `decode` throws. */
   readonly records: ReadRecord<V, K>[] = []
+  /** True if `decode` stopped at a Kafka batch that the broker has to convert. */
+  needsConversion = false
+  readonly #kafka = new KafkaDecoder()
   readonly #settings: ReadSettings
   readonly #decoder: Decoder
   readonly #source: RecordSource
@@ -43,11 +47,19 @@ export class DeliveryDecoder<V, K> {
       if (base >= limit) break
       const following = Number(item['next'] ?? delivery.items[i + 1]?.['offset'] ?? delivery.next)
       const to = Math.min(following, limit)
-      const found = item['gap'] === undefined ? await recordsIn(item) : undefined
-      if (found === undefined) {
+      if (item['gap'] !== undefined) {
         const offset = Math.max(base, cursor)
         this.#skip({ ...gapOf(topic, partition, item), offset, next: to }, delivery)
-      } else if (found instanceof LogloomError) {
+        cursor = Math.max(cursor, following)
+        continue
+      }
+      const batch = plainBytes(item['batch'] as Uint8Array)
+      const found = await (isKafkaBatch(batch) ? this.#kafka.decode(batch) : recordsIn(batch))
+      if (found === undefined) {
+        this.needsConversion = true
+        return cursor as Offset
+      }
+      if (found instanceof LogloomError) {
         const range = { topic, partition, offset: base, next: following }
         this.#skip({ ...range, type: 'corrupt' }, delivery, found)
       } else {
@@ -108,9 +120,8 @@ export class DeliveryDecoder<V, K> {
   }
 }
 
-/** A batch's records, or the error if it is corrupt. @throws UNSUPPORTED_CODEC */
-async function recordsIn(item: Frame): Promise<readonly BatchRecord[] | LogloomError> {
-  const batch = plainBytes(item['batch'] as Uint8Array)
+/** A native batch's records, or the error if it is corrupt. @throws UNSUPPORTED_CODEC */
+async function recordsIn(batch: Uint8Array): Promise<readonly BatchRecord[] | LogloomError> {
   try {
     const { codec } = readBatchHeader(batch)
     return codec === 'none' ? decodeBatchSync(batch) : await decodeBatch(batch)

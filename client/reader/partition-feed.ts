@@ -15,6 +15,7 @@ import type { Connection } from '../connection/connection.ts'
 import { CreditWindow, checkGaps, costOf } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
 import { AdaptiveWindow, type WindowBounds } from './adaptive-window.ts'
+import { notConverted } from './kafka-decoder.ts'
 
 /** The undecoded items of one push or part of one (protocol.md 6.2). */
 export interface Delivery {
@@ -73,6 +74,10 @@ export class PartitionFeed {
   #topicId: unknown
   #link: Link | undefined
   #sub: number | undefined
+  /** Incremented when a subscription is replaced, so that its late pushes and responses are ignored. */
+  #generation = 0
+  /** True once the broker has been asked to convert Kafka batches. */
+  #isConverted = false
   readonly #adaptive: AdaptiveWindow
   #queuedBytes = 0
   #queuedBatches = 0
@@ -187,6 +192,20 @@ export class PartitionFeed {
     if (this.#closed) return
     this.#closed = true
     this.#stopListening()
+    this.#unsubscribe()
+  }
+
+  /** Drops the queue and subscribes again at `offset`, this time with Kafka batches converted by the broker. */
+  convertFrom(offset: number): void {
+    if (this.#isConverted) this.#fail(notConverted(this.topic, this.partition))
+    this.#isConverted = true
+    this.#unsubscribe()
+    this.#from = offset
+    if (this.#connection.link) this.#subscribe(this.#connection.link)
+  }
+
+  #unsubscribe(): void {
+    this.#generation++
     this.#cancelRetry?.()
     if (this.#link === this.#connection.link && this.#sub !== undefined) {
       this.#link?.unsubscribe(this.#sub)
@@ -228,15 +247,19 @@ export class PartitionFeed {
     this.#credit = new CreditWindow(credit)
     const codecs = [...supportedCodecs]
     const past = asOf === undefined ? {} : { asOf }
-    const fields = { topic, partition, from: this.#from, credit, codecs, ...past }
+    const format = this.#isConverted ? { stored: false } : {}
+    const fields = { topic, partition, from: this.#from, credit, codecs, ...past, ...format }
+    const generation = ++this.#generation
+    const isCurrent = (): boolean => this.#generation === generation && !this.error
     const sink = (frame: Frame, messageBytes: number): void => {
-      if (this.#link === link && !this.#closed && !this.error)
-        this.#onPush(link, frame, messageBytes)
+      if (isCurrent()) this.#onPush(link, frame, messageBytes)
     }
     link.subscribe(fields, sink, { timeoutMs: this.#connection.requestTimeoutMs }).then(
       ({ sub, offset, end }) => {
-        if (this.#closed || this.error) link.unsubscribe(sub)
-        if (this.#link !== link || this.#closed || this.error) return
+        if (!isCurrent()) {
+          link.unsubscribe(sub)
+          return
+        }
         this.#sub = sub
         this.#attempt = 0
         // If everything has already been taken, nothing else would return the credit.
@@ -244,7 +267,7 @@ export class PartitionFeed {
         this.#begin(offset, end)
       },
       (error: unknown) => {
-        if (this.#link === link && !this.#closed) this.#onError(link, asLogloomError(error))
+        if (isCurrent()) this.#onError(link, asLogloomError(error))
       },
     )
   }

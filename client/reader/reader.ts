@@ -532,6 +532,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       next = (last.offset + 1) as Offset
     }
     feed.cursor = next
+    if (decoder.needsConversion) feed.convertFrom(next)
     // Look the index up again, because partitions may have been added while decoding.
     this.#nexts[this.#feeds.indexOf(feed)] = next
     return new DeliveredBatch(topic, partition, records, next, delivery.end as Offset, snapshot)

@@ -3,6 +3,7 @@
 import { readFile } from 'node:fs/promises'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { basename } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 
@@ -10,15 +11,15 @@ const path = (name: string): string => fileURLToPath(new URL(`../../${name}`, im
 
 export interface PageServer {
   readonly url: string
-  /** Size of the bundle as served. */
-  readonly bundleBytes: number
   close(): void
 }
 
-/** Bundles the SDK from its sources. */
-export async function bundleClient(): Promise<Uint8Array> {
+/** Bundles the SDK from its sources. @returns `/logloom.js` and its chunks by URL path */
+export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
   const { outputFiles } = await build({
-    entryPoints: [path('client/index.ts')],
+    entryPoints: { logloom: path('client/index.ts') },
+    outdir: path('examples/browser'),
+    splitting: true,
     bundle: true,
     format: 'esm',
     platform: 'browser',
@@ -27,16 +28,15 @@ export async function bundleClient(): Promise<Uint8Array> {
     alias: { '#platform': path('wire/transport/platform.browser.ts') },
     write: false,
   })
-  return outputFiles[0]?.contents ?? new Uint8Array()
+  return new Map(outputFiles.map(file => [`/${basename(file.path)}`, file.contents]))
 }
 
 export async function servePage(): Promise<PageServer> {
-  const bundle = await bundleClient()
   const files = new Map<string, readonly [string, Uint8Array]>([
     ['/', ['text/html', await readFile(path('examples/browser/index.html'))]],
     ['/page.js', ['text/javascript', await readFile(path('examples/browser/page.js'))]],
-    ['/logloom.js', ['text/javascript', bundle]],
   ])
+  for (const [name, script] of await bundleClient()) files.set(name, ['text/javascript', script])
   const server = createServer((request, response) => {
     const [type, content] = files.get((request.url ?? '').split('?')[0] ?? '') ?? []
     if (type === undefined) response.writeHead(404).end()
@@ -47,7 +47,6 @@ export async function servePage(): Promise<PageServer> {
   })
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
-    bundleBytes: bundle.length,
     close: () => {
       server.close()
       server.closeAllConnections()

@@ -19,13 +19,13 @@ describe('a page of another origin', () => {
     if (isSkipped) return
     const bundle = await bundleClient()
     server = createServer((request, response) => {
-      const isScript = request.url === '/logloom.js'
+      const script = bundle.get(request.url ?? '')
       const policy = request.url?.startsWith('/strict') === true ? 'connect-src ws:' : ''
       response.writeHead(200, {
-        'content-type': isScript ? 'text/javascript' : 'text/html',
+        'content-type': script === undefined ? 'text/html' : 'text/javascript',
         ...(policy !== '' && { 'content-security-policy': policy }),
       })
-      response.end(isScript ? bundle : '<!doctype html><title>page</title>')
+      response.end(script ?? '<!doctype html><title>page</title>')
     })
     await new Promise<void>(resolve => {
       server.listen(0, '127.0.0.1', resolve)

@@ -28,10 +28,16 @@ interface ByteStream {
     getWriter(): { write(bytes: Uint8Array): Promise<void>; close(): Promise<void> }
   }
 }
+interface Port {
+  onmessage: () => void
+  postMessage(message: null): void
+  close(): void
+}
 const platform = globalThis as unknown as {
   WebSocket: new (url: string) => BrowserSocket
   CompressionStream: new (format: string) => ByteStream
   DecompressionStream: new (format: string) => ByteStream
+  MessageChannel?: new () => { readonly port1: Port; readonly port2: Port }
 }
 
 export const platformCodecs: readonly ('gzip' | 'zstd')[] = ['gzip']
@@ -63,7 +69,12 @@ export function crc32(bytes: Uint8Array, seed = 0): number {
   return ~c >>> 0
 }
 
-export function compress(codec: 'gzip' | 'zstd', bytes: Uint8Array): Promise<Uint8Array> {
+/** Browsers have no compression levels. */
+export function compress(
+  codec: 'gzip' | 'zstd',
+  bytes: Uint8Array,
+  _gzipLevel?: number,
+): Promise<Uint8Array> {
   return pipe(new platform.CompressionStream(checkCodec(codec)), bytes, Number.POSITIVE_INFINITY)
 }
 
@@ -132,9 +143,21 @@ export function heapBytes(): { readonly used: number; readonly max: number } {
 
 const defaultHeapBytes = 2 ** 31
 
-/** Resolves in the next event loop iteration. */
+/** Resolves in the next event loop iteration. A timer would take 4 ms, and a second or more in a background tab. */
 export function nextLoopIteration(): Promise<void> {
-  return new Promise(resolve => setTimeout(resolve))
+  return new Promise(resolve => {
+    // Some edge runtimes have no message channels.
+    if (platform.MessageChannel === undefined) {
+      setTimeout(resolve)
+      return
+    }
+    const { port1, port2 } = new platform.MessageChannel()
+    port1.onmessage = () => {
+      port1.close()
+      resolve()
+    }
+    port2.postMessage(null)
+  })
 }
 
 /** Opens a connection. @throws CONNECTION_CLOSED, INVALID_REQUEST for a bad URL, or the signal's reason */
@@ -316,7 +339,9 @@ async function pipe(stream: ByteStream, bytes: Uint8Array, bytesMax: number): Pr
     size += value.length
     if (size > bytesMax) {
       await reader.cancel()
-      throw new RangeError(`decompresses to more than ${bytesMax} bytes`)
+      const error = new RangeError(`decompresses to more than ${bytesMax} bytes`)
+      // The code that zlib uses.
+      throw Object.assign(error, { code: 'ERR_BUFFER_TOO_LARGE' })
     }
     chunks.push(value)
   }

@@ -1,7 +1,7 @@
 // Parses lists in frames, and fields that many operations share.
 
 import { LogloomError } from '../../../wire/errors.ts'
-import { array, map, optArray, optStr, str, uint } from '../../../wire/frames/fields.ts'
+import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/reader.ts'
 import type { FormatOptions } from '../../service/requests.ts'
@@ -104,5 +104,5 @@ export function formatOf(frame: Frame): FormatOptions {
       `field format must be "batches" or "records", got ${JSON.stringify(format.slice(0, 40))}`,
       { field: 'format' },
     )
-  return { format, codecs: optArray(frame, 'codecs') }
+  return { format, codecs: optArray(frame, 'codecs'), stored: optBool(frame, 'stored') }
 }

@@ -1,7 +1,7 @@
 // Parses produce and fetch requests (protocol.md 3, 4, 6).
 
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
-import { bin, optBool, optInt, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { bin, optInt, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type {
   FetchRequest,
@@ -108,7 +108,6 @@ export function fetch(frame: Frame): FetchRequest {
     maxBytes: optUint(frame, 'maxBytes'),
     minBytes: optUint(frame, 'minBytes'),
     maxWaitMs: optUint(frame, 'maxWaitMs'),
-    stored: optBool(frame, 'stored'),
     ...read(frame),
   }
 }
