@@ -5,7 +5,6 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Lsn } from '../loglets/contract.ts'
-import { unsyncedMsOf } from '../loglets/durability.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
@@ -92,6 +91,14 @@ const replayReadBytes = 4 << 20
 const tailTimeoutMs = 3000
 const unavailableRetryMs = 50
 const corruptRangesMax = 1000
+/** The commands that are throttled while the state store is behind. */
+const batchCommands: ReadonlySet<Command['type']> = new Set([
+  'produce',
+  'publish',
+  'relocate',
+  'restoreBatches',
+])
+const storeRetryAfterMs = 250
 
 export class Broker {
   readonly settings: BrokerSettings
@@ -160,7 +167,7 @@ export class Broker {
       machine,
       store: options.store,
       syncLog: () => log.sync(),
-      logAcksEarly: () => unsyncedMsOf(log.chain.segments.at(-1)?.spec ?? 'file') !== undefined,
+      isLogVolatile: () => log.volatileSegments().length > 0,
       clock,
       defer,
       pauseApply: () => this.applier.pause(),
@@ -359,6 +366,14 @@ export class Broker {
         new LogloomError(
           'STORAGE_FULL',
           'cannot write to the state store: the data disk is full or failing',
+        ),
+      )
+    if (this.persister.isBehind && batchCommands.has(command.type))
+      return Promise.reject(
+        new LogloomError(
+          'THROTTLED',
+          'the state store has fallen behind the log: the data disk is too slow',
+          { retryAfterMs: storeRetryAfterMs },
         ),
       )
     this.logOperations.onProposal()

@@ -105,7 +105,7 @@ const storage = {
   memoryLogletBytesMax: bytes(256 * mib, 'capacity of a `memory` loglet', {
     limit: '`STORAGE_FULL`',
   }),
-  stateCommitIntervalMs: ms(1000, 'how often to commit the state store; more often under load'),
+  stateCommitIntervalMs: ms(30_000, 'how often to commit the state store; more often under load'),
   snapshotHoldMsMax: ms(21_600_000, 'how long a snapshot may pause retention and compaction', {
     limit: '`SNAPSHOT_EXPIRED`',
   }),

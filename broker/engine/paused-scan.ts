@@ -18,20 +18,31 @@ export interface PausedScanOptions {
 /** Runs all steps, starting immediately. Must not be called while an entry is being applied. */
 export async function runWithApplyPaused<T>(
   steps: Steps<T>,
-  { clock, defer, pauseApply }: PausedScanOptions,
+  options: PausedScanOptions,
+): Promise<T> {
+  let resume: (() => void) | undefined
+  try {
+    return await runInSlices(steps, options, () => {
+      resume ??= options.pauseApply()
+    })
+  } finally {
+    resume?.()
+  }
+}
+
+/** Runs all steps in time slices, starting immediately. */
+export async function runInSlices<T>(
+  steps: Steps<T>,
+  { clock, defer }: Pick<PausedScanOptions, 'clock' | 'defer'>,
+  beforeYield?: () => void,
 ): Promise<T> {
   const sleep = (): Promise<void> => new Promise(resolve => defer(resolve))
   const slicer = new TimeSlicer({ now: () => clock.now(), sleep }, limits)
-  let resume: (() => void) | undefined
-  try {
-    for (;;) {
-      const step = steps.next()
-      if (step.done === true) return step.value
-      if (!slicer.step()) continue
-      resume ??= pauseApply()
-      await slicer.next()
-    }
-  } finally {
-    resume?.()
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+    if (!slicer.step()) continue
+    beforeYield?.()
+    await slicer.next()
   }
 }

@@ -1,26 +1,39 @@
-// Writes state machine changes to the state store, off the apply path. It runs one atomic commit at a time: on a timer,
-// on demand, or when many changes are pending. The log covers uncommitted changes, so a crash only lengthens the
-// replay.
+// Writes state machine changes to the state store, off the apply path, in one atomic commit at a time. The log covers
+// uncommitted changes, so a crash only lengthens the replay. A commit copies a page for each partition that it touches,
+// so commits are as rare as a short replay allows. Between them, the persister runs the index migration.
+//
+// If the store falls behind, uncommitted changes pile up in memory. The broker then throttles its writers, and finally
+// pauses apply, since other brokers may still be writing.
 //
 // If the disk is full, the commit is retried. Any other failure leaves the disk contents unknown and is fatal, like a
 // failed log sync. The next start resumes from the last synced commit.
-//
-// Encoding a commit blocks requests, so under load commits are small and frequent, as long as the store keeps up. A
-// large commit is encoded in time slices with apply paused, because it must reflect a single log position.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
-import type { MachineChanges, StateMachine } from '../state/state-machine.ts'
-import type { StateStore } from '../state/store.ts'
-import { type PausedScanOptions, runWithApplyPaused } from './paused-scan.ts'
+import { compactStateLevel } from '../state/feature-level.ts'
+import { isIndexMigrated, migrateIndex } from '../state/index-migration.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import type { StateStore, StoreOp } from '../state/store.ts'
+import { type PausedScanOptions, runInSlices, runWithApplyPaused } from './paused-scan.ts'
 
-/**
- * A commit of this size fits in one time slice. Smaller ones would cost more: each syncs the disk that the log uses.
- */
-const batchesPerCommit = 256
-/** Minimum time between commits, which limits their fixed cost. */
+/** How much of the log has been applied, by the three measures that determine the time to replay it. */
+export interface ReplayLength {
+  readonly batches: number
+  readonly entries: number
+  readonly bytes: number
+}
+
+/** A commit starts when one of these is reached. Replaying that much takes about a second. */
+const commitLength: ReplayLength = { batches: 100_000, entries: 50_000, bytes: 128 << 20 }
+/** Below `compactStateLevel`, a commit has two rows per batch. */
+const singlesPerCommit = 1000
+/** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
+const throttleBacklog = 3
+const pauseBacklog = 6
+/** Minimum time between commits. */
 const commitGapMs = 10
-const commitGapMsWithSync = 100
+/** The longest interval after a failure, below `compactStateLevel`, and while the log cannot be replayed. */
+const shortIntervalMs = 1000
 /** A commit with more operations is passed to the store in a separate event loop iteration. */
 const opsPerSlice = 1000
 
@@ -29,14 +42,24 @@ export interface PersisterOptions extends PausedScanOptions {
   readonly store: StateStore
   /** Makes all acked log entries durable. The stored state must never be ahead of the log that survives a power cut. */
   readonly syncLog?: () => Promise<void>
-  /** Whether `syncLog` causes extra syncs of the log. If so, commits are larger and less frequent. */
-  readonly logAcksEarly?: () => boolean
+  /** Whether a restart would lose part of the log, and with it the uncommitted changes. */
+  readonly isLogVolatile?: () => boolean
   /** Time between commits under light load. */
   readonly intervalMs: number
-  /** Called when the disk is full. The commit is retried after the next interval. */
+  /** Overrides the default, for tests. */
+  readonly commitLength?: ReplayLength
+  /** Called when the disk is full. The commit is retried. */
   readonly onError: (error: Error) => void
   /** Called when the store has failed permanently. */
   readonly onFatal: (error: Error) => void
+}
+
+/** One commit. */
+interface Changes {
+  readonly ops: readonly StoreOp[]
+  /** Awaited before each attempt. */
+  readonly before?: (() => Promise<void>) | undefined
+  done(): void
 }
 
 export class Persister {
@@ -48,14 +71,22 @@ export class Persister {
   private paused = false
   /** The most recent `whilePaused` call. */
   private pausedWork: Promise<void> = Promise.resolve()
-  private uncommitted: MachineChanges | undefined
+  private uncommitted: Changes | undefined
   private failed = false
   private fatalError: Error | undefined
   private persistedLsn: number
+  private persistedLength: ReplayLength
+  private intervalStart: number
+  /** Undefined until the stored state has reached `compactStateLevel`. */
+  private isMigrated: boolean | undefined
+  private resumeApply: (() => void) | undefined
 
   constructor(options: PersisterOptions) {
     this.options = options
     this.persistedLsn = options.machine.applied
+    this.persistedLength = this.appliedLength()
+    this.intervalStart = options.clock.now()
+    this.noteStoredLevel(options.machine.level)
   }
 
   /** True while commits fail, for example on a full disk. Callers must then stop producing new changes. */
@@ -68,13 +99,19 @@ export class Persister {
     return this.persistedLsn
   }
 
+  /** Whether the store has fallen so far behind that writes must be throttled. */
+  get isBehind(): boolean {
+    return this.backlog() >= throttleBacklog
+  }
+
   start(): void {
     this.loop = this.tick()
   }
 
   /** Must be called after applying. Triggers an early commit if many changes are pending. */
   scheduleCommit(): void {
-    if (this.hasManyChanges() && !this.wake.signal.aborted) this.wake.abort()
+    if (this.isCommitDue() && !this.wake.signal.aborted) this.wake.abort()
+    if (this.backlog() >= pauseBacklog) this.resumeApply ??= this.options.pauseApply()
   }
 
   /** Resolves when everything applied before the call is durable in the store. */
@@ -89,7 +126,8 @@ export class Persister {
 
   /** Like {@link flush}, but retries while the disk is full. */
   flushWithRetry(): Promise<void> {
-    const { clock, intervalMs, onError } = this.options
+    const { clock, onError } = this.options
+    const intervalMs = Math.min(this.options.intervalMs, shortIntervalMs)
     return retry(() => this.flush(), {
       backoff: { baseMs: intervalMs, maxMs: intervalMs },
       shouldRetry: error => {
@@ -133,14 +171,18 @@ export class Persister {
   }
 
   private async tick(): Promise<void> {
-    const { machine, onError } = this.options
+    const { clock, machine, onError } = this.options
     const { signal } = this.stopping
     for (;;) {
       await this.untilDue()
       if (signal.aborted) return
-      if (this.paused || machine.applied === this.persistedLsn) continue
+      if (this.paused) continue
+      const isOverdue = clock.now() >= this.intervalStart + this.intervalMs()
+      if (isOverdue) this.intervalStart = clock.now()
+      const isDue = machine.applied > this.persistedLsn && (isOverdue || this.isCommitDue())
       try {
-        await this.commit()
+        if (isDue || this.uncommitted !== undefined) await this.commit()
+        else if (this.isMigrated === false) await this.commit(() => this.migrationStep())
       } catch (error) {
         if (this.fatalError !== undefined) return
         onError(error as Error)
@@ -151,38 +193,98 @@ export class Persister {
   private async untilDue(): Promise<void> {
     const { clock, intervalMs } = this.options
     const { signal } = this.stopping
-    // After a failure, wait for the full interval.
-    const gapMs = this.options.logAcksEarly?.() === true ? commitGapMsWithSync : commitGapMs
-    const waitMsMin = this.failed || this.paused ? intervalMs : Math.min(gapMs, intervalMs)
-    await sleepUnless(clock, waitMsMin, signal)
-    if (waitMsMin === intervalMs) return
+    const shortMs = Math.min(intervalMs, shortIntervalMs)
+    const mustWait = this.uncommitted !== undefined || this.paused
+    await sleepUnless(clock, mustWait ? shortMs : Math.min(commitGapMs, shortMs), signal)
+    if (mustWait || this.isCommitDue() || this.isMigrated === false) return
+    // The interval becomes short when the log is switched to a volatile loglet.
+    const waitMs = Math.min(shortMs, this.intervalStart + this.intervalMs() - clock.now())
     this.wake = new AbortController()
-    if (!this.hasManyChanges())
-      await sleepUnless(clock, intervalMs - waitMsMin, signal, this.wake.signal)
+    if (waitMs > 0) await sleepUnless(clock, waitMs, signal, this.wake.signal)
   }
 
-  private hasManyChanges(): boolean {
-    return this.options.machine.topics.locations.pendingCount >= batchesPerCommit
+  private intervalMs(): number {
+    const { intervalMs, isLogVolatile, machine } = this.options
+    const isShort = machine.level < compactStateLevel || isLogVolatile?.() === true
+    return isShort ? Math.min(intervalMs, shortIntervalMs) : intervalMs
   }
 
-  private commit(): Promise<void> {
-    this.running ??= this.commitOnce().finally(() => {
+  private appliedLength(): ReplayLength {
+    const { applied, meter, topics } = this.options.machine
+    return { batches: topics.indexChanges, entries: applied, bytes: meter.total }
+  }
+
+  /** The uncommitted changes in memory, in commits. Bytes do not count, because records stay in the log. */
+  private backlog(): number {
+    const { commitLength: limit = commitLength, machine } = this.options
+    const { batches, entries } = this.persistedLength
+    return Math.max(
+      (machine.topics.indexChanges - batches) / limit.batches,
+      (machine.applied - entries) / limit.entries,
+    )
+  }
+
+  private isCommitDue(): boolean {
+    const { commitLength: limit = commitLength, machine } = this.options
+    const { batches, bytes } = this.persistedLength
+    if (this.backlog() >= 1 || machine.meter.total - bytes >= limit.bytes) return true
+    const hasSingles = machine.level < compactStateLevel
+    return hasSingles && machine.topics.indexChanges - batches >= singlesPerCommit
+  }
+
+  private noteStoredLevel(level: number): void {
+    if (level >= compactStateLevel && this.isMigrated !== true)
+      this.isMigrated = isIndexMigrated(this.options.store)
+  }
+
+  private commit(prepare = () => this.takeChanges()): Promise<void> {
+    this.running ??= this.commitOnce(prepare).finally(() => {
       this.running = undefined
     })
     return this.running
   }
 
-  private async commitOnce(): Promise<void> {
+  private async takeChanges(): Promise<Changes> {
+    const { clock, machine, syncLog } = this.options
+    this.intervalStart = clock.now()
+    // The first step runs at once, and apply is paused until the last.
+    const length = this.appliedLength()
+    const { level } = machine
+    const encoding = await runWithApplyPaused(machine.gatherChanges(), this.options)
+    const changes = await runInSlices(encoding, this.options)
+    return {
+      ops: changes.ops,
+      before: syncLog,
+      done: () => {
+        changes.done()
+        this.persistedLsn = changes.applied
+        this.persistedLength = length
+        this.noteStoredLevel(level)
+        this.resumeApplyIfCaughtUp()
+      },
+    }
+  }
+
+  private async migrationStep(): Promise<Changes> {
+    const ops = await runInSlices(migrateIndex(this.options.store), this.options)
+    return { ops, done: () => this.noteStoredLevel(compactStateLevel) }
+  }
+
+  private resumeApplyIfCaughtUp(): void {
+    const resume = this.resumeApply
+    if (resume === undefined || this.backlog() >= pauseBacklog) return
+    this.resumeApply = undefined
+    resume()
+  }
+
+  private async commitOnce(prepare: () => Promise<Changes>): Promise<void> {
     if (this.fatalError !== undefined) throw this.fatalError
     // Changes that failed on a full disk are retried before newer ones.
-    this.uncommitted ??= await runWithApplyPaused(
-      this.options.machine.gatherChanges(),
-      this.options,
-    )
+    this.uncommitted ??= await prepare()
     const changes = this.uncommitted
     // Yield first, so that entries that waited for the encoding can be applied.
     if (changes.ops.length > opsPerSlice) await new Promise<void>(next => this.options.defer(next))
-    await this.options.syncLog?.()
+    await changes.before?.()
     try {
       await this.options.store.commit(changes.ops)
     } catch (error) {
@@ -198,7 +300,6 @@ export class Persister {
     this.uncommitted = undefined
     this.failed = false
     changes.done()
-    this.persistedLsn = changes.applied
   }
 }
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import type { JobReporter } from '../host/background-jobs.ts'
-import { integrityLevel } from '../state/feature-level.ts'
+import { compactStateLevel, integrityLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/retained-batches.ts'
 import type { JobContext } from './job-context.ts'
 
@@ -18,9 +18,11 @@ export interface RetentionOptions extends JobContext {
 }
 
 /** Batches deleted per command, so that applying it blocks the event loop for only a few milliseconds. */
-export const retainBatchesMax = 1000
-/** A command's fixed cost per partition, in batches. */
-const partitionBatches = 4
+export const retainBatchesMax = 4000
+/** The same below `compactStateLevel`, where each batch takes a store read. */
+export const retainSinglesMax = 500
+/** A command's fixed cost per partition, as a fraction of its limit. */
+const partitionCost = 1 / 100
 /** Interval between checks of the bytes written. */
 const growthCheckMs = 500
 const retentionRetryMs = 5000
@@ -76,7 +78,8 @@ export class Retention {
     const time = now()
     const slicer = new TimeSlicer(clock, scanLimits)
     let due: (readonly [topicId: number, partition: number])[] = []
-    let budget = retainBatchesMax
+    const batchesMax = machine.level >= compactStateLevel ? retainBatchesMax : retainSinglesMax
+    let budget = batchesMax
     for (const topic of topics.byName.values())
       for (const partition of topic.partitions)
         for (let hasMore = true; hasMore; ) {
@@ -87,19 +90,22 @@ export class Retention {
           const { from, batches } = retained(topics, topic, partition, defaults, time, budget)
           if (from <= start) break
           due.push([topic.id, partition.partition])
-          budget -= batches + partitionBatches
+          budget -= batches + Math.ceil(batchesMax * partitionCost)
           if (budget > 0) break
-          await this.retain(due)
+          await this.retain(due, batchesMax)
           due = []
-          budget = retainBatchesMax
+          budget = batchesMax
           hasMore = partition.start > start
         }
-    if (due.length > 0) await this.retain(due)
+    if (due.length > 0) await this.retain(due, batchesMax)
   }
 
-  private async retain(partitions: readonly (readonly [number, number])[]): Promise<void> {
+  private async retain(
+    partitions: readonly (readonly [number, number])[],
+    batchesMax: number,
+  ): Promise<void> {
     const { machine, clock, defaults, propose } = this.options
-    const bound = machine.level >= integrityLevel ? { batchesMax: retainBatchesMax } : {}
+    const bound = machine.level >= integrityLevel ? { batchesMax } : {}
     await propose({ type: 'retain', partitions, ...defaults, ...bound })
     await clock.sleep(0)
   }

@@ -1,120 +1,168 @@
-// A reverse index from log location to batch, in log order, so that the cleaner can find the oldest live batches
+// A reverse index from log location to batches, in log order, so that the cleaner can find the oldest live batches
 // without scanning all topics (architecture.md 5.2 "Cleaning").
 //
-// A row only says that the batch was once written there. The partition's index decides whether it is still live, so
-// nothing is written when a batch dies, and rows below the trim point are deleted in bulk. The rows are not part of the
-// state hash, and apply does not depend on them.
+// A window (location-window.ts) only says that batches were once written there. The partition's index decides whether
+// they are still live, so nothing is written when a batch dies, and windows below the trim point are deleted in bulk.
+// They are not part of the state hash, and apply does not depend on them.
 
-import { getU32, putU32, putU64, readU64 } from '../../wire/bytes/u64.ts'
-import { locationKey, locationOfKey } from './keys.ts'
-import { rowBytes } from './row-bytes.ts'
-import { rowsPerStep, type Steps } from './steps.ts'
+import { locationKey, locationOfKey, prefixRange } from './keys.ts'
+import {
+  type BatchLocation,
+  compareLocations,
+  isWindow,
+  LocationWindow,
+  type LogLocation,
+  singleLocationRow,
+} from './location-window.ts'
+import { type PendingCommit, rowsPerStep, type Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
+import type { IndexEntry, PartitionState } from './topics.ts'
 
-/** A batch's log location (entry position, and byte offset in the entry), and its partition and base offset. */
-export interface BatchLocation {
-  readonly lsn: number
-  readonly start: number
-  readonly topicId: number
-  readonly partition: number
-  readonly base: number
-}
+/** The cleaner holds the live batches of one window in memory. */
+const windowBatchesMax = 32_768
+/** Bounds the time for encoding and decoding a window. */
+const windowRangesMax = 4096
+/** Rows of single batches that are read as one window. */
+const singlesPerWindow = 250
 
-const anyStart = 0xffff_ffff
-/** Rows deleted per commit. */
-const rowsPerPrune = 2500
-/** Rows read per step. */
-const rowsPerPage = 250
+const allLocations = prefixRange(10)
 
 export class BatchLocations {
   private readonly store: StateStore
-  /** Not in the store yet. */
-  private pending: BatchLocation[] = []
-  /** Rows below this are deleted gradually. */
+  private readonly isCompact: () => boolean
+  /** Not in the store yet, in log order. */
+  private windows: LocationWindow[] = []
+  /** The last of `windows`, while it accepts batches. */
+  private open: LocationWindow | undefined
+  private openBatches = 0
+  /** Batches that are in no window yet: they were held back, or applied below `compactStateLevel`. */
+  private singles: BatchLocation[] = []
+  /** The highest location so far. */
+  private readonly end = { lsn: -1, start: 0 }
+  /** The next commit deletes the rows below this position. */
   private prunedTo = 0
 
-  constructor(store: StateStore) {
+  constructor(store: StateStore, isCompact: () => boolean) {
     this.store = store
+    this.isCompact = isCompact
   }
 
-  add(location: BatchLocation): void {
-    this.pending.push(location)
+  load(): void {
+    const [last] = this.store.range({ ...allLocations, reverse: true, limit: 1 })
+    if (last !== undefined) Object.assign(this.end, locationOfKey(last[0]))
   }
 
-  /** Number of batches that are not in the store yet. */
-  get pendingCount(): number {
-    return this.pending.length
+  add({ topicId, partition }: PartitionState, entry: IndexEntry): void {
+    const { lsn, start, base, span } = entry
+    const isNewest = compareLocations(entry, this.end) > 0
+    if (isNewest) moveTo(this.end, entry)
+    if (!isNewest || !this.isCompact()) {
+      this.singles.push({ lsn, start, topicId, partition, base })
+      return
+    }
+    const window = this.open ?? this.openWindow()
+    window.addBatch(topicId, partition, base, span)
+    moveTo(window.last, entry)
+    if (++this.openBatches === windowBatchesMax || window.rangeCount === windowRangesMax)
+      this.open = undefined
   }
 
-  /** The store has all rows below this position. */
-  get storedBelow(): number {
-    return this.pending.reduce((lowest, { lsn }) => Math.min(lowest, lsn), Number.MAX_SAFE_INTEGER)
+  /** The windows have all batches below this position. */
+  get completeBelow(): number {
+    return this.singles.reduce((lowest, { lsn }) => Math.min(lowest, lsn), Number.MAX_SAFE_INTEGER)
   }
 
-  /** Returns up to `limit` stored rows in log order, from `from` up to position `before`. */
-  page(
-    from: { readonly lsn: number; readonly start: number },
-    before: number,
-    limit: number,
-  ): readonly BatchLocation[] {
-    if (before <= from.lsn) return []
-    const low = locationKey(from.lsn, from.start)
-    return this.store
-      .range({ low, high: locationKey(before - 1, anyStart), limit })
-      .map(([key, value]) => decode(key, value))
+  /** The window that contains the location, or else the next one. */
+  windowAt(location: LogLocation): LocationWindow | undefined {
+    const [first] = this.rowsFrom(location, 1)
+    if (first === undefined) return this.windows.find(window => reaches(window, location))
+    if (isWindow(first[1])) return LocationWindow.decode([first])
+    const rows = this.rowsFrom(location, singlesPerWindow)
+    const end = rows.findIndex(([, value]) => isWindow(value))
+    return LocationWindow.decode(end < 0 ? rows : rows.slice(0, end))
   }
 
-  /** Removes the rows below `before`. */
+  /** Removes the windows that end below `before`. */
   prune(before: number): void {
-    this.pending = this.pending.filter(({ lsn }) => lsn >= before)
+    this.singles = this.singles.filter(({ lsn }) => lsn >= before)
+    this.windows = this.windows.filter(({ last }) => last.lsn >= before)
+    if (this.windows.length === 0) this.open = undefined
     this.prunedTo = Math.max(this.prunedTo, before)
   }
 
-  /** Adds the pending changes to `ops`. Returns a function to call once they are stored. */
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
-    yield* this.deleteSome(ops)
-    const taken = new Set(this.pending)
-    for (const location of taken) {
-      ops.push({
-        type: 'put',
-        key: locationKey(location.lsn, location.start),
-        value: encode(location),
-      })
-      if (ops.length % rowsPerStep === 0) yield
-    }
-    return () => {
-      this.pending = this.pending.filter(location => !taken.has(location))
+  takeChanges(): PendingCommit {
+    const { prunedTo } = this
+    const [windows, singles] = [new Set(this.windows), new Set(this.singles)]
+    const isCompact = this.isCompact()
+    this.open = undefined
+    this.prunedTo = 0
+    const merge = (): Steps<Iterable<LocationWindow>> => this.merge([...windows], singles)
+    return {
+      *encode(ops) {
+        if (prunedTo > 0) ops.push(deleteBelow(prunedTo))
+        if (isCompact)
+          for (const window of yield* merge()) {
+            ops.push(window.toRow())
+            yield
+          }
+        else
+          for (const single of singles)
+            if (ops.push(singleLocationRow(single)) % rowsPerStep === 0) yield
+      },
+      done: () => {
+        this.windows = this.windows.filter(window => !windows.has(window))
+        this.singles = this.singles.filter(single => !singles.has(single))
+      },
     }
   }
 
-  private *deleteSome(ops: StoreOp[]): Steps {
-    if (this.prunedTo === 0) return
-    const high = locationKey(this.prunedTo - 1, anyStart)
-    for (let seen = 0, low = locationKey(0, 0); seen < rowsPerPrune; seen += rowsPerPage) {
-      const rows = this.store.range({ low, high, limit: rowsPerPage })
-      for (const [key] of rows) ops.push({ type: 'delete', key })
-      yield
-      const last = rows.at(-1)
-      if (last === undefined || rows.length < rowsPerPage) {
-        this.prunedTo = 0
-        return
+  /** Adds each single batch to the window that contains it. @returns the windows to store */
+  private *merge(
+    unstored: readonly LocationWindow[],
+    singles: Iterable<BatchLocation>,
+  ): Steps<Iterable<LocationWindow>> {
+    const changed = new Set(unstored)
+    const sorted = [...singles].sort(compareLocations)
+    let window: LocationWindow | undefined
+    for (const single of sorted) {
+      if (window === undefined || !reaches(window, single)) {
+        const rows = this.rowsFrom(single, 1)
+        window =
+          rows.length > 0 ? LocationWindow.decode(rows) : unstored.find(w => reaches(w, single))
+        if (window === undefined) {
+          window = new LocationWindow()
+          moveTo(window.last, sorted.at(-1) as BatchLocation)
+        }
+        changed.add(window)
+        yield
       }
-      low = Uint8Array.of(...last[0], 0)
+      window.addBatch(single.topicId, single.partition, single.base, 1)
     }
+    // Readers can see part of a commit, and take a stored window to start right after the previous stored one.
+    return [...changed].sort((a, b) => compareLocations(a.last, b.last))
+  }
+
+  private openWindow(): LocationWindow {
+    this.open = new LocationWindow()
+    this.openBatches = 0
+    this.windows.push(this.open)
+    return this.open
+  }
+
+  private rowsFrom({ lsn, start }: LogLocation, limit: number): ReturnType<StateStore['range']> {
+    return this.store.range({ low: locationKey(lsn, start), high: allLocations.high, limit })
   }
 }
 
-/** 0 u32 topic  4 u32 partition  8 u64 base offset */
-function encode({ topicId, partition, base }: BatchLocation): Uint8Array {
-  const bytes = rowBytes(16)
-  putU32(bytes, 0, topicId)
-  putU32(bytes, 4, partition)
-  putU64(bytes, 8, base)
-  return bytes
+function reaches(window: LocationWindow, location: LogLocation): boolean {
+  return compareLocations(window.last, location) >= 0
 }
 
-function decode(key: Uint8Array, value: Uint8Array): BatchLocation {
-  const { lsn, start } = locationOfKey(key)
-  const [topicId, partition] = [getU32(value, 0), getU32(value, 4)]
-  return { lsn, start, topicId, partition, base: readU64(value, 8) }
+function moveTo(location: { lsn: number; start: number }, { lsn, start }: LogLocation): void {
+  location.lsn = lsn
+  location.start = start
+}
+
+function deleteBelow(lsn: number): StoreOp {
+  return { type: 'deleteRange', low: allLocations.low, high: locationKey(lsn - 1, 2 ** 32 - 1) }
 }

@@ -3,13 +3,13 @@
 //   1                                meta: applied LSN, hash, log time, counters
 //   2 topic                          topic
 //   3 topic partition                partition
-//   4 topic partition base           index entry of one batch
+//   4 topic partition base           index entries from this offset on (index-block.ts)
 //   5 producer                       producer and its command lane
 //   6 producer topic partition       produce lane
 //   7 session                        broker session
 //   8 group                          consumer group: members and claims
 //   9 group topic partition          committed offset
-//   10 lsn start                     the batch written at this log location (batch-locations.ts)
+//   10 lsn start                     the batches written up to this log location (location-window.ts)
 //   11 lsn                           log bytes below this position (log-meter.ts)
 //   12 group                         share group
 //   13 group topic partition         share partition
@@ -23,12 +23,14 @@
 //   21 topic partition offset        log position at which the last stable offset advanced from this offset
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
+//   24                               progress of the index migration (index-migration.ts)
 //
 // topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.
 
 import { getU32, putU32, putU64, readU64 } from '../../wire/bytes/u64.ts'
 
 export const metaKey = Uint8Array.of(1)
+export const migrationKey = Uint8Array.of(24)
 export const allKeys = { low: Uint8Array.of(0), high: new Uint8Array(32).fill(0xff) }
 
 export const topicKey = (topicId: number): Uint8Array => key(2, [topicId])
@@ -144,6 +146,14 @@ export function prefixRange(
   const high = new Uint8Array(32).fill(0xff)
   high[0] = prefix
   return { low: Uint8Array.of(prefix), high }
+}
+
+/** The partition inside a batch key. */
+export function partitionOfKey(bytes: Uint8Array): {
+  readonly topicId: number
+  readonly partition: number
+} {
+  return { topicId: getU32(bytes, 1), partition: getU32(bytes, 5) }
 }
 
 /** The base offset inside a batch key. */

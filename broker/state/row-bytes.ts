@@ -11,10 +11,13 @@ export function rowBytes(length: number): Uint8Array {
   return Buffer.allocUnsafe(length)
 }
 
+export function rowCopy(bytes: Uint8Array): Uint8Array {
+  const row = rowBytes(bytes.length)
+  row.set(bytes)
+  return row
+}
+
 /** Like {@link packFrame}, for one of many small rows. */
 export function packRow(frame: Frame): Uint8Array {
-  const packed = packFrame(frame)
-  const row = Buffer.allocUnsafe(packed.length)
-  row.set(packed)
-  return row
+  return rowCopy(packFrame(frame))
 }

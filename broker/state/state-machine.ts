@@ -111,7 +111,7 @@ export class StateMachine {
   /** Loads the state from the store. */
   constructor(store: StateStore) {
     const { hash, touched } = this
-    const topics = new TopicRegistry(store)
+    const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel)
     const producers = new Producers(store)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash)
@@ -166,10 +166,10 @@ export class StateMachine {
     this.security.registry.load()
   }
 
-  /** The store has the location of each batch below this position that is or may become live. */
-  get locationsStoredBelow(): number {
+  /** The location index has each batch below this position that is or may become live. */
+  get locationsCompleteBelow(): number {
     const heldFrom = this.sessions.heldFrom() ?? this.appliedLsn
-    return Math.min(this.appliedLsn, heldFrom, this.topics.locations.storedBelow)
+    return Math.min(this.appliedLsn, heldFrom, this.topics.locations.completeBelow)
   }
 
   /** The next position to apply. */
@@ -241,13 +241,16 @@ export class StateMachine {
 
   /** Returns the changes since the last call, for one atomic commit. */
   takeChanges(): MachineChanges {
-    return runSteps(this.gatherChanges())
+    return runSteps(runSteps(this.gatherChanges()))
   }
 
-  /** Like {@link takeChanges}, but one row at a time. Nothing may be applied between the first step and the last. */
-  *gatherChanges(): Steps<MachineChanges> {
+  /**
+   * Like {@link takeChanges}, but one row at a time. Nothing may be applied between the first step and the last. The
+   * steps that it returns encode the batch index, which is most of a commit, and apply may continue during those.
+   */
+  *gatherChanges(): Steps<Steps<MachineChanges>> {
     const ops: StoreOp[] = []
-    const topicsDone = yield* this.topics.takeChanges(ops)
+    const batches = yield* this.topics.takeChanges(ops)
     const producersDone = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
     const transactionsDone = yield* this.transactions.takeChanges(ops)
     yield* this.sessions.takeChanges(ops)
@@ -277,15 +280,16 @@ export class StateMachine {
           : {}),
       }),
     })
-    return {
-      ops,
-      applied: this.appliedLsn,
-      done: () => {
-        topicsDone()
-        producersDone()
-        transactionsDone()
-      },
+    const applied = this.appliedLsn
+    const done = (): void => {
+      batches.done()
+      producersDone()
+      transactionsDone()
     }
+    return (function* () {
+      yield* batches.encode(ops)
+      return { ops, applied, done }
+    })()
   }
 
   private expectPosition(lsn: number): void {

@@ -1,9 +1,18 @@
 // Long-running work on the state, written as a generator that yields wherever it can be interrupted. The caller must
 // ensure that the state does not change between the first step and the last.
 
+import type { StoreOp } from './store.ts'
+
 export type Steps<T = void> = Generator<undefined, T, undefined>
 
-/** Small rows per step, to amortize the cost of a step. Each batch produces two rows. */
+/** A snapshot of uncommitted changes. Apply may continue while it is encoded, but the store must not change. */
+export interface PendingCommit {
+  encode(ops: StoreOp[]): Steps
+  /** Must be called once the operations are durable. */
+  done(): void
+}
+
+/** Small rows per step, to amortize the cost of a step. */
 export const rowsPerStep = 16
 
 /** Runs all steps synchronously. */

@@ -108,8 +108,7 @@ export class TopicMachine {
     if (partition === undefined) return false
     if (to <= Math.max(partition.start, partition.compacting?.to ?? 0)) return true
     const last = this.topics.floor(partition, to - 1)
-    // Trimmed entries may stay in the store until the next commit.
-    if (last === undefined || last.base + last.span <= partition.start) return true
+    if (last === undefined) return true
     const lsn = Math.max(last.effectLsn, partition.compacting?.lsn ?? 0)
     this.topics.setCompacting(partition, { to, lsn })
     if (partition.transactions !== undefined)

@@ -1,29 +1,17 @@
-// Topics, partitions and the batch index. All topics and partitions are in memory, and their number is bounded. The
-// index is in the store, except for uncommitted entries: new ones in `recent`, in offset order, and replaced ones in
-// `changed`.
-//
-//   offsets   start                                  next
-//             |----- index entries in the store -----|-- recent --|
-//                     changed: overrides entries in either part
-//
-// Compaction leaves holes between entries: offsets whose records are gone.
+// Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
+// index is mostly in the store (batch-index.ts).
 
-import { upperBound } from '../../loglets/upper-bound.ts'
+import { BatchIndex, endingAfter } from './batch-index.ts'
 import { BatchLocations } from './batch-locations.ts'
-import { batchKey, partitionKey, prefixRange, topicKey, topicRanges } from './keys.ts'
-import { rowsPerStep, type Steps } from './steps.ts'
+import { IndexCommit } from './index-commit.ts'
+import { partitionKey, prefixRange, topicKey, topicRanges } from './keys.ts'
+import type { PendingCommit, Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
-import {
-  decodeIndexEntry,
-  decodeTopic,
-  encodeIndexEntry,
-  encodePartition,
-  encodeTopic,
-  loadPartition,
-} from './topic-rows.ts'
+import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
 import {
   type CompactingState,
   type CompactionState,
+  endOf,
   type IndexEntry,
   isHidden,
   lastStableOffset,
@@ -47,11 +35,6 @@ export interface HiddenTopic {
   readonly ranges: Uint8Array
 }
 
-/** Index entries per store read. */
-const pageSize = 64
-/** The first read is smaller, because many callers need only a few entries. */
-const firstPageSize = 4
-
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()
   /** Hidden topics are not included. */
@@ -64,19 +47,29 @@ export class TopicRegistry {
   partitionCount = 0
   /** Bytes of all live batches. */
   bytes = 0
+  /** Index entries that were added or replaced since the state was loaded. */
+  indexChanges = 0
   readonly locations: BatchLocations
+  private readonly index: BatchIndex
   private readonly dirtyTopics = new Set<number>()
   /** Excludes new, unchanged partitions, which the topic's row implies. */
   private readonly dirtyPartitions = new Set<PartitionState>()
+  /** Those of `dirtyPartitions` whose start has advanced. */
+  private readonly trimmedPartitions = new Set<PartitionState>()
   private deletions: StoreOp[] = []
   private readonly store: StateStore
+  private readonly isCompact: () => boolean
 
-  constructor(store: StateStore) {
+  /** `isCompact` says whether `compactStateLevel` is finalized. */
+  constructor(store: StateStore, isCompact: () => boolean = () => true) {
     this.store = store
-    this.locations = new BatchLocations(store)
+    this.isCompact = isCompact
+    this.index = new BatchIndex(store)
+    this.locations = new BatchLocations(store, isCompact)
   }
 
   load(): void {
+    this.locations.load()
     for (const [, value] of this.store.range(prefixRange(2))) this.add(decodeTopic(value))
     for (const [, value] of this.store.range(prefixRange(3))) {
       const row = unpackTrusted(value)
@@ -201,7 +194,8 @@ export class TopicRegistry {
   /** Adds a batch at the partition's end. */
   append(partition: PartitionState, entry: IndexEntry): void {
     partition.recent.push(entry)
-    partition.next = entry.base + entry.span
+    this.indexChanges++
+    partition.next = endOf(entry)
     partition.bytes += entry.length
     partition.records += entry.count
     this.bytes += entry.length
@@ -225,7 +219,7 @@ export class TopicRegistry {
     let dropped = 0
     let compactedBytes = compaction.bytes
     for (const entry of this.entriesFrom(partition, partition.start)) {
-      if (entry.base + entry.span > offset) break
+      if (endOf(entry) > offset) break
       dropped += entry.length
       partition.records -= entry.count
       if (entry.base < compaction.to) compactedBytes -= entry.length
@@ -237,31 +231,20 @@ export class TopicRegistry {
       bytes: offset < compaction.to ? Math.max(0, compactedBytes) : 0,
     }
     this.subtractBytes(partition, dropped)
-    partition.recent = partition.recent.filter(entry => entry.base + entry.span > offset)
-    this.deleteIndex(partition, offset)
+    partition.recent = partition.recent.slice(endingAfter(partition.recent, offset))
+    this.trimmedPartitions.add(partition)
   }
 
   /** The entry that starts at `base`, if it still exists. */
   at(partition: PartitionState, base: number): IndexEntry | undefined {
-    const { changed, recent, start, topicId, partition: p } = partition
-    let entry: IndexEntry | undefined
-    if (changed.has(base)) entry = changed.get(base)
-    else if (recent[0] !== undefined && base >= recent[0].base) {
-      const found = recent[above(recent, base) - 1]
-      entry = found?.base === base ? found : undefined
-    } else {
-      const key = batchKey(topicId, p, base)
-      const value = this.store.get(key)
-      entry = value === undefined ? undefined : decodeIndexEntry(key, value)
-    }
-    // Trimmed entries may stay in the store until the next commit.
-    return entry !== undefined && entry.base + entry.span > start ? entry : undefined
+    return this.index.at(partition, base)
   }
 
   /** Replaces an entry with `replacement`, which has the same offsets. Undefined removes the entry. */
   replace(partition: PartitionState, entry: IndexEntry, replacement: IndexEntry | undefined): void {
     const { compaction } = partition
     partition.changes++
+    this.indexChanges++
     const freedBytes = entry.length - (replacement?.length ?? 0)
     if (partition.changed === unchanged) partition.changed = new Map()
     writable(partition).set(entry.base, replacement)
@@ -269,7 +252,7 @@ export class TopicRegistry {
     if (entry.base < compaction.to)
       partition.compaction = { ...compaction, bytes: Math.max(0, compaction.bytes - freedBytes) }
     this.subtractBytes(partition, freedBytes)
-    partition.movedTo = Math.max(partition.movedTo, entry.base + entry.span)
+    partition.movedTo = Math.max(partition.movedTo, endOf(entry))
     if (replacement !== undefined) this.addLocation(partition, replacement)
   }
 
@@ -301,9 +284,8 @@ export class TopicRegistry {
           this.addLocation(partition, entry)
   }
 
-  private addLocation({ topicId, partition }: PartitionState, entry: IndexEntry): void {
-    const { lsn, start, base, length } = entry
-    if (length > 0) this.locations.add({ lsn, start, topicId, partition, base })
+  private addLocation(partition: PartitionState, entry: IndexEntry): void {
+    if (entry.length > 0) this.locations.add(partition, entry)
   }
 
   private subtractBytes(partition: PartitionState, bytes: number): void {
@@ -314,57 +296,12 @@ export class TopicRegistry {
 
   /** The entry that covers `offset`, or the last one before it if `offset` is in a hole. */
   floor(partition: PartitionState, offset: number): IndexEntry | undefined {
-    const { changed, recent, topicId, partition: p } = partition
-    for (let i = above(recent, offset) - 1; i >= 0; i--) {
-      const entry = current(changed, recent[i] as IndexEntry)
-      if (entry !== undefined) return entry
-    }
-    const low = batchKey(topicId, p, 0)
-    let high = Math.min(offset, (recent[0]?.base ?? Number.MAX_SAFE_INTEGER) - 1)
-    for (let limit = 1; high >= 0; limit = pageSize) {
-      const page = this.store.range({
-        low,
-        high: batchKey(topicId, p, high),
-        reverse: true,
-        limit,
-      })
-      for (const [key, value] of page) {
-        const found = decodeIndexEntry(key, value)
-        const entry = current(changed, found)
-        if (entry !== undefined) return entry
-        high = found.base - 1
-      }
-      if (page.length < limit) break
-    }
-    return undefined
+    return this.index.floor(partition, offset)
   }
 
-  /** Index entries in offset order, from the one that covers `from`. Pages through the store. */
-  *entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
-    const { topicId, partition: p } = partition
-    let at = this.floor(partition, from)?.base ?? from
-    for (let limit = firstPageSize; ; limit = pageSize) {
-      const stop = partition.recent[0]?.base ?? Number.MAX_SAFE_INTEGER
-      if (at >= stop) break
-      const page = this.store.range({
-        low: batchKey(topicId, p, at),
-        high: batchKey(topicId, p, stop - 1),
-        limit,
-      })
-      for (const [key, value] of page) {
-        const found = decodeIndexEntry(key, value)
-        at = found.base + found.span
-        const entry = current(partition.changed, found)
-        // Trimmed entries may stay in the store until the next commit.
-        if (at > from && entry !== undefined) yield entry
-      }
-      if (page.length < limit) break
-    }
-    // A commit may shorten `recent` while the generator is suspended; the removed entries are then in the store.
-    for (const found of partition.recent.slice(above(partition.recent, at - 1))) {
-      const entry = current(partition.changed, found)
-      if (entry !== undefined && entry.base + entry.span > from) yield entry
-    }
+  /** Index entries in offset order, from the one that covers `from`. */
+  entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
+    return this.index.entriesFrom(partition, from)
   }
 
   /** Like {@link entriesFrom}, but stops at the last stable offset. */
@@ -376,8 +313,8 @@ export class TopicRegistry {
     }
   }
 
-  /** Adds the pending changes to `ops`. Returns a function to call once they are stored. */
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
+  /** Adds the changed topics and partitions to `ops`. Returns the changes of their batches. */
+  *takeChanges(ops: StoreOp[]): Steps<PendingCommit> {
     for (const deletion of this.deletions) ops.push(deletion)
     this.deletions = []
     for (const id of this.dirtyTopics) {
@@ -387,43 +324,28 @@ export class TopicRegistry {
       yield
     }
     this.dirtyTopics.clear()
-    const flushed: { partition: PartitionState; last: number }[] = []
-    const changes: [PartitionState, ReadonlyMap<number, IndexEntry | undefined>][] = []
-    const locationsDone = yield* this.locations.takeChanges(ops)
+    const commits: IndexCommit[] = []
     for (const partition of this.dirtyPartitions) {
-      const { topicId, partition: p, recent } = partition
-      ops.push({ type: 'put', key: partitionKey(topicId, p), value: encodePartition(partition) })
-      for (const entry of recent) {
-        ops.push({
-          type: 'put',
-          key: batchKey(topicId, p, entry.base),
-          value: encodeIndexEntry(entry),
-        })
-        if (ops.length % rowsPerStep === 0) yield
-      }
-      const last = recent.at(-1)
-      if (last !== undefined) flushed.push({ partition, last: last.base })
+      const key = partitionKey(partition.topicId, partition.partition)
+      ops.push({ type: 'put', key, value: encodePartition(partition) })
+      commits.push(new IndexCommit(partition, this.trimmedPartitions.has(partition)))
       yield
-      if (partition.changed.size === 0) continue
-      changes.push([partition, new Map(partition.changed)])
-      for (const [base, entry] of partition.changed) {
-        const key = batchKey(topicId, p, base)
-        if (entry === undefined) ops.push({ type: 'delete', key })
-        else ops.push({ type: 'put', key, value: encodeIndexEntry(entry) })
-        yield
-      }
     }
     this.dirtyPartitions.clear()
-    return () => {
-      locationsDone()
-      for (const { partition, last } of flushed)
-        partition.recent = partition.recent.slice(above(partition.recent, last))
-      for (const [partition, stored] of changes) {
-        const { changed } = partition
-        for (const [base, entry] of stored)
-          if (changed.get(base) === entry) writable(partition).delete(base)
-        if (changed.size === 0) partition.changed = unchanged
-      }
+    this.trimmedPartitions.clear()
+    const { index, store } = this
+    const isCompact = this.isCompact()
+    const locations = this.locations.takeChanges()
+    return {
+      *encode(indexOps) {
+        for (const commit of commits) yield* commit.encode(store, isCompact, indexOps)
+        yield* locations.encode(indexOps)
+      },
+      done() {
+        for (const commit of commits) commit.done()
+        locations.done()
+        index.invalidate()
+      },
     }
   }
 
@@ -438,36 +360,6 @@ export class TopicRegistry {
     }
     this.partitionCount += topic.partitions.length
   }
-
-  private deleteIndex(partition: PartitionState, below: number): void {
-    const { topicId, partition: p } = partition
-    const covering = this.floor(partition, below)
-    // The entry that covers the new start stays: its upper part is still readable.
-    const high =
-      (covering !== undefined && covering.base < below && covering.base + covering.span > below
-        ? covering.base
-        : below) - 1
-    if (high < 0) return
-    for (const base of partition.changed.keys()) if (base <= high) writable(partition).delete(base)
-    this.deletions.push({
-      type: 'deleteRange',
-      low: batchKey(topicId, p, 0),
-      high: batchKey(topicId, p, high),
-    })
-  }
-}
-
-/** The current version of an entry. */
-function current(
-  changed: ReadonlyMap<number, IndexEntry | undefined>,
-  found: IndexEntry,
-): IndexEntry | undefined {
-  return changed.size > 0 && changed.has(found.base) ? changed.get(found.base) : found
-}
-
-/** Index of the first entry whose base is above `offset`. */
-function above(entries: readonly IndexEntry[], offset: number): number {
-  return upperBound(entries, offset, entry => entry.base)
 }
 
 /** The partition's mutable `changed` map. It MUST NOT be the shared `unchanged` map. */

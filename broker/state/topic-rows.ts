@@ -1,16 +1,8 @@
-// The state store rows of topics, partitions and index entries.
+// The state store rows of topics and partitions.
 
-import { getU32, putU32, putU64, readU64 } from '../../wire/bytes/u64.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
-import { baseOfKey } from './keys.ts'
-import { packRow, rowBytes } from './row-bytes.ts'
-import {
-  type IndexEntry,
-  newPartitions,
-  type PartitionState,
-  type TopicRestore,
-  type TopicState,
-} from './topics.ts'
+import { packRow } from './row-bytes.ts'
+import { newPartitions, type PartitionState, type TopicRestore, type TopicState } from './topics.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
 type RestoreRow = [id: string, index: number, done: boolean, ranges: Uint8Array]
@@ -87,37 +79,4 @@ export function encodePartition(p: PartitionState): Uint8Array {
     ...(p.compacting === undefined ? {} : { k: [p.compacting.to, p.compacting.lsn] }),
     ...(p.historyFrom === 0 ? {} : { h: p.historyFrom }),
   })
-}
-
-const indexEntryBytes = 52
-
-/**
- * 0 u64 lsn  8 u32 start  12 u32 length  16 u32 count  20 u64 span
- * 28 u64 effect LSN  36 u64 timestamp  44 u64 max timestamp
- */
-export function encodeIndexEntry(entry: IndexEntry): Uint8Array {
-  const bytes = rowBytes(indexEntryBytes)
-  putU64(bytes, 0, entry.lsn)
-  putU32(bytes, 8, entry.start)
-  putU32(bytes, 12, entry.length)
-  putU32(bytes, 16, entry.count)
-  putU64(bytes, 20, entry.span)
-  putU64(bytes, 28, entry.effectLsn)
-  putU64(bytes, 36, entry.timestamp)
-  putU64(bytes, 44, entry.maxTimestamp)
-  return bytes
-}
-
-export function decodeIndexEntry(key: Uint8Array, value: Uint8Array): IndexEntry {
-  return {
-    base: baseOfKey(key),
-    lsn: readU64(value, 0),
-    start: getU32(value, 8),
-    length: getU32(value, 12),
-    count: getU32(value, 16),
-    span: readU64(value, 20),
-    effectLsn: readU64(value, 28),
-    timestamp: readU64(value, 36),
-    maxTimestamp: readU64(value, 44),
-  }
 }

@@ -111,6 +111,11 @@ export interface TopicState {
   restore?: TopicRestore
 }
 
+/** The offset after a batch. */
+export function endOf({ base, span }: IndexEntry): number {
+  return base + span
+}
+
 /** Kafka's last stable offset: all transactions below it have ended. Only read-uncommitted readers see past it. */
 export function lastStableOffset({ next, start, transactions }: PartitionState): number {
   const unstable = transactions?.unstable ?? next

@@ -302,7 +302,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'cleaning: unstored locations are ignored',
     file: 'broker/state/state-machine.ts',
-    find: `return Math.min(this.appliedLsn, heldFrom, this.topics.locations.storedBelow)`,
+    find: `return Math.min(this.appliedLsn, heldFrom, this.topics.locations.completeBelow)`,
     replace: `return Math.min(this.appliedLsn, heldFrom)`,
     scenario: 'brokers',
   },

@@ -14,8 +14,13 @@ export interface MoverOptions extends JobContext {
   readonly whileDurable: <T>(work: () => Promise<T>) => Promise<T>
 }
 
-const groupBytesMax = 256 << 10
-const groupMovesMax = 500
+export interface MoveLimits {
+  readonly bytes: number
+  readonly moves: number
+}
+
+/** The size of one `relocate` command. */
+export const commandLimits: MoveLimits = { bytes: 256 << 10, moves: 500 }
 
 /** @returns the number of batches that were still at their expected locations */
 export async function proposeMoves(
@@ -32,16 +37,33 @@ export async function flushMoves(options: MoverOptions, group: MoveGroup<Move>):
   return moves.length === 0 || (await proposeMoves(options, moves)) === moves.length
 }
 
-/** Collects items until there are enough for one `relocate` command. */
+/** Splits items into groups for one `relocate` command each. */
+export function* inCommands<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
+  const group = new MoveGroup<T>()
+  for (const item of items) if (group.add(item, bytesOf(item))) yield group.take()
+  const rest = group.take()
+  if (rest.length > 0) yield rest
+}
+
+/** Collects items up to the limits. */
 export class MoveGroup<T> {
+  bytes = 0
   private items: T[] = []
-  private bytes = 0
+  private readonly limits: MoveLimits
+
+  constructor(limits = commandLimits) {
+    this.limits = limits
+  }
 
   /** @returns whether the group is now full */
   add(item: T, bytes: number): boolean {
     this.items.push(item)
     this.bytes += bytes
-    return this.bytes >= groupBytesMax || this.items.length >= groupMovesMax
+    return this.reaches(this.limits)
+  }
+
+  reaches({ bytes, moves }: MoveLimits): boolean {
+    return this.bytes >= bytes || this.items.length >= moves
   }
 
   take(): T[] {

@@ -5,13 +5,15 @@
 //   before    |..A....B..A........|B.B.A.BB.A...        total > target
 //   after                         |B.B.A.BB.A...AAB     same offsets, bytes and timestamps; new locations
 //
+// Batches move a few megabytes at a time, sorted by partition, so that old data of one partition is read sequentially.
 // Live batches are never trimmed, and records are not decoded.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { isMissing, readBatches } from '../../engine/batch-reads.ts'
 import type { LiveBatch, LiveBatches } from '../../engine/live-batches.ts'
-import { MoveGroup, type MoverOptions, proposeMoves } from './mover.ts'
+import type { Move } from '../../state/commands.ts'
+import { commandLimits, inCommands, MoveGroup, type MoverOptions, proposeMoves } from './mover.ts'
 
 export interface RelocationOptions extends MoverOptions {
   readonly liveBatches: LiveBatches
@@ -31,6 +33,8 @@ const startFraction = 7 / 8
 const stopFraction = 3 / 4
 /** During a run, the log is trimmed whenever this fraction of it can be freed. */
 const trimFraction = 1 / 16
+/** The batches that are sorted together, and held in memory meanwhile. */
+const chunkLimits = { bytes: 8 << 20, moves: 32_768 }
 
 export class Relocation {
   private readonly options: RelocationOptions
@@ -66,24 +70,27 @@ export class Relocation {
   async run(signal: AbortSignal): Promise<void> {
     const { trimDeadPrefix, isJobLeader, log, machine, liveBatches, slackBytes } = this.options
     const { meter } = machine
-    // Do not relocate the new copies again.
-    const end = machine.applied
-    const group = new MoveGroup<LiveBatch>()
+    const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     let reachedTarget = false
-    let isEmpty = true
-    for await (const location of liveBatches.oldest(signal)) {
-      isEmpty = false
-      if (location.lsn >= end || !isJobLeader()) break
+    const lowest = await liveBatches.lowest(signal)
+    // The new copies will be above this position, and are not relocated again.
+    const before = machine.locationsCompleteBelow
+    // The location index may be incomplete. The cleaner handles trims that need no relocation.
+    if (lowest >= before && before < machine.applied) return
+    for await (const location of liveBatches.below(before, signal)) {
+      if (!isJobLeader()) break
       const free = meter.below(location.lsn) - meter.below(log.trimPoint)
-      reachedTarget = this.logBytes - free <= this.sizeLimit(stopFraction)
+      const logBytes = this.logBytes + chunk.bytes
+      reachedTarget = logBytes - free <= this.sizeLimit(stopFraction)
       if (reachedTarget) break
-      if (!group.add(location, location.entry.length)) continue
-      await this.move(group.take(), signal)
-      if (free >= Math.max(slackBytes / 2, this.logBytes * trimFraction)) await trimDeadPrefix()
+      const isFull = chunk.add(location, location.entry.length)
+      const isTrimDue = free >= Math.max(slackBytes / 2, logBytes * trimFraction)
+      if (isFull || (isTrimDue && chunk.reaches(commandLimits))) {
+        await this.move(chunk.take(), signal)
+        if (isTrimDue) await trimDeadPrefix()
+      }
     }
-    // The store may not have the batch locations yet. The cleaner handles trims that need no relocation.
-    if (isEmpty && machine.locationsStoredBelow < end) return
-    await this.move(group.take(), signal)
+    await this.move(chunk.take(), signal)
     await trimDeadPrefix()
     if (!reachedTarget && isJobLeader())
       this.resumeAtBytes = meter.total + Math.max(slackBytes, this.logBytes / 2)
@@ -92,12 +99,12 @@ export class Relocation {
   /** Relocates the live batches in `[from, to)`. */
   async relocateRange(from: number, to: number, signal: AbortSignal): Promise<void> {
     const { isJobLeader, liveBatches } = this.options
-    const group = new MoveGroup<LiveBatch>()
+    const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.from({ lsn: from, start: 0 }, to, signal)) {
       if (!isJobLeader()) return
-      if (group.add(location, location.entry.length)) await this.move(group.take(), signal)
+      if (chunk.add(location, location.entry.length)) await this.move(chunk.take(), signal)
     }
-    await this.move(group.take(), signal)
+    await this.move(chunk.take(), signal)
   }
 
   /** The live bytes plus this fraction of the allowed excess. */
@@ -107,17 +114,35 @@ export class Relocation {
     return live + fraction * ((live * (targetPercent - 100)) / 100 + slackBytes)
   }
 
+  /** Reads the batches in log order, and appends them by partition. */
   private async move(locations: readonly LiveBatch[], signal: AbortSignal): Promise<void> {
-    const { log, machine, onRelocated, throttle } = this.options
-    if (locations.length === 0) return
-    const bytes = locations.reduce((sum, { entry }) => sum + entry.length, 0)
-    await throttle.acquire(bytes, signal)
+    const { isJobLeader, onRelocated, throttle } = this.options
+    const byPartition = new Map<string, Move[]>()
+    for (const group of inCommands(locations, ({ entry }) => entry.length)) {
+      signal.throwIfAborted()
+      for (const move of await this.read(group)) {
+        const key = `${move.topicId}/${move.partition}`
+        if (byPartition.get(key)?.push(move) === undefined) byPartition.set(key, [move])
+      }
+    }
+    const sorted = [...byPartition.values()].flatMap(moves => moves.sort((a, b) => a.base - b.base))
+    for (const moves of inCommands(sorted, ({ batch }) => batch.length)) {
+      if (!isJobLeader()) return
+      const bytes = moves.reduce((sum, { batch }) => sum + batch.length, 0)
+      await throttle.acquire(bytes, signal)
+      onRelocated(await proposeMoves(this.options, moves), bytes)
+    }
+  }
+
+  /** Omits the batches that have died meanwhile. */
+  private async read(locations: readonly LiveBatch[]): Promise<readonly Move[]> {
+    const { log, machine } = this.options
     const batches = await readBatches(
       log,
       locations.map(({ entry }) => entry),
       { willBeStored: true },
     )
-    const moves = locations.flatMap((location, i) => {
+    return locations.flatMap((location, i) => {
       const batch = batches[i] as (typeof batches)[number]
       if (!isMissing(batch)) {
         const { topicId, partition, base, lsn, start } = location
@@ -132,7 +157,5 @@ export class Relocation {
         { lsn: location.lsn, applied: machine.applied },
       )
     })
-    if (moves.length === 0) return
-    onRelocated(await proposeMoves(this.options, moves), bytes)
   }
 }

@@ -10,6 +10,7 @@ import type { Segment } from '../../../loglets/chain.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import type { LiveBatches } from '../../engine/live-batches.ts'
+import type { LogLocation } from '../../state/location-window.ts'
 import type { StateMachine } from '../../state/state-machine.ts'
 
 export interface SparseSegmentsOptions {
@@ -20,11 +21,6 @@ export interface SparseSegmentsOptions {
   readonly bytesOf: (segment: Segment) => number
   /** Relocates the live batches in `[from, to)` to the tail. */
   readonly relocateRange: (from: number, to: number, signal: AbortSignal) => Promise<void>
-}
-
-interface LogLocation {
-  readonly lsn: number
-  readonly start: number
 }
 
 export class SparseSegments {
@@ -66,11 +62,9 @@ export class SparseSegments {
     const end = this.endOf(segment)
     if (end === undefined) return false
     const from = this.firstLive.get(segment.id) ?? { lsn: segment.start, start: 0 }
-    for await (const { lsn, start } of liveBatches.from(from, end, signal)) {
-      this.firstLive.set(segment.id, { lsn, start })
-      return false
-    }
-    return true
+    const first = await liveBatches.first(from, end, signal)
+    this.firstLive.set(segment.id, first ?? { lsn: end, start: 0 })
+    return first === undefined
   }
 
   /** Whether live batches make up less than `fraction` of the segment. */
@@ -95,8 +89,8 @@ export class SparseSegments {
     return this.isDead(segment, signal)
   }
 
-  /** Undefined if the segment is open, or the store does not have all its batch locations yet. */
+  /** Undefined if the segment is open, or the location index does not have all its batches yet. */
   private endOf({ end }: Segment): number | undefined {
-    return end === undefined || end > this.options.machine.locationsStoredBelow ? undefined : end
+    return end === undefined || end > this.options.machine.locationsCompleteBelow ? undefined : end
   }
 }

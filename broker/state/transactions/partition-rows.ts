@@ -3,6 +3,7 @@
 //
 //   offsets   |-- rows in the store --|-- recent --|
 
+import { upperBound } from '../../../loglets/upper-bound.ts'
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { rowsPerStep, type Steps } from '../steps.ts'
@@ -69,13 +70,13 @@ export class PartitionRows<T extends PartitionRow> {
       }
       if (page.length < pageSize) break
     }
-    for (const row of recent) if (row.at >= at) yield row
+    for (let i = firstAt(recent, at); i < recent.length; i++) yield recent[i] as T
   }
 
   /** Rows before `at`, in reverse order. */
   *before(partition: PartitionState, at: number): Generator<T> {
     const recent = this.recent.get(partition) ?? []
-    for (const row of recent.toReversed()) if (row.at < at) yield row
+    for (let i = firstAt(recent, at) - 1; i >= 0; i--) yield recent[i] as T
     let high = Math.min(at, recent[0]?.at ?? Number.MAX_SAFE_INTEGER) - 1
     while (high >= 0) {
       const page = this.store.range({
@@ -145,4 +146,9 @@ export class PartitionRows<T extends PartitionRow> {
     setU64(view, 9, at)
     return bytes
   }
+}
+
+/** Index of the first row at or after `at`. */
+function firstAt(rows: readonly PartitionRow[], at: number): number {
+  return upperBound(rows, at - 1, row => row.at)
 }

@@ -1,9 +1,12 @@
 // When the state is committed: early under load, rarely when idle, and with a delay after a failure.
 
 import { describe, expect, it } from 'vitest'
-import { Persister } from '../../../broker/engine/persister.ts'
+import { Persister, type PersisterOptions } from '../../../broker/engine/persister.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { encodeEntry } from '../../../broker/state/entry.ts'
+import { compactStateLevel } from '../../../broker/state/feature-level.ts'
+import { isIndexMigrated } from '../../../broker/state/index-migration.ts'
+import { prefixRange } from '../../../broker/state/keys.ts'
 import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
 import type { StoreOp } from '../../../broker/state/store.ts'
@@ -48,16 +51,20 @@ class ManualClock implements Clock {
 class CountingStore extends MemoryStore {
   commits = 0
   failure: 'ENOSPC' | 'EIO' | undefined
+  /** Commits wait for this. */
+  ready: Promise<void> | undefined
 
   override async commit(ops: readonly StoreOp[]): Promise<void> {
     this.commits++
     if (this.failure !== undefined)
       throw Object.assign(new Error(this.failure), { code: this.failure })
+    await this.ready
     await super.commit(ops)
   }
 }
 
-function setUp() {
+/** Without `level`, the log is below `compactStateLevel`. */
+function setUp(level?: number, options: Partial<PersisterOptions> = {}) {
   const store = new CountingStore()
   const machine = new StateMachine(store)
   const clock = new ManualClock()
@@ -82,6 +89,7 @@ function setUp() {
     intervalMs,
     onError: error => errors.push(error),
     onFatal: error => failures.push(error),
+    ...options,
   })
   let sequence = 0
   const put = (session: number, commands: readonly Command[]): void => {
@@ -97,6 +105,7 @@ function setUp() {
     else apply()
   }
   put(-1, [{ type: 'open', node: 'n', incarnation: 'i' }])
+  if (level !== undefined) put(0, [{ type: 'finalizeLevel', level }])
   put(0, [{ type: 'createTopic', topic: 't', partitions: 1, config: {}, ifNotExists: false }])
   const batch = encodeBatch([{ value: 'x' }], { now: 0 })
   const header = readBatchHeader(batch)
@@ -121,16 +130,84 @@ describe('the state', () => {
     expect(persister.persisted).toBe(machine.applied)
   })
 
-  it('is committed early, in small commits, once many batches are pending', async () => {
+  it('is committed in small commits while each batch has its own rows', async () => {
     const { store, clock, produce, persister, machine } = setUp()
     for (let i = 0; i < 50; i++) {
-      produce(32)
+      produce(128)
       await clock.pass(2)
     }
-    // 1,600 batches in a tenth of the interval.
+    // 6,400 batches in a tenth of the interval.
     expect(store.commits).toBeGreaterThanOrEqual(4)
     expect(store.commits).toBeLessThanOrEqual(10)
-    expect(machine.applied - persister.persisted).toBeLessThan(600)
+    expect(machine.applied - persister.persisted).toBeLessThan(2400)
+  })
+
+  it.each([
+    ['batches', { batches: 100, entries: 1e9, bytes: 1e9 }],
+    ['entries', { batches: 1e9, entries: 100, bytes: 1e9 }],
+    ['bytes', { batches: 1e9, entries: 1e9, bytes: 12_000 }],
+  ])(
+    'is committed when the replay has enough %s, long before the interval ends',
+    async (_, commitLength) => {
+      const options = { commitLength, intervalMs: 30_000 }
+      const { clock, produce, persister, machine } = setUp(compactStateLevel, options)
+      produce(40)
+      await clock.pass(2000)
+      expect(persister.persisted).toBe(0)
+      produce(160)
+      await clock.pass(20)
+      expect(persister.persisted).toBe(machine.applied)
+    },
+  )
+
+  it('is committed each second while the log is volatile', async () => {
+    let isVolatile = false
+    const options = { intervalMs: 30_000, isLogVolatile: () => isVolatile }
+    const { clock, persister, machine } = setUp(compactStateLevel, options)
+    await clock.pass(1500)
+    expect(persister.persisted).toBe(0)
+    isVolatile = true
+    await clock.pass(1100)
+    expect(persister.persisted).toBe(machine.applied)
+  })
+
+  it('throttles writers and then pauses apply while the store is behind', async () => {
+    const commitLength = { batches: 100, entries: 1e9, bytes: 1e9 }
+    const { store, clock, produce, persister, machine, late } = setUp(compactStateLevel, {
+      commitLength,
+    })
+    let finish = (): void => {}
+    store.ready = new Promise(resolve => {
+      finish = resolve
+    })
+    produce(299)
+    await clock.pass(20)
+    expect([store.commits, persister.isBehind]).toEqual([1, false])
+    produce(1)
+    expect(persister.isBehind).toBe(true)
+    produce(400)
+    expect([machine.topics.indexChanges, late.length]).toEqual([600, 100])
+    finish()
+    await clock.pass(50)
+    expect([machine.topics.indexChanges, persister.isBehind]).toEqual([700, false])
+    expect(persister.persisted).toBe(machine.applied)
+  })
+
+  it('is migrated in the background once the level is finalized and stored', async () => {
+    const { store, clock, produce, put, persister } = setUp()
+    produce(5000)
+    await persister.flush()
+    await clock.pass(50)
+    const rows = (): number[] =>
+      [4 as const, 10 as const].map(prefix => store.range(prefixRange(prefix)).length)
+    expect(rows()).toEqual([5000, 5000])
+    put(0, [{ type: 'finalizeLevel', level: compactStateLevel }])
+    await clock.pass(intervalMs + 1000)
+    expect(isIndexMigrated(store)).toBe(true)
+    expect(Math.max(...rows())).toBeLessThan(50)
+    const { commits } = store
+    await clock.pass(100)
+    expect(store.commits).toBe(commits)
   })
 
   it('is encoded in time slices when much has changed, as of a single position', async () => {

@@ -1,9 +1,13 @@
 // Applying a command blocks the event loop, so retention deletes many batches with many small commands.
 
 import { expect, it } from 'vitest'
-import { Retention, retainBatchesMax } from '../../../broker/maintenance/retention.ts'
+import {
+  Retention,
+  retainBatchesMax,
+  retainSinglesMax,
+} from '../../../broker/maintenance/retention.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { integrityLevel } from '../../../broker/state/feature-level.ts'
+import { compactStateLevel } from '../../../broker/state/feature-level.ts'
 import { retainedBatchesMax } from '../../../broker/state/retained-batches.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
@@ -19,7 +23,7 @@ async function dropsOf(
   isFinalized: boolean,
 ): Promise<readonly number[]> {
   const log = new ManualMachine()
-  if (isFinalized) log.propose({ type: 'finalizeLevel', level: integrityLevel })
+  if (isFinalized) log.propose({ type: 'finalizeLevel', level: compactStateLevel })
   log.propose({ type: 'createTopic', topic: 't', partitions, config: {}, ifNotExists: false })
   for (let partition = 0; partition < partitions; partition++)
     for (let i = 0; i < batches; i++)
@@ -62,11 +66,11 @@ it.each([
   async (...sizes) => {
     const drops = await dropsOf(...sizes, true)
     expect(Math.max(...drops)).toBeLessThanOrEqual(retainBatchesMax)
-    expect(drops.length).toBeLessThan(20)
+    expect(drops.length).toBeLessThan(40)
   },
 )
 
 it('lists few partitions per command while older brokers apply it', async () => {
-  expect(Math.max(...(await dropsOf(40, 300, false)))).toBeLessThan(retainBatchesMax + 300)
+  expect(Math.max(...(await dropsOf(40, 300, false)))).toBeLessThan(retainSinglesMax + 300)
   expect(await dropsOf(1, 12_000, false)).toEqual([retainedBatchesMax, 2000])
 })

@@ -8,7 +8,9 @@ import { TailCache } from '../../../../broker/engine/tail-cache.ts'
 import { IoThrottle } from '../../../../broker/maintenance/cleaner/io-throttle.ts'
 import { Relocation } from '../../../../broker/maintenance/cleaner/relocation.ts'
 import type { Command, Move } from '../../../../broker/state/commands.ts'
+import { compactStateLevel } from '../../../../broker/state/feature-level.ts'
 import { metaKey, prefixRange } from '../../../../broker/state/keys.ts'
+import { compareLocations } from '../../../../broker/state/location-window.ts'
 import { StateMachine } from '../../../../broker/state/state-machine.ts'
 import type { IndexEntry } from '../../../../broker/state/topics.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
@@ -33,6 +35,31 @@ function moveOf(
 
 async function lowestOf(machine: StateMachine): Promise<number> {
   return new LiveBatches(machine, nodeClock).lowest()
+}
+
+function relocationOf(fed: ManualMachine) {
+  const counts = { moved: 0, trims: 0 }
+  const relocation = new Relocation({
+    machine: fed.machine,
+    log: fed.log,
+    liveBatches: new LiveBatches(fed.machine, nodeClock),
+    throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
+    clock: nodeClock,
+    now: () => fed.stamp,
+    targetPercent: 200,
+    isTiered: () => false,
+    slackBytes: 65_536,
+    isJobLeader: () => true,
+    propose: async command => fed.propose(command),
+    whileDurable: work => work(),
+    trimDeadPrefix: async () => {
+      counts.trims++
+    },
+    onRelocated: batches => {
+      counts.moved += batches
+    },
+  })
+  return { relocation, counts }
 }
 
 describe('relocate', () => {
@@ -113,37 +140,35 @@ describe('cleaning', () => {
     for (let i = 0; i < 10; i++) fed.produce(kept, [{ value }])
     for (let i = 0; i < 60; i++) fed.produce(gone, [{ value }])
     fed.propose({ type: 'deleteRecords', topicId: gone, partition: 0, before: 60 })
-    let moved = 0
-    let cuts = 0
-    const relocation = new Relocation({
-      machine: fed.machine,
-      log: fed.log,
-      liveBatches: new LiveBatches(fed.machine, nodeClock),
-      throttle: new IoThrottle({ clock: nodeClock, bytesPerSecond: 1e9, backlogBytes: () => 0 }),
-      clock: nodeClock,
-      now: () => fed.stamp,
-      targetPercent: 200,
-      isTiered: () => false,
-      slackBytes: 65_536,
-      isJobLeader: () => true,
-      propose: async command => fed.propose(command),
-      whileDurable: work => work(),
-      trimDeadPrefix: async () => {
-        cuts++
-      },
-      onRelocated: batches => {
-        moved += batches
-      },
-    })
+    const { relocation, counts } = relocationOf(fed)
     const { signal } = new AbortController()
     expect(relocation.isDue).toBe(true)
     await relocation.run(signal)
-    expect([moved, cuts]).toEqual([0, 0])
+    expect(counts).toEqual({ moved: 0, trims: 0 })
     // There are no more writes, and the state is committed a little later.
     await fed.commit()
     expect(relocation.isDue).toBe(true)
     await relocation.run(signal)
-    expect(moved).toBeGreaterThan(0)
+    expect(counts.moved).toBeGreaterThan(0)
+  })
+
+  it('writes the batches of one partition next to each other, in offset order', async () => {
+    const fed = new ManualMachine()
+    fed.propose({ type: 'finalizeLevel', level: compactStateLevel })
+    const topics = Array.from({ length: 20 }, () => fed.createTopic())
+    for (let i = 0; i < 100; i++)
+      for (const id of topics) fed.produce(id, [{ value: `${id} ${i}` }])
+    const batches = (): Uint8Array[] =>
+      topics.flatMap(id => fed.index(id).map(entry => batchAt(fed, entry)))
+    const before = batches()
+    const { relocation, counts } = relocationOf(fed)
+    const end = fed.machine.applied
+    await relocation.relocateRange(0, end, new AbortController().signal)
+    expect(counts.moved).toBe(2000)
+    expect(Buffer.concat(batches()).equals(Buffer.concat(before))).toBe(true)
+    const locations = topics.flatMap(id => fed.index(id))
+    expect(locations[0]?.lsn).toBe(end)
+    expect(locations).toEqual(locations.toSorted(compareLocations))
   })
 })
 
