@@ -167,6 +167,7 @@ export class Broker {
       machine,
       store: options.store,
       syncLog: () => log.sync(),
+      onMigrated: () => options.logger?.info({}, 'finished migrating the batch index'),
       isLogVolatile: () => log.volatileSegments().length > 0,
       clock,
       defer,

@@ -48,6 +48,7 @@ export interface PersisterOptions extends PausedScanOptions {
   readonly intervalMs: number
   /** Overrides the default, for tests. */
   readonly commitLength?: ReplayLength
+  readonly onMigrated?: () => void
   /** Called when the disk is full. The commit is retried. */
   readonly onError: (error: Error) => void
   /** Called when the store has failed permanently. */
@@ -79,6 +80,7 @@ export class Persister {
   private intervalStart: number
   /** Undefined until the stored state has reached `compactStateLevel`. */
   private isMigrated: boolean | undefined
+  private migrationCommits = 0
   private resumeApply: (() => void) | undefined
 
   constructor(options: PersisterOptions) {
@@ -228,8 +230,10 @@ export class Persister {
     const { commitLength: limit = commitLength, machine } = this.options
     const { batches, bytes } = this.persistedLength
     if (this.backlog() >= 1 || machine.meter.total - bytes >= limit.bytes) return true
-    const hasSingles = machine.level < compactStateLevel
-    return hasSingles && machine.topics.indexChanges - batches >= singlesPerCommit
+    if (machine.level < compactStateLevel)
+      return machine.topics.indexChanges - batches >= singlesPerCommit
+    // The migration waits until the level is stored.
+    return this.isMigrated === undefined
   }
 
   private noteStoredLevel(level: number): void {
@@ -267,7 +271,12 @@ export class Persister {
 
   private async migrationStep(): Promise<Changes> {
     const ops = await runInSlices(migrateIndex(this.options.store), this.options)
-    return { ops, done: () => this.noteStoredLevel(compactStateLevel) }
+    const done = (): void => {
+      this.noteStoredLevel(compactStateLevel)
+      // A new store takes one commit.
+      if (++this.migrationCommits > 1 && this.isMigrated === true) this.options.onMigrated?.()
+    }
+    return { ops, done }
   }
 
   private resumeApplyIfCaughtUp(): void {

@@ -11,7 +11,7 @@ import { cliPath, startBrokerProcess, withDirectory } from '../acceptance/broker
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { type Bucket, read, startBucket, write } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
-import { withLastRelease } from './last-release.ts'
+import { withLastRelease, withRelease } from './releases.ts'
 
 const levelOf = (data: string): number => Number(readFileSync(join(data, 'VERSION'), 'utf8'))
 
@@ -65,7 +65,7 @@ it(
 
 it('a cluster writes the old formats until its last member is upgraded', async () => {
   const s3 = await startBucket()
-  await withLastRelease(({ cli }) =>
+  await withRelease('0.2.0', ({ cli }) =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(directory, 3, {
         cli,
@@ -84,7 +84,7 @@ it('a cluster writes the old formats until its last member is upgraded', async (
       }
       try {
         await restart(0, cliPath)
-        // Only this release is running now, but the third member could come back with the last release.
+        // Only this release is running now, but the third member could come back with the old one.
         await cluster.kill(2, 'SIGTERM')
         await restart(1, cliPath)
         const client = await connect(cluster.urls[0] as string)

@@ -12,8 +12,8 @@ import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { connected, dump } from '../broker/snapshot/dump.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
-import { withLastRelease } from './last-release.ts'
 import type { Release } from './release.ts'
+import { withLastRelease } from './releases.ts'
 
 it('upgrades node by node under load, and can roll back until the last node', async () => {
   await withLastRelease(before =>

@@ -151,9 +151,10 @@ describe('the state', () => {
     async (_, commitLength) => {
       const options = { commitLength, intervalMs: 30_000 }
       const { clock, produce, persister, machine } = setUp(compactStateLevel, options)
+      await clock.pass(50)
       produce(40)
       await clock.pass(2000)
-      expect(persister.persisted).toBe(0)
+      expect(persister.persisted).toBe(machine.applied - 40)
       produce(160)
       await clock.pass(20)
       expect(persister.persisted).toBe(machine.applied)
@@ -163,9 +164,11 @@ describe('the state', () => {
   it('is committed each second while the log is volatile', async () => {
     let isVolatile = false
     const options = { intervalMs: 30_000, isLogVolatile: () => isVolatile }
-    const { clock, persister, machine } = setUp(compactStateLevel, options)
+    const { clock, produce, persister, machine } = setUp(compactStateLevel, options)
+    await clock.pass(50)
+    produce(1)
     await clock.pass(1500)
-    expect(persister.persisted).toBe(0)
+    expect(persister.persisted).toBe(machine.applied - 1)
     isVolatile = true
     await clock.pass(1100)
     expect(persister.persisted).toBe(machine.applied)
@@ -202,7 +205,7 @@ describe('the state', () => {
       [4 as const, 10 as const].map(prefix => store.range(prefixRange(prefix)).length)
     expect(rows()).toEqual([5000, 5000])
     put(0, [{ type: 'finalizeLevel', level: compactStateLevel }])
-    await clock.pass(intervalMs + 1000)
+    await clock.pass(2 * intervalMs)
     expect(isIndexMigrated(store)).toBe(true)
     expect(Math.max(...rows())).toBeLessThan(50)
     const { commits } = store

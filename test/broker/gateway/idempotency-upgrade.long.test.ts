@@ -1,4 +1,4 @@
-// An Idempotency-Key deduplicates on every node while a cluster is upgraded from the last release.
+// An Idempotency-Key deduplicates on every node while a cluster is upgraded from release 0.2.0.
 
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
@@ -6,14 +6,14 @@ import type { RunningBroker } from '../../../broker/index.ts'
 import { cliPath, runCli, withDirectory } from '../../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../../acceptance/cluster.ts'
 import { until } from '../../until.ts'
-import { withLastRelease } from '../../upgrade/last-release.ts'
+import { withRelease } from '../../upgrade/releases.ts'
 import { storedBroker } from '../data-copies.ts'
 import { postWithKey } from './post-with-key.ts'
 
 it(
   'deduplicates between releases, and compares the topic once all nodes are upgraded',
   () =>
-    withLastRelease(before =>
+    withRelease('0.2.0', before =>
       withDirectory(async directory => {
         const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, before)
         const post = async (node: number, topic: string, key: string): Promise<number | string> => {
@@ -50,8 +50,8 @@ it(
   300_000,
 )
 
-it('deduplicates keys stored by the last release, and stores keys in a form that it can compare', () =>
-  withLastRelease(async release => {
+it('deduplicates keys stored by release 0.2.0, and stores keys in a form that it can compare', () =>
+  withRelease('0.2.0', async release => {
     const markersOf = async ({ port }: RunningBroker): Promise<unknown[]> => {
       const markers: unknown[] = []
       for (let partition = 0; partition < 16; partition++) {

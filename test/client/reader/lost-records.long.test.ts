@@ -1,13 +1,13 @@
-// Lost records across an upgrade. This builds the last release.
+// Lost records across an upgrade. This builds release 0.2.0.
 
 import { expect, it, onTestFinished } from 'vitest'
 import { type StoredBroker, storedBroker } from '../../broker/data-copies.ts'
-import { withLastRelease } from '../../upgrade/last-release.ts'
+import { withRelease } from '../../upgrade/releases.ts'
 import { collectWarnings } from '../warnings.ts'
 import { afterMemoryLoss, afterPowerCut, kinds, outcome, read } from './lost-records.ts'
 
 it('the cause of a loss survives an upgrade, and the old SDK still stops', () =>
-  withLastRelease(async release => {
+  withRelease('0.2.0', async release => {
     collectWarnings()
     const upgraded = async (old: StoredBroker): Promise<StoredBroker> => {
       expect((await read(old)).at(-1)).toBe('LOG_LOST')

@@ -1,4 +1,4 @@
-// The last release, built from its commit with the packages that are installed here. Update the commit after a release.
+// Earlier releases, built from their commits with the packages that are installed here. Add a commit after a release.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { existsSync, mkdirSync, renameSync } from 'node:fs'
@@ -7,21 +7,30 @@ import { fileURLToPath } from 'node:url'
 import { buildCommit } from '../../bench/compare/build-commit.ts'
 import { type Release, releaseIn } from './release.ts'
 
-/** Release 0.2.0. */
-const commit = '21dd0156efc7f4094bd7aea635af26ce5c57e193'
+const commits = {
+  '0.2.0': '21dd0156efc7f4094bd7aea635af26ce5c57e193',
+  '0.3.0': '140e49c96c61532bd95785e78fae4f79ca48d4b3',
+} as const
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
-/** Inside `node_modules`, the release finds its packages and vitest loads it without transforming it. */
-const folder = join(root, 'node_modules/.cache', `release-${commit}`)
 
-/** Runs `work` with the last release. The first call in a checkout builds it. */
-export async function withLastRelease<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  if (!existsSync(folder)) build()
+/** Runs `work` with a release. The first call in a checkout builds it. */
+export async function withRelease<T>(
+  version: keyof typeof commits,
+  work: (release: Release) => Promise<T>,
+): Promise<T> {
+  // Inside `node_modules`, the release finds its packages and vitest loads it without transforming it.
+  const folder = join(root, 'node_modules/.cache', `release-${commits[version]}`)
+  if (!existsSync(folder)) build(commits[version], folder)
   return work(await releaseIn(folder))
 }
 
-function build(): void {
+export function withLastRelease<T>(work: (release: Release) => Promise<T>): Promise<T> {
+  return withRelease('0.3.0', work)
+}
+
+function build(commit: string, folder: string): void {
   const isInClone = spawnSync('git', ['cat-file', '-e', commit], { cwd: root }).status === 0
   if (!isInClone) execFileSync('git', ['fetch', '--depth=1', 'origin', commit], { cwd: root })
   const built = buildCommit(commit)
