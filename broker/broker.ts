@@ -14,7 +14,9 @@ import {
   type BrokerOptions,
   type BrokerSettings,
   defaultBrokerSettings,
+  type EngineOptions,
 } from './engine/broker-options.ts'
+import { Checkpointer, firstScrubMs, scrubIntervalMs } from './engine/checkpointer.ts'
 import { lagFrom, lagRecords } from './engine/group-lag.ts'
 import { GroupWatch } from './engine/group-watch.ts'
 import { HashChecks, hashCheckEvery } from './engine/hash-checks.ts'
@@ -59,7 +61,7 @@ import { Maintenance } from './maintenance/maintenance.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
 import { packImage, type SnapshotImage } from './snapshot/image.ts'
 import { copyState } from './snapshot/state-copy.ts'
-import { checkpointsIn } from './state/checkpoint.ts'
+import { TrackedStore } from './state/checkpoints/tracked-store.ts'
 import type { Command } from './state/commands.ts'
 import { coordinatorOf } from './state/coordinator.ts'
 import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from './state/entry.ts'
@@ -115,6 +117,7 @@ export class Broker {
   private readonly reader: Reader
   private readonly logOperations: LogOperations
   private readonly jobs: BackgroundJobs
+  private readonly checkpointer: Checkpointer
   private readonly trimmer: LogTrimmer
   private readonly maintenance: Maintenance
   private readonly wall: WallClock
@@ -136,7 +139,7 @@ export class Broker {
   private runningSync: Promise<void> | undefined
   private queuedSync: Promise<void> | undefined
 
-  private constructor(options: BrokerOptions, machine: StateMachine) {
+  private constructor(options: EngineOptions, machine: StateMachine) {
     const settings = { ...defaultBrokerSettings, ...options.settings }
     const { log, clock, defer } = options
     const onFatal = (error: Error): void => this.fail(error)
@@ -243,9 +246,11 @@ export class Broker {
       backlogBytes: () => this.proposer.backlogBytes,
       propose: (command: Command) => this.propose(command),
     }
+    this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
     this.trimmer = new LogTrimmer({
       ...options,
       ...core,
+      checkpointer: this.checkpointer,
       persister: this.persister,
       replicateCheckpoint: past => options.checkpoints?.spread(past) ?? Promise.resolve(),
       sync: () => this.sync(),
@@ -280,7 +285,8 @@ export class Broker {
   }
 
   /** Loads the state, replays the rest of the log, and opens a session. @throws if the state cannot catch up */
-  static async open(options: BrokerOptions): Promise<Broker> {
+  static async open(given: BrokerOptions): Promise<Broker> {
+    const options = { ...given, store: new TrackedStore(given.store, given.defer) }
     await restoreEmptyStore(options)
     for (let start: number = options.log.trimPoint; ; ) {
       const broker = new Broker(options, await loadState(options, start))
@@ -304,7 +310,7 @@ export class Broker {
         async past => {
           // The trimming broker waits for this node, so that this node does not fall behind the trim point.
           await broker.applier.appliedUpTo(past)
-          return (await broker.trimmer.checkpoint()).applied
+          return (await broker.checkpointer.write()).applied
         },
         () => broker.machine.applied,
       )
@@ -707,7 +713,11 @@ export class Broker {
     const { machine, settings, proposer, applier, jobs } = this
     const { clock, log } = this.options
     const { signal } = this.stopping
-    this.loops.push(...this.maintenance.start(signal))
+    const scrub = (): Promise<void> => this.checkpointer.scrub(log.trimPoint)
+    this.loops.push(
+      ...this.maintenance.start(signal),
+      jobs.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
+    )
     if (!settings.shared) return
     const { stampEveryMs, sessionTimeoutMs } = settings
     const heartbeat = createHeartbeat({
@@ -833,12 +843,11 @@ export class Broker {
    * replayed, so a state rebuilt from the log alone would assign different offsets to later records.
    */
   private async checkpointAfterLoss(): Promise<void> {
-    const { disk, checkpointsDir, log, logger } = this.options
+    const { log, logger } = this.options
     const end = log.lostSegments().findLast(segment => segment.end !== undefined)?.end
     if (end === undefined) return
-    const newest = (await checkpointsIn(disk, checkpointsDir)).at(-1) ?? -1
-    if (newest >= end) return
-    const { bytes } = await this.trimmer.checkpoint()
+    if ((await this.checkpointer.newest()) >= end) return
+    const { bytes } = await this.checkpointer.write()
     logger?.info({ end, bytes }, 'wrote a checkpoint because earlier log positions are lost')
   }
 
@@ -931,7 +940,7 @@ export class Broker {
     deadline.abort()
     this.proposer.end(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
     this.healer.stop()
-    await Promise.all(this.loops)
+    await Promise.all([...this.loops, this.checkpointer.close()])
     this.trimmer.stop()
     await this.logOperations.close()
     this.applier.stop(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))

@@ -5,19 +5,37 @@
 //   state.make   { past, wait? } → { applied }       write a checkpoint, unless there is one at or past `past`;
 //                                                    with `wait: false`, only if the state has already reached `past`
 //   state.list   {}              → { checkpoints }   applied positions, newest last
-//   state.read   { applied, at } → { bytes, size }   a chunk of the file
+//   state.read   { applied, at } → { bytes, size }   a chunk of the checkpoint file or manifest
+//   state.data   { name, at }    → { bytes, size }   a chunk of a data file that a manifest names
 //
-// A fetched file is verified before it gets its final name, and again when it is used.
+// A fetched file is verified before it gets its final name, and again when it is used. A manifest gets its name last.
+// If the other node removes a file during the download, its newer checkpoint is fetched, which shares most files.
 
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { checkpointName, checkpointsIn, isCheckpoint } from '../state/checkpoint.ts'
+import { isCheckpoint, removeObsoleteFiles } from '../state/checkpoint.ts'
+import { isIntact, writeDataFile } from '../state/checkpoints/data-file.ts'
+import {
+  checkpointName,
+  checkpointsIn,
+  isDataFileName,
+  readFile,
+  writeVerified,
+} from '../state/checkpoints/files.ts'
+import { readManifest } from '../state/checkpoints/manifest.ts'
 
-const verbs = { make: 'state.make', list: 'state.list', read: 'state.read' } as const
+const verbs = {
+  make: 'state.make',
+  list: 'state.list',
+  read: 'state.read',
+  readData: 'state.data',
+} as const
 const chunkBytes = 1 << 20
 const makeTimeoutMs = 60_000
 const callTimeoutMs = 10_000
+/** Checkpoints of one node that a fetch tries. */
+const downloadAttemptsMax = 5
 
 export interface CheckpointExchangeOptions {
   readonly net: Net
@@ -38,7 +56,13 @@ export class CheckpointExchange {
     const { net } = options
     this.unregisters = [
       net.handle(verbs.list, async () => ({ checkpoints: [...(await this.listLocal())] })),
-      net.handle(verbs.read, (_, request) => this.serve(request)),
+      net.handle(verbs.read, (_, { applied, at }) =>
+        this.serve(checkpointName(Number(applied)), at),
+      ),
+      net.handle(verbs.readData, async (_, { name, at }) => {
+        if (isDataFileName(name)) return this.serve(name, at)
+        throw new LogloomError('INVALID_REQUEST', 'not the name of a checkpoint data file')
+      }),
     ]
   }
 
@@ -90,11 +114,18 @@ export class CheckpointExchange {
 
   /** Downloads a checkpoint at or past `past`, if another node has one. Returns its position. */
   async fetch(past: number): Promise<number | undefined> {
-    const { net } = this.options
     return this.firstOf(async node => {
-      const { checkpoints } = await net.call(node, verbs.list, {}, { timeoutMs: callTimeoutMs })
-      const newest = Array.isArray(checkpoints) ? Number(checkpoints.at(-1) ?? -1) : -1
-      return newest >= past && (await this.download(node, newest)) ? newest : undefined
+      let applied = await this.newestOf(node)
+      for (let attempt = 1; applied >= past; attempt++)
+        try {
+          await this.download(node, applied)
+          return applied
+        } catch (error) {
+          const newest = await this.newestOf(node)
+          if (newest === applied || attempt === downloadAttemptsMax) throw error
+          applied = newest
+        }
+      return undefined
     })
   }
 
@@ -117,39 +148,51 @@ export class CheckpointExchange {
     return checkpointsIn(this.options.disk, this.options.dir)
   }
 
-  private async serve({ applied, at }: Message): Promise<Message> {
+  private serve(name: string, at: unknown): Promise<Message> {
     const { disk, dir } = this.options
-    const file = await disk.open(`${dir}/${checkpointName(Number(applied))}`)
-    try {
-      return { bytes: await file.read(Number(at), chunkBytes), size: await file.size() }
-    } finally {
-      await file.close()
-    }
+    return readFile(disk, `${dir}/${name}`, async (file, size) => ({
+      bytes: await file.read(Number(at), chunkBytes),
+      size,
+    }))
   }
 
-  private async download(node: NodeId, applied: number): Promise<boolean> {
-    const { net, disk, dir } = this.options
-    const name = checkpointName(applied)
-    const temporary = `${dir}/${name}.tmp`
+  private async newestOf(node: NodeId): Promise<number> {
+    const options = { timeoutMs: callTimeoutMs }
+    const { checkpoints } = await this.options.net.call(node, verbs.list, {}, options)
+    return Array.isArray(checkpoints) ? Number(checkpoints.at(-1) ?? -1) : -1
+  }
+
+  private async download(node: NodeId, applied: number): Promise<void> {
+    const { disk, dir } = this.options
     await disk.mkdir(dir)
-    await disk.remove(temporary)
-    const file = await disk.open(temporary, { create: true })
-    try {
-      for (let at = 0, size = 1; at < size; ) {
-        const options = { timeoutMs: callTimeoutMs }
-        const reply = await net.call(node, verbs.read, { applied, at }, options)
-        if (!(reply.bytes instanceof Uint8Array) || reply.bytes.length === 0) return false
-        await file.write([reply.bytes], at)
-        at += reply.bytes.length
-        size = Number(reply.size)
-      }
-      await file.datasync()
-    } finally {
-      await file.close()
-    }
-    if (!(await isCheckpoint(disk, temporary, applied))) return false
-    await disk.rename(temporary, `${dir}/${name}`)
+    const chunks = this.chunksOf(node, verbs.read, { applied })
+    await writeVerified(disk, `${dir}/${checkpointName(applied)}`, chunks, async temporary => {
+      const manifest = await readManifest(disk, temporary)
+      if (manifest === undefined) return isCheckpoint(disk, temporary, applied)
+      // Earlier attempts may have left files that are no longer needed.
+      const names = manifest.files.map(({ name }) => name)
+      await removeObsoleteFiles(disk, dir, [...names, temporary.slice(dir.length + 1)])
+      // Oldest first, the order in which the other node removes them.
+      for (const file of manifest.files)
+        if (!(await isIntact(disk, dir, file))) {
+          const content = this.chunksOf(node, verbs.readData, { name: file.name })
+          await writeDataFile(disk, dir, file, content)
+        }
+      await disk.syncDir(dir)
+      return manifest.applied === applied
+    })
     await disk.syncDir(dir)
-    return true
+  }
+
+  private async *chunksOf(node: NodeId, verb: string, file: Message): AsyncGenerator<Uint8Array> {
+    const options = { timeoutMs: callTimeoutMs }
+    for (let at = 0, size = 1; at < size; ) {
+      const response = await this.options.net.call(node, verb, { ...file, at }, options)
+      if (!(response.bytes instanceof Uint8Array) || response.bytes.length === 0)
+        throw new Error(`node ${node} sent an incomplete checkpoint file`)
+      yield response.bytes
+      at += response.bytes.length
+      size = Number(response.size)
+    }
   }
 }

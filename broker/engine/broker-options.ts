@@ -4,6 +4,8 @@ import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { Finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
+import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store.ts'
 
@@ -100,6 +102,8 @@ export interface BrokerOptions {
   readonly log: VirtualLog
   readonly store: StateStore
   readonly checkpointsDir: string
+  /** Lets tests reach incremental checkpoints with a small state. */
+  readonly checkpointSizes?: CheckpointSizes
   /** Checkpoints on other brokers' nodes. Shared logs only. */
   readonly checkpoints?: RemoteCheckpoints
   /** Whether all connections to the node are closed. Shared logs only. */
@@ -119,6 +123,11 @@ export interface BrokerOptions {
   readonly prove?: (spec: string) => Promise<void>
   readonly onFatal: (error: Error) => void
   readonly logger?: BrokerLogger
+}
+
+/** The options inside the broker, whose store records its changes for checkpoints. */
+export interface EngineOptions extends BrokerOptions {
+  readonly store: TrackedStore
 }
 
 /** Access to checkpoints on other nodes, for state that can no longer be rebuilt from the log. */

@@ -1,19 +1,19 @@
-// Trims the log, and writes the checkpoints that must cover a position before it is trimmed (architecture.md 5.2).
+// Trims the log, once enough checkpoints cover the new trim point (architecture.md 5.2).
 
 import type { Lsn } from '../../loglets/contract.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { checkpointsIn, writeCheckpoint } from '../state/checkpoint.ts'
 import type { Command, Decision } from '../state/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { BrokerOptions } from './broker-options.ts'
+import type { Checkpointer } from './checkpointer.ts'
 import type { LiveBatches } from './live-batches.ts'
 import type { Persister } from './persister.ts'
 
-export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' | 'disk' | 'store'> {
+export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock'> {
   readonly machine: StateMachine
   readonly liveBatches: LiveBatches
-  readonly checkpointsDir: string
+  readonly checkpointer: Checkpointer
   readonly persister: Persister
   /** Resolves once enough other nodes have a checkpoint at or after the position. */
   readonly replicateCheckpoint: (past: number) => Promise<void>
@@ -104,10 +104,11 @@ export class LogTrimmer {
   }
 
   /**
-   * Trims up to `before` or the first live batch. @returns the checkpoint's size; 0 if nothing was trimmed
+   * Trims up to `before` or the first live batch.
+   * @returns the size of the changes in the checkpoint; 0 if nothing was trimmed
    */
   async trimDeadPrefix(before = Number.MAX_SAFE_INTEGER): Promise<number> {
-    const { log, persister, liveBatches, propose, replicateCheckpoint } = this.options
+    const { log, persister, checkpointer, liveBatches, propose, replicateCheckpoint } = this.options
     await persister.flush()
     const safe = Math.min(before, await liveBatches.lowest(this.stopping.signal))
     if (
@@ -115,7 +116,7 @@ export class LogTrimmer {
       !log.chain.segments.some(s => s.end !== undefined && s.end <= safe)
     )
       return 0
-    const { bytes } = await this.checkpoint()
+    const { bytes } = await checkpointer.write()
     await replicateCheckpoint(safe)
     await log.prefixTrim(safe as Lsn)
     await log.truncate()
@@ -125,19 +126,9 @@ export class LogTrimmer {
 
   /** Resolves once enough nodes, including this one, have a checkpoint at or after `position`. */
   async ensureCheckpoint(position: number): Promise<void> {
-    const { checkpointsDir, disk, replicateCheckpoint } = this.options
-    const newest = (await checkpointsIn(disk, checkpointsDir)).at(-1) ?? -1
-    if (newest < position) await this.checkpoint()
+    const { checkpointer, replicateCheckpoint } = this.options
+    if ((await checkpointer.newest()) < position) await checkpointer.write()
     await replicateCheckpoint(position)
-  }
-
-  /** Writes and verifies a checkpoint of the applied state. */
-  checkpoint(): Promise<{ readonly applied: number; readonly bytes: number }> {
-    const { persister, disk, checkpointsDir, store } = this.options
-    return persister.whilePaused(async applied => ({
-      applied,
-      bytes: await writeCheckpoint(disk, checkpointsDir, store, applied),
-    }))
   }
 
   /** Names of the topics with live batches below `before`. */

@@ -13,6 +13,7 @@ import type { BrokerLogger } from './logger.ts'
 const consequences = {
   retention: 'expired records are not deleted',
   cleaning: 'disk space is not reclaimed and topics are not compacted',
+  'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
   'producer-expiry': 'idle producers are not removed',
   'group-sweep': 'group members and queue locks do not expire',
   'token-sweep': 'expired API keys are not removed',

@@ -24,6 +24,7 @@
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
 //   24                               progress of the index migration (index-migration.ts)
+//   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
 //
 // topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.
 
@@ -133,6 +134,11 @@ export function locationOfKey(bytes: Uint8Array): { readonly lsn: number; readon
 }
 
 export const journalKey = (row: number): Uint8Array => key(22, [row])
+
+/** Sorts after the state's keys and before those of the change log. */
+export const changeLogStart = Uint8Array.of(255)
+export const changeLogKey = (n: number): Uint8Array => Uint8Array.of(255, ...key(0, [], n))
+export const changeLogHeadKey = Uint8Array.of(255, 1)
 
 export const markKey = (lsn: number): Uint8Array => key(11, [], lsn)
 

@@ -90,6 +90,10 @@ class LmdbStore implements StateStore {
     return pairs
   }
 
+  rowCount(): number {
+    return (this.db.getStats() as { readonly entryCount: number }).entryCount
+  }
+
   async commit(ops: readonly StoreOp[]): Promise<void> {
     const keyed: KeyedOp[] = []
     for await (const group of this.keyedOps(ops)) {

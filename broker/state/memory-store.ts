@@ -1,6 +1,6 @@
 // An in-memory state store, for brokers without a data directory, tests and simulation. It is not durable.
 
-import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
+import { keyText, type StateStore, type StoreOp, type StorePair, type StoreRange } from './store.ts'
 
 export class MemoryStore implements StateStore {
   private readonly values = new Map<string, StorePair>()
@@ -9,14 +9,14 @@ export class MemoryStore implements StateStore {
   private stale = false
 
   get(key: Uint8Array): Uint8Array | undefined {
-    return this.values.get(text(key))?.[1]
+    return this.values.get(keyText(key))?.[1]
   }
 
   range(range: StoreRange): readonly StorePair[] {
     const { reverse = false, limit = Number.POSITIVE_INFINITY } = range
     this.sort()
-    const low = this.lowerBound(text(range.low))
-    const high = this.upperBound(text(range.high))
+    const low = this.lowerBound(keyText(range.low))
+    const high = this.upperBound(keyText(range.high))
     const pairs: StorePair[] = []
     for (let i = reverse ? high - 1 : low; reverse ? i >= low : i < high; i += reverse ? -1 : 1) {
       if (pairs.length >= limit) break
@@ -25,15 +25,19 @@ export class MemoryStore implements StateStore {
     return pairs
   }
 
+  rowCount(): number {
+    return this.values.size
+  }
+
   async commit(ops: readonly StoreOp[]): Promise<void> {
     for (const op of ops)
-      if (op.type === 'deleteRange') this.removeRange(text(op.low), text(op.high))
+      if (op.type === 'deleteRange') this.removeRange(keyText(op.low), keyText(op.high))
     for (const op of ops) {
       if (op.type === 'put') {
-        const key = text(op.key)
+        const key = keyText(op.key)
         if (!this.values.has(key)) this.insert(key)
         this.values.set(key, [op.key, op.value])
-      } else if (op.type === 'delete') this.remove(text(op.key))
+      } else if (op.type === 'delete') this.remove(keyText(op.key))
     }
   }
 
@@ -83,9 +87,4 @@ export class MemoryStore implements StateStore {
     const at = this.lowerBound(key)
     return this.keys[at] === key ? at + 1 : at
   }
-}
-
-/** One character per byte keeps the bytewise order. */
-function text(key: Uint8Array): string {
-  return String.fromCharCode(...key)
 }

@@ -21,6 +21,8 @@ export interface StateStore {
   get(key: Uint8Array): Uint8Array | undefined
   /** Reads the last finished commit, or part of a large one in progress. The pairs stay valid after later calls. */
   range(range: StoreRange): readonly StorePair[]
+  /** Number of rows, in constant time. */
+  rowCount(): number
   /**
    * Applies the operations atomically and durably: range deletions first, then the others in order. Only one commit may
    * run at a time. Reads may see part of a large commit, but after a crash it is all or nothing.
@@ -31,4 +33,14 @@ export interface StateStore {
   /** Removes everything, before a rebuild. */
   clear(): Promise<void>
   close(): Promise<void>
+}
+
+/** The next possible key in bytewise order. */
+export function keyAfter(key: Uint8Array): Uint8Array {
+  return Uint8Array.of(...key, 0)
+}
+
+/** A key as a string, for maps and sets. One character per byte keeps the bytewise order. */
+export function keyText(key: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, undefined, key) as string
 }

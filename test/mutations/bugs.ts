@@ -479,6 +479,13 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'brokers',
   },
   {
+    name: 'brokers: a checkpoint misses the changes made while it was written',
+    file: 'broker/state/checkpoints/incremental.ts',
+    find: `store.changes(begin, end)`,
+    replace: `store.changes(end, end)`,
+    scenario: 'brokers',
+  },
+  {
     name: 'brokers: a late retry of an old session takes effect',
     file: 'broker/state/sessions.ts',
     find: `    const session = this.live.get(entry.header.session)

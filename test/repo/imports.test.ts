@@ -188,6 +188,7 @@ describe('time, randomness and files', () => {
     'loglets/s3/signature.ts',
     'broker/state/lmdb-store.ts',
     'broker/state/file-preallocator.ts',
+    'broker/state/checkpoints/content-hash.ts',
   ])
   const inside = simulated.filter(file => !adapters.has(file))
 

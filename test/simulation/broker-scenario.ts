@@ -17,7 +17,7 @@ import { type Chaos, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimDisk } from './sim-disk.ts'
-import { SimStore } from './sim-store.ts'
+import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
 import { Process, StalledError, World } from './world.ts'
 
 const durableSpecs = [
@@ -185,6 +185,7 @@ export class BrokerRun {
       log,
       store: new SimStore(store, process),
       checkpointsDir: 'state/checkpoints',
+      checkpointSizes: tinyCheckpointSizes,
       nodeId: 'n1',
       settings: {
         stateCommitIntervalMs: 40,

@@ -7,11 +7,13 @@ import { Broker } from '../../broker/broker.ts'
 import { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
 import { isUnavailable } from '../../broker/engine/healer.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
-import { allKeys, metaKey } from '../../broker/state/keys.ts'
+import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/keys.ts'
 import { MemoryStore } from '../../broker/state/memory-store.ts'
 import { majority } from '../../loglets/majority.ts'
+import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { BrokerClients } from './broker-clients.ts'
+import { CheckpointChecker } from './checkpoint-checker.ts'
 import { healMs, stateOfEvent } from './cluster-scenario.ts'
 import { GroupClients, type GroupClientsOptions } from './group-clients.ts'
 import { KeyedClient } from './keyed-client.ts'
@@ -19,7 +21,7 @@ import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { ShareClients } from './share-clients.ts'
 import { SimCluster, type SimNode, type Started } from './sim-cluster.ts'
-import { SimStore } from './sim-store.ts'
+import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
 import { Process, StalledError, World } from './world.ts'
 
 const runMs = 180_000
@@ -86,6 +88,8 @@ export class BrokersRun {
   private readonly chosen = new Map<number, SimNode>()
   private readonly hashes = new Map<number, string>()
   private readonly keyed: KeyedClient | undefined
+  /** Set in the runs that write frequent checkpoints. */
+  private readonly checker: CheckpointChecker | undefined
   /** Consumer groups and share groups. */
   private readonly groups: readonly (GroupClients | ShareClients)[]
   private chaotic = true
@@ -129,6 +133,7 @@ export class BrokersRun {
             ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
             ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
           ]
+    this.checker = rng.chance(0.3) ? new CheckpointChecker() : undefined
   }
 
   private clientsFrom(firstClient: number): GroupClientsOptions {
@@ -234,9 +239,10 @@ export class BrokersRun {
           random: rng,
           defer: process.defer,
           log,
-          store: new SimStore(home.store, process),
+          store: new SimStore(store, process, () => this.checker?.onCommit(store)),
           checkpointsDir,
           checkpoints,
+          checkpointSizes: tinyCheckpointSizes,
           nodeId: node.id,
           settings: {
             stateCommitIntervalMs: 40,
@@ -262,6 +268,8 @@ export class BrokersRun {
     go(this.operator(process, home.broker))
     go(this.observer(process, home.broker))
     if (rng.chance(0.3)) go(this.trimmer(process, home.broker))
+    if (this.checker !== undefined)
+      go(this.checkpointer(this.checker, process, home, checkpoints, disk))
     if (this.keyed !== undefined) go(this.mover(this.keyed, process, home.broker))
   }
 
@@ -307,6 +315,28 @@ export class BrokersRun {
       } catch (error) {
         if (error instanceof InvariantError) throw error
         this.reached('move failed')
+      }
+    }
+  }
+
+  /** Has the other nodes write checkpoints, often enough for incremental ones, and checks this node's. */
+  private async checkpointer(
+    checker: CheckpointChecker,
+    process: Process,
+    { broker, store }: BrokerInstance,
+    checkpoints: CheckpointExchange,
+    disk: Disk,
+  ): Promise<void> {
+    for (;;) {
+      await process.sleep(this.world.rng.next() * 100)
+      if (!this.chaotic) return
+      try {
+        await checkpoints.spread(broker?.applied ?? 0)
+        if (store.get(changeLogHeadKey) !== undefined) this.reached('changes tracked')
+        if (await checker.check(disk, checkpointsDir)) this.reached('checkpoint checked')
+      } catch (error) {
+        if (error instanceof InvariantError) throw error
+        this.reached('checkpoint failed')
       }
     }
   }

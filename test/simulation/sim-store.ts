@@ -1,14 +1,20 @@
 // State stores of simulated brokers.
 
+import type { CheckpointSizes } from '../../broker/state/checkpoints/incremental.ts'
 import type { StateStore, StoreOp, StoreRange } from '../../broker/state/store.ts'
 import type { Process } from './world.ts'
+
+/** Makes checkpoints of a few kilobytes incremental, with several files. */
+export const tinyCheckpointSizes: CheckpointSizes = { fileBytes: 512, sweepBytesMin: 256 }
 
 /** A store that survives its process. A commit is atomic: if the process dies first, it has no effect. */
 export class SimStore implements StateStore {
   private readonly inner: StateStore
   private readonly process: Process
+  private readonly onCommit: () => void
 
-  constructor(inner: StateStore, process: Process) {
+  constructor(inner: StateStore, process: Process, onCommit: () => void = () => {}) {
+    this.onCommit = onCommit
     this.inner = inner
     this.process = process
   }
@@ -21,9 +27,14 @@ export class SimStore implements StateStore {
     return this.inner.range(range)
   }
 
+  rowCount(): number {
+    return this.inner.rowCount()
+  }
+
   async commit(ops: readonly StoreOp[]): Promise<void> {
     await this.process.latency(10)
     await this.inner.commit(ops)
+    this.onCommit()
     await this.process.latency(2)
   }
 

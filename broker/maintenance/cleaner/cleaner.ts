@@ -18,7 +18,7 @@ export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'> {
   /** Minimum dead bytes before the log is trimmed. Also the amount by which the log may exceed its target size. */
   readonly reclaimBytesMin: number
   readonly targetPercent: number
-  /** Trims the log up to the first live batch. @returns the size of the checkpoint written for the trim */
+  /** Trims the log up to the first live batch. @returns the size of the changes in the trim's checkpoint */
   readonly trimDeadPrefix: () => Promise<number>
   readonly reporter: JobReporter
 }
@@ -35,7 +35,7 @@ const checkIntervalMsMax = 1000
 const cleanerRetryMs = 30_000
 /** Retriable errors are reported only after this many in a row. */
 const retriableErrorsMax = 30
-/** A trim writes a full checkpoint, so it must free at least this multiple of the checkpoint size. */
+/** A trim writes a checkpoint, so it must free at least this multiple of the changes in the last one. */
 const checkpointsPerTrim = 4
 /** A trim is always worthwhile once it frees this fraction of the log. */
 const trimFractionMax = 1 / 4

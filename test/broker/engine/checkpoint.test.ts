@@ -2,14 +2,14 @@
 // corrupt.
 
 import { describe, expect, it } from 'vitest'
-import type { BrokerOptions } from '../../../broker/engine/broker-options.ts'
+import type { EngineOptions } from '../../../broker/engine/broker-options.ts'
 import { restoreEmptyStore } from '../../../broker/engine/load-state.ts'
 import {
-  checkpointName,
   isCheckpoint,
   restoreCheckpoint,
   writeCheckpoint,
 } from '../../../broker/state/checkpoint.ts'
+import { checkpointName } from '../../../broker/state/checkpoints/files.ts'
 import { allKeys, metaKey } from '../../../broker/state/keys.ts'
 import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import type { DiskFile } from '../../../loglets/ports/ports.ts'
@@ -105,7 +105,7 @@ describe('a checkpoint', () => {
   it('leaves no rows behind if it was partially restored and then deleted', async () => {
     const disk = new SimDisk()
     const store = await storeOf(3)
-    const options = { store, disk, checkpointsDir: 'c' } as unknown as BrokerOptions
+    const options = { store, disk, checkpointsDir: 'c' } as unknown as EngineOptions
     await restoreEmptyStore(options)
     expect(store.range(allKeys)).toEqual([])
   })
@@ -118,6 +118,7 @@ describe('a checkpoint', () => {
     const size = await writeCheckpoint(disk, 'c', store, 7)
     const { disk: counting, bytesRead } = await diskWith(disk.content(`c/${checkpointName(7)}`))
     expect(await isCheckpoint(counting, `c/${checkpointName(7)}`, 7)).toBe(true)
-    expect(bytesRead()).toBe(size)
+    // The first 8 bytes are read once more, to find the format.
+    expect(bytesRead()).toBe(size + 8)
   })
 })

@@ -2,12 +2,14 @@
 // held-back batches below the trim point, and concurrent checkpoints.
 
 import { describe, expect, it } from 'vitest'
+import { Checkpointer } from '../../../broker/engine/checkpointer.ts'
 import { LiveBatches } from '../../../broker/engine/live-batches.ts'
 import { LogTrimmer } from '../../../broker/engine/log-trimmer.ts'
 import { Persister } from '../../../broker/engine/persister.ts'
 import { Proposer } from '../../../broker/engine/proposer.ts'
 import { ephemeralDisk } from '../../../broker/host/ephemeral-disk.ts'
 import { restoreCheckpoint, writeCheckpoint } from '../../../broker/state/checkpoint.ts'
+import { TrackedStore } from '../../../broker/state/checkpoints/tracked-store.ts'
 import type { Command, ParsedEntry } from '../../../broker/state/commands.ts'
 import type { EncodedEntry } from '../../../broker/state/entry.ts'
 import { encodeEntry } from '../../../broker/state/entry.ts'
@@ -226,10 +228,15 @@ describe('a trim', () => {
       log: log as unknown as VirtualLog,
       machine,
       clock: nodeClock,
-      disk: ephemeralDisk(),
-      store,
       liveBatches: new LiveBatches(machine, nodeClock),
-      checkpointsDir: 'c',
+      checkpointer: new Checkpointer({
+        machine,
+        persister,
+        defer: setImmediate,
+        disk: ephemeralDisk(),
+        store: new TrackedStore(store, setImmediate),
+        checkpointsDir: 'c',
+      }),
       persister,
       replicateCheckpoint: async () => {},
       propose: async command => put(0, sequence++, [command]).applied[0]?.decisions[0] as never,

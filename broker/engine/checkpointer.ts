@@ -1,0 +1,108 @@
+// Writes this node's checkpoints, one at a time, and keeps the newest one intact (architecture.md 5.2).
+//
+// Incremental checkpoints share data files, so one bad file can invalidate both kept checkpoints. Each file is read
+// back when it is written, each checkpoint checks the sizes of the files that it inherits, and a periodic scrub
+// verifies their content. After a failed check, a full checkpoint is written from the state store.
+
+import { LogloomError } from '../../wire/errors.ts'
+import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../state/checkpoint.ts'
+import { checkpointsIn } from '../state/checkpoints/files.ts'
+import {
+  defaultCheckpointSizes,
+  type WrittenCheckpoint,
+  writeIncremental,
+} from '../state/checkpoints/incremental.ts'
+import { compactStateLevel } from '../state/feature-level.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import type { EngineOptions } from './broker-options.ts'
+import type { Persister } from './persister.ts'
+
+export const firstScrubMs = 60_000
+export const scrubIntervalMs = 3_600_000
+
+export interface CheckpointerOptions
+  extends Pick<
+    EngineOptions,
+    'defer' | 'disk' | 'store' | 'checkpointsDir' | 'checkpointSizes' | 'logger'
+  > {
+  readonly machine: Pick<StateMachine, 'level'>
+  readonly persister: Pick<Persister, 'whilePaused'>
+}
+
+export class Checkpointer {
+  private readonly options: CheckpointerOptions
+  private readonly stopping = new AbortController()
+  private queue: Promise<unknown> = Promise.resolve()
+
+  constructor(options: CheckpointerOptions) {
+    this.options = options
+  }
+
+  /** The position of the newest checkpoint, which is not verified; -1 if there is none. */
+  async newest(): Promise<number> {
+    const { disk, checkpointsDir } = this.options
+    return (await checkpointsIn(disk, checkpointsDir)).at(-1) ?? -1
+  }
+
+  /** Writes and verifies a checkpoint of the applied state. */
+  write(): Promise<WrittenCheckpoint> {
+    return this.exclusive(() => this.writeOne())
+  }
+
+  /** Verifies the newest checkpoint. Writes a full one if it is damaged, or if none reaches `trimPoint`. */
+  async scrub(trimPoint: number): Promise<void> {
+    const { store, logger } = this.options
+    // The first check does not delay trims, but can fail because a trim has removed a file.
+    const isSuspect = !(await this.isUsable(trimPoint))
+    await this.exclusive(async () => {
+      if (!isSuspect || (await this.isUsable(trimPoint))) return
+      const damaged = await this.newest()
+      if (damaged >= trimPoint)
+        logger?.warn({ applied: damaged }, 'a checkpoint is corrupt or incomplete; replacing it')
+      store.rebase(undefined)
+      await this.writeOne()
+    })
+  }
+
+  /** Aborts the checkpoint in progress, and waits until the store and the files are no longer in use. */
+  async close(): Promise<void> {
+    this.stopping.abort(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
+    await this.queue
+  }
+
+  private async isUsable(trimPoint: number): Promise<boolean> {
+    const { disk, checkpointsDir } = this.options
+    if (trimPoint === 0 && (await this.newest()) < 0) return true
+    return hasCheckpoint(disk, checkpointsDir, trimPoint, this.stopping.signal)
+  }
+
+  private writeOne(): Promise<WrittenCheckpoint> {
+    const { disk, checkpointsDir: dir, store, defer, machine, persister } = this.options
+    if (machine.level < compactStateLevel)
+      return persister.whilePaused(async applied => ({
+        applied,
+        bytes: await writeCheckpoint(disk, dir, store, applied),
+      }))
+    return writeIncremental({
+      disk,
+      dir,
+      store,
+      defer,
+      sizes: this.options.checkpointSizes ?? defaultCheckpointSizes,
+      whilePaused: work => persister.whilePaused(work),
+      signal: this.stopping.signal,
+    })
+  }
+
+  /** Runs `work` after all earlier work. Then removes obsolete files, including those of a failure or a crash. */
+  private exclusive<T>(work: () => Promise<T>): Promise<T> {
+    const { disk, checkpointsDir } = this.options
+    const done = this.queue.then(() => {
+      this.stopping.signal.throwIfAborted()
+      return work().finally(() => removeObsoleteFiles(disk, checkpointsDir))
+    })
+    // The caller gets the error.
+    this.queue = done.catch(() => {})
+    return done
+  }
+}
