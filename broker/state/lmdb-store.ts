@@ -23,7 +23,13 @@ import {
   type TreePages,
 } from './file-preallocator.ts'
 import { metaKey, prefixRange } from './keys.ts'
-import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
+import {
+  keyAfter,
+  type StateStore,
+  type StoreOp,
+  type StorePair,
+  type StoreRange,
+} from './store.ts'
 
 /** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
 export async function openLmdbStore(path: string): Promise<StateStore> {
@@ -51,8 +57,8 @@ export async function openLmdbStore(path: string): Promise<StateStore> {
 
 /** Keys per read when a range is deleted. */
 const keysPerPage = 250
-/** Operations in one transaction. */
-export const opsPerTransactionMax = 4000
+/** Operations in one transaction: about 4 ms of event loop time. A commit for 1,000 busy partitions has up to 5,000. */
+export const opsPerTransactionMax = 8000
 
 /** Operations on a single key. */
 type KeyedOp = Exclude<StoreOp, { readonly type: 'deleteRange' }>
@@ -203,12 +209,11 @@ class LmdbStore implements StateStore {
     for (let from = low; ; ) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
-      const page = this.range({ low: from, high, limit: keysPerPage })
-      if (page.length > 0) yield page.map(([key]) => ({ type: 'delete', key }))
+      const page = [...this.db.getKeys({ start: from, end: keyAfter(high), limit: keysPerPage })]
+      if (page.length > 0) yield page.map(key => ({ type: 'delete', key }))
       const last = page.at(-1)
       if (last === undefined || page.length < keysPerPage) return
-      // The next possible key.
-      from = Uint8Array.of(...last[0], 0)
+      from = keyAfter(last)
     }
   }
 }

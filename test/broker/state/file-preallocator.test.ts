@@ -117,7 +117,7 @@ describe.skipIf(!canMount)('a store on a full disk (needs root, to mount a small
     const store = await openLmdbStore(join(mount, 'state'))
     const ballast = join(mount, 'ballast')
     const ops = Array.from(
-      { length: 4 * opsPerTransactionMax },
+      { length: 2 * opsPerTransactionMax },
       (_, n) => ({ type: 'put', key: keyOf(n), value: new Uint8Array(40).fill(n) }) as const,
     )
     let refused = 0

@@ -11,8 +11,8 @@ import { allKeys, journalKey, metaKey, prefixRange } from '../../../broker/state
 import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/lmdb-store.ts'
 import type { StateStore, StoreOp } from '../../../broker/state/store.ts'
 
-const old = 3 * opsPerTransactionMax
-const added = 2 * opsPerTransactionMax
+const old = 1.5 * opsPerTransactionMax
+const added = opsPerTransactionMax
 
 const keyOf = (n: number): Uint8Array => Uint8Array.of(2, n >> 16, (n >> 8) & 255, n & 255)
 const put = (n: number, value: number): StoreOp => ({
