@@ -1,6 +1,6 @@
 // Applies `produce` and `publish`. A publish is atomic across its batches, expected offsets and consumed input.
 
-import type { Command, Decision, PartitionMap } from './commands.ts'
+import type { Command, Decision, Expectation, PartitionBatch, PartitionOffset } from './commands.ts'
 import {
   type ApplyContext,
   type Rejection,
@@ -15,7 +15,6 @@ import type { PartitionState } from './topics.ts'
 import type { TransactionMachine } from './transactions/transaction-machine.ts'
 
 type Of<T extends Command['type']> = Command & { readonly type: T }
-type Append = Pick<Of<'publish'>, 'batches' | 'expect' | 'commit' | 'ack'>
 
 export interface AppendDependencies extends StateParts {
   readonly transactions: TransactionMachine
@@ -30,71 +29,82 @@ export class AppendMachine {
 
   produce(command: Of<'produce'>, batchStarts: readonly number[], context: ApplyContext): Decision {
     const { topicId, partition, expect: offset, partitions } = command
-    const expect = offset === undefined ? [] : [{ topicId, partition, offset }]
-    return (
-      this.checkPartitionCounts(partitions === undefined ? [] : [[topicId, partitions]]) ??
+    const rejection =
+      (partitions === undefined ? undefined : this.checkPartitionCount(topicId, partitions)) ??
       this.deps.transactions.checkBatch(command) ??
-      this.append({ batches: [command], expect }, batchStarts, context)
-    )
-  }
-
-  publish(command: Of<'publish'>, batchStarts: readonly number[], context: ApplyContext): Decision {
-    return (
-      this.checkPartitionCounts(command.maps ?? []) ??
-      this.checkConsumed(command) ??
-      this.append(command, batchStarts, context)
-    )
+      this.checkExists(command) ??
+      (offset === undefined ? undefined : this.checkExpected({ topicId, partition, offset }))
+    if (rejection !== undefined) return rejection
+    const offsets = [this.appendBatch(command, batchStarts[0] as number, context)]
+    return { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets }
   }
 
   /** Appends all batches or none: everything is validated against one state before anything changes. */
-  private append(
-    { batches, expect, commit, ack }: Append,
-    batchStarts: readonly number[],
-    context: ApplyContext,
-  ): Decision {
-    const { groups, shares, topics, touched, transactions } = this.deps
-    const { time, effectLsn, entryLsn } = context
-    const partitions: PartitionState[] = []
-    for (const { topicId, partition } of batches) {
-      const topic = topics.byId.get(topicId)
-      if (topic === undefined) return unknownTopic(topicId)
-      const state = topic.partitions[partition]
-      if (state === undefined) return unknownPartition(topic, partition)
-      partitions.push(state)
-    }
-    for (const { topicId, partition, offset: expected } of expect) {
-      const actual = topics.partition(topicId, partition)?.next
-      if (actual === undefined) return unknownTopic(topicId)
-      if (actual === expected) continue
-      const topic = topics.byId.get(topicId)?.name ?? ''
-      const message = `next offset of ${topic}[${partition}] is ${actual}, expected ${expected}`
-      return rejected('OFFSET_CONFLICT', message, { topic, partition, expected, actual })
-    }
-    const offsets = batches.map(({ header, batch }, i) => {
-      const partition = partitions[i] as PartitionState
-      const base = partition.next
-      transactions.addBatch(header, partition, time)
-      topics.append(partition, {
-        base,
-        span: header.span,
-        count: header.count,
-        lsn: entryLsn,
-        start: batchStarts[i] as number,
-        length: batch.length,
-        effectLsn,
-        timestamp: time,
-        maxTimestamp: Math.max(partition.maxTimestamp, header.maxTimestamp),
-      })
-      touched.add(partition)
-      return { topicId: partition.topicId, partition: partition.partition, offset: base }
+  publish(command: Of<'publish'>, batchStarts: readonly number[], context: ApplyContext): Decision {
+    const { ack, batches, commit, expect, maps = [] } = command
+    const rejection =
+      firstRejection(maps, ([topicId, count]) => this.checkPartitionCount(topicId, count)) ??
+      this.checkConsumed(command) ??
+      firstRejection(batches, batch => this.checkExists(batch)) ??
+      firstRejection(expect, expectation => this.checkExpected(expectation))
+    if (rejection !== undefined) return rejection
+    const offsets = batches.map((batch, i) =>
+      this.appendBatch(batch, batchStarts[i] as number, context),
+    )
+    if (commit !== undefined) this.deps.groups.commit(commit, context)
+    if (ack !== undefined) this.deps.shares.applyAck(ack, context.time)
+    return { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets }
+  }
+
+  /** The partition MUST exist. */
+  private appendBatch(
+    { topicId, partition, header, batch }: PartitionBatch,
+    start: number,
+    { time, effectLsn, entryLsn }: ApplyContext,
+  ): PartitionOffset {
+    const { topics, touched, transactions } = this.deps
+    const state = topics.partition(topicId, partition) as PartitionState
+    const base = state.next
+    transactions.addBatch(header, state, time)
+    topics.append(state, {
+      base,
+      span: header.span,
+      count: header.count,
+      lsn: entryLsn,
+      start,
+      length: batch.length,
+      effectLsn,
+      timestamp: time,
+      maxTimestamp: Math.max(state.maxTimestamp, header.maxTimestamp),
     })
-    if (commit !== undefined) groups.commit(commit, context)
-    if (ack !== undefined) shares.applyAck(ack, time)
-    return { ok: true, lsn: effectLsn, timestamp: time, offsets }
+    touched.add(state)
+    return { topicId, partition, offset: base }
+  }
+
+  private checkExists({ topicId, partition }: PartitionBatch): Rejection | undefined {
+    const topic = this.deps.topics.byId.get(topicId)
+    if (topic === undefined) return unknownTopic(topicId)
+    return topic.partitions[partition] === undefined
+      ? unknownPartition(topic, partition)
+      : undefined
+  }
+
+  private checkExpected({
+    topicId,
+    partition,
+    offset: expected,
+  }: Expectation): Rejection | undefined {
+    const { topics } = this.deps
+    const actual = topics.partition(topicId, partition)?.next
+    if (actual === undefined) return unknownTopic(topicId)
+    if (actual === expected) return undefined
+    const topic = topics.byId.get(topicId)?.name ?? ''
+    const message = `next offset of ${topic}[${partition}] is ${actual}, expected ${expected}`
+    return rejected('OFFSET_CONFLICT', message, { topic, partition, expected, actual })
   }
 
   /** Returns the rejection for a publish's offsets or acknowledgments, or undefined. Has no side effects. */
-  private checkConsumed({ commit, ack }: Append): Rejection | undefined {
+  private checkConsumed({ commit, ack }: Of<'publish'>): Rejection | undefined {
     const { groups, shares } = this.deps
     if (commit !== undefined && shares.has(commit.group))
       return wrongGroupKind(commit.group, 'share')
@@ -107,18 +117,26 @@ export class AppendMachine {
    * the wrong partition. The rejection is not recorded and consumes no sequence number. That is safe, because the count
    * only grows, so the same request can never succeed later.
    */
-  private checkPartitionCounts(maps: readonly PartitionMap[]): Rejection | undefined {
-    for (const [topicId, assumed] of maps) {
-      const topic = this.deps.topics.byId.get(topicId)
-      if (topic === undefined) continue
-      const partitions = topic.partitions.length
-      if (partitions === assumed) continue
-      return rejectedUnstored(
-        'STALE_PARTITIONS',
-        `${topic.name} has ${partitions} partitions, but the request assumed ${assumed}`,
-        { topic: topic.name, partitions, actual: assumed },
-      )
-    }
-    return undefined
+  private checkPartitionCount(topicId: number, assumed: number): Rejection | undefined {
+    const topic = this.deps.topics.byId.get(topicId)
+    if (topic === undefined) return undefined
+    const partitions = topic.partitions.length
+    if (partitions === assumed) return undefined
+    return rejectedUnstored(
+      'STALE_PARTITIONS',
+      `${topic.name} has ${partitions} partitions, but the request assumed ${assumed}`,
+      { topic: topic.name, partitions, actual: assumed },
+    )
   }
+}
+
+function firstRejection<T>(
+  items: readonly T[],
+  check: (item: T) => Rejection | undefined,
+): Rejection | undefined {
+  for (const item of items) {
+    const rejection = check(item)
+    if (rejection !== undefined) return rejection
+  }
+  return undefined
 }

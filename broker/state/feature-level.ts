@@ -85,6 +85,10 @@ const levels: Partial<Record<CommandType, number>> = {
 
 /** The level that a broker needs to read the command. */
 export function levelOf(command: Command): number {
+  if (command.type === 'produce') {
+    if (command.header.kafka !== undefined) return kafkaLevel
+    return command.partitions === undefined ? firstFeatureLevel : partitionsLevel
+  }
   if (command.type === 'finalizeLevel') return command.level
   if (hasLeaderEpochs(command)) return integrityLevel
   if (command.type === 'retain' && command.batchesMax !== undefined) return integrityLevel
@@ -99,9 +103,7 @@ export function levelOf(command: Command): number {
   if (command.type === 'initProducer' && command.owner !== undefined) return ownersLevel
   if (command.type === 'acquireRecords' && command.unfinishedMax !== undefined) return delaysLevel
   if (command.type === 'restoreState' && hasManyUnfinished(command.shares)) return delaysLevel
-  const isMapped =
-    (command.type === 'produce' && command.partitions !== undefined) ||
-    (command.type === 'publish' && command.maps !== undefined)
+  const isMapped = command.type === 'publish' && command.maps !== undefined
   return isMapped ? partitionsLevel : (levels[command.type] ?? firstFeatureLevel)
 }
 
@@ -141,7 +143,6 @@ function hasManyUnfinished(shares: readonly RestoredShareGroup[] = []): boolean 
 
 /** Headers of the batches that may be in Kafka's format. */
 function batchHeadersOf(command: Command): readonly StoredHeader[] {
-  if (command.type === 'produce') return [command.header]
   if (command.type === 'relocate') return command.moves.flatMap(({ header }) => header ?? [])
   return command.type === 'restoreBatches'
     ? command.items.flatMap(({ header }) => header ?? [])
@@ -231,7 +232,8 @@ export function notFinalized(
 export function atLevel(command: Command, peers: Iterable<NodeLevel>): Command {
   const needed = levelOf(command)
   if (needed === firstFeatureLevel) return command
-  const outdated = [...peers].filter(({ level }) => level < needed)
+  const outdated: NodeLevel[] = []
+  for (const peer of peers) if (peer.level < needed) outdated.push(peer)
   if (outdated.length === 0) return command
   // Partition counts cannot change while a broker is below `partitionsLevel`, so the check can be dropped.
   if (command.type === 'produce' && command.header.kafka === undefined) {

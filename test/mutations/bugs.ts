@@ -309,8 +309,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'state: conditions are checked after the append',
     file: 'broker/state/append-machine.ts',
-    find: `if (actual === expected) continue`,
-    replace: `if (actual >= expected) continue`,
+    find: `if (actual === expected) return undefined`,
+    replace: `if (actual >= expected) return undefined`,
     scenario: 'broker',
   },
   {
@@ -582,8 +582,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'partitions: a record partitioned with a stale count takes effect',
     file: 'broker/state/append-machine.ts',
-    find: `if (partitions === assumed) continue`,
-    replace: `if (assumed >= 0) continue`,
+    find: `if (partitions === assumed) return undefined`,
+    replace: `if (assumed >= 0) return undefined`,
     scenario: 'brokers',
   },
   {
