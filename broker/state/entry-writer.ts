@@ -1,23 +1,33 @@
 import { setU64 } from '../../wire/bytes/u64.ts'
+import { viewOf } from '../../wire/bytes/view.ts'
 
 /** Smaller arrays are copied, because a view would pin the socket's whole read buffer. */
-const copyBelowBytes = 4096
+export const copyBelowBytes = 4096
+
+/** Uninitialized memory. Not from the shared pool, since a loglet may keep the entry. */
+const allocate = (bytes: number): Uint8Array => Buffer.allocUnsafeSlow(bytes)
 
 /** Writes fields into chunks and passes large byte arrays through without a copy. */
 export class EntryWriter {
   readonly buffers: Uint8Array[] = []
   position = 0
-  private chunk = new Uint8Array(512)
-  private view = new DataView(this.chunk.buffer)
+  private chunk: Uint8Array
+  private view: DataView
   private used = 0
   private flushed = 0
+
+  /** The first chunk has `expectedBytes`. Further ones are added as needed. */
+  constructor(expectedBytes: number) {
+    this.chunk = allocate(expectedBytes)
+    this.view = viewOf(this.chunk)
+  }
 
   /** Ensures `length` contiguous bytes for fields. */
   reserve(length: number): void {
     if (this.chunk.length - this.used >= length) return
     this.flushChunk()
-    this.chunk = new Uint8Array(Math.max(length, 8192))
-    this.view = new DataView(this.chunk.buffer)
+    this.chunk = allocate(Math.max(length, 8192))
+    this.view = viewOf(this.chunk)
     this.used = 0
     this.flushed = 0
   }

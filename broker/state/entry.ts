@@ -41,7 +41,7 @@ import type {
   ParsedEntry,
   PartitionBatch,
 } from './commands.ts'
-import { EntryWriter } from './entry-writer.ts'
+import { copyBelowBytes, EntryWriter } from './entry-writer.ts'
 import { featureLevel } from './feature-level.ts'
 import type { ProducerIdentity } from './producer-identity.ts'
 import { type RestoredBatch, removedLength } from './restore/commands.ts'
@@ -60,6 +60,8 @@ const publishHeaderBytes = 24
 const moveHeaderBytes = 32
 const restoreHeaderBytes = 20
 const restoredHeaderBytes = 28
+/** A typical size of commands other than `produce`. */
+const otherCommandBytes = 256
 /** A publish that carries consumed offsets. */
 const publishCommitCode = 23
 /** A produce or publish that carries the partition count that the client used. */
@@ -195,7 +197,7 @@ export function packControl(command: Command): Uint8Array {
 
 /** Encodes one entry. Only small batches are copied. */
 export function encodeEntry(header: EntryHeader, commands: readonly Command[]): EncodedEntry {
-  const writer = new EntryWriter()
+  const writer = new EntryWriter(expectedChunkBytes(commands))
   writer.reserve(entryHeaderBytes)
   writer.u8(magic)
   writer.u8(header.together === true ? batchedRebalanceVersion : version)
@@ -208,6 +210,16 @@ export function encodeEntry(header: EntryHeader, commands: readonly Command[]): 
   writer.finish()
   const bytes = writer.position
   return { buffers: writer.buffers, bytes, parsed: { header, bytes, commands: located } }
+}
+
+/** The bytes that the writer will copy: an upper bound for `produce`, and a guess for other commands. */
+function expectedChunkBytes(commands: readonly Command[]): number {
+  let bytes = entryHeaderBytes
+  for (const command of commands) {
+    const length = command.type === 'produce' ? command.batch.length : otherCommandBytes
+    bytes += commandHeaderBytes + produceHeaderBytes + 4 + (length < copyBelowBytes ? length : 0)
+  }
+  return bytes
 }
 
 /** Parses an entry read from the log. Batches are views of `bytes`. @throws EntryFormatError */
