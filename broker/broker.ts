@@ -232,7 +232,7 @@ export class Broker {
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       withOpen: () => this.levels.finalizeCommands(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
-      onStage: (stage, ms) => options.observe?.produced?.(stage, ms),
+      onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
       onFatal,
       onFull: ({ message }) => {
         if (storageFullThrottle.isDue)

@@ -86,7 +86,7 @@ export interface BrokerObserver {
   /** Called when a segment with this loglet spec acks an append. */
   appended?(spec: string, bytes: number, records: number, ms: number): void
   /** Latency of a produce or publish stage: `queue` (until sent), `append` (until acked) or `apply` (until applied). */
-  produced?(stage: 'queue' | 'append' | 'apply', ms: number): void
+  produced?(stage: 'queue' | 'append' | 'apply', ms: number, commands: number): void
 }
 
 export interface BrokerOptions {

@@ -43,8 +43,10 @@ export interface ProposerOptions {
     appendMs: number,
     segmentIndex: number,
   ) => void
-  /** Reports the latency of one stage of a produce or publish, ms. Called on the hot path. */
-  readonly onStage?: ((stage: 'queue' | 'append' | 'apply', ms: number) => void) | undefined
+  /** Reports the latency of one stage for a number of produce or publish commands, ms. Called on the hot path. */
+  readonly onStage?:
+    | ((stage: 'queue' | 'append' | 'apply', ms: number, commands: number) => void)
+    | undefined
   readonly onFatal: (error: Error) => void
   /** Called for each entry that is refused because the storage is full. */
   readonly onFull?: ((cause: Error) => void) | undefined
@@ -305,13 +307,13 @@ export class Proposer {
     for (const { command, at } of proposals) {
       if (command.type !== 'produce' && command.type !== 'publish') continue
       produces++
-      onStage('queue', now - at)
+      onStage('queue', now - at, 1)
     }
     return produces
   }
 
   private measure(entry: InFlightEntry, stage: 'append' | 'apply', ms: number): void {
-    for (let i = 0; i < entry.produces; i++) this.options.onStage?.(stage, ms)
+    if (entry.produces > 0) this.options.onStage?.(stage, ms, entry.produces)
   }
 
   private encode(sequence: number, commands: readonly Command[]): EncodedEntry {

@@ -33,12 +33,12 @@ export class Histogram {
     this.counts = bounds.map(() => 0)
   }
 
-  observe(value: number): void {
-    this.sum += value
-    this.count++
+  observe(value: number, times = 1): void {
+    this.sum += value * times
+    this.count += times
     for (let i = 0; i < this.bounds.length; i++)
       if (value <= (this.bounds[i] as number)) {
-        this.counts[i] = (this.counts[i] as number) + 1
+        this.counts[i] = (this.counts[i] as number) + times
         return
       }
   }
@@ -148,8 +148,8 @@ export class GatewayStats {
     if (this.denied.has(key)) count(this.denied, key)
   }
 
-  stage(stage: Stage, seconds: number): void {
-    this.stages.get(stage)?.observe(seconds)
+  stage(stage: Stage, seconds: number, times = 1): void {
+    this.stages.get(stage)?.observe(seconds, times)
   }
 
   /** Records an accepted batch. */

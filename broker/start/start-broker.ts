@@ -217,7 +217,7 @@ async function start(
     },
     observe: {
       appended: (spec, bytes, records, ms) => logStats.appended(spec, bytes, records, ms),
-      produced: (stage, ms) => gatewayStats.stage(stage, ms / 1000),
+      produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
     },
     // In a cluster, a full disk on this node does not mean a full log.
     ...(directory === undefined || cluster !== undefined
