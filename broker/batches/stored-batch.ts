@@ -3,8 +3,8 @@
 
 import { checkBatch, readBatchHeader, verifyBatch, walkBatch } from '../../wire/batches/batch.ts'
 import type { RecordWalk } from '../../wire/batches/body-scan.ts'
-import { combineCrc, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
-import { getU64 } from '../../wire/bytes/u64.ts'
+import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
+import { getU64, putU32 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
@@ -85,13 +85,12 @@ const nativeMaxTimestampAt = 40
  */
 export function wrapInPlace(memory: Uint8Array, start: number, length: number): Uint8Array {
   const stored = memory.subarray(start - wrapperBytes, start + length)
-  const view = viewOf(stored)
-  view.setUint16(0, 0xb100 + kafkaVersion)
-  view.setUint16(2, 0)
+  putU32(stored, 0, (0xb100 + kafkaVersion) << 16)
   const crc = crc32(stored.subarray(wrapperBytes))
-  view.setUint32(4, crc)
+  putU32(stored, 4, crc)
   // The log needs a CRC over all bytes of the batch: combine it here, so that the body is read only once.
-  rememberCrc(stored, combineCrc(crc32(stored.subarray(0, wrapperBytes)), crc, length))
+  if (length >= combineBytesMin)
+    rememberCrc(stored, combineCrc(crc32(stored.subarray(0, wrapperBytes)), crc, length))
   return stored
 }
 

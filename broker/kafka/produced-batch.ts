@@ -7,7 +7,6 @@ import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
-  declaredTimestamps,
   i64,
   kafkaCodecs,
   kafkaHeaderBytes,
@@ -108,8 +107,8 @@ export function validateProduced(
   if (hasProducer && (view.getInt32(at.baseSequence) < 0 || view.getInt16(at.producerEpoch) < 0))
     invalid('the batch has a producer id but no sequence or epoch')
   if (isAppendTime) view.setInt16(at.attributes, attributes | attribute.logAppendTime)
+  const declared = { base: i64(view, at.baseTimestamp), max: i64(view, at.maxTimestamp) }
   let batch = wrapForLog(records)
-  const declared = declaredTimestamps(batch)
   // Timestamp lookups rely on this field, which some producers leave at -1.
   const max = isAppendTime ? now : delta === undefined ? declared.max : declared.base + delta
   if (isAppendTime || max !== declared.max) batch = setMaxTimestamp(batch, max)

@@ -52,15 +52,20 @@ export async function allSliced<T, R>(
   items: readonly T[],
   fn: (item: T) => R | Promise<R>,
 ): Promise<R[]> {
-  if (items.length <= groupSizeMax) return Promise.all(items.map(fn))
+  if (items.length <= groupSizeMax) return allOf(items.map(fn))
   const results: R[] = []
   for (let at = 0; at < items.length; at += groupSizeMax) {
     const wait = yieldIfNeeded()
     if (wait !== undefined) await wait
-    for (const result of await Promise.all(items.slice(at, at + groupSizeMax).map(fn)))
-      results.push(result)
+    const group = allOf(items.slice(at, at + groupSizeMax).map(fn))
+    results.push(...(group instanceof Promise ? await group : group))
   }
   return results
+}
+
+/** Like `Promise.all`, which would allocate two promises even for a value that is ready. */
+function allOf<R>(values: (R | Promise<R>)[]): R[] | Promise<R[]> {
+  return values.some(value => value instanceof Promise) ? Promise.all(values) : (values as R[])
 }
 
 /** Runs a generator to completion, yielding to the event loop between time slices. @throws any error from `steps` */

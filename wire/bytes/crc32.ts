@@ -16,7 +16,7 @@ const oneByte = 0x0080_0000
 /** How many powers to cache: batch lengths repeat. */
 const powersMax = 256
 /** Below this size, reading the bytes is as cheap as the arithmetic. */
-const combineBytesMin = 2048
+export const combineBytesMin = 2048
 
 const powers = new Map<number, number>()
 const cachedCrcs = new WeakMap<Uint8Array, number>()

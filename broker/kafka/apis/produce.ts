@@ -1,22 +1,33 @@
 // Produce: each batch is one command. A request's batches are appended together, but are rejected individually.
+//
+// A request often has a hundred batches of one record each, so a batch is validated without promises unless it has to
+// wait: for the broker to catch up, or for its records to be decoded.
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
 import { messageBytesMax } from '../../service/produce.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import type { Command } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topic-policy.ts'
+import type { TopicState } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
 import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ensureProducerOwner } from '../expired-producer.ts'
 import { produce as api } from '../messages/records.ts'
-import { InvalidRecordsError, type ValidationOptions, validateProduced } from '../produced-batch.ts'
+import {
+  InvalidRecordsError,
+  type ProducedBatch,
+  type ValidationOptions,
+  validateProduced,
+} from '../produced-batch.ts'
 
 type Request = RequestOf<typeof api>
 type Topic = Request['topics'][number]
 type Partition = Topic['partitions'][number]
-type PartitionResult = ResponseOf<typeof api>['topics'][number]['partitions'][number]
+type TopicResult = ResponseOf<typeof api>['topics'][number]
+type PartitionResult = TopicResult['partitions'][number]
+type RecordErrors = ValidationOptions['recordErrors']
 
 const abortableSince = 11
 /** From this version, producing adds the partition to the transaction implicitly (KIP-890). */
@@ -66,12 +77,10 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
   let results: (PartitionResult | Promise<PartitionResult>)[][]
   const recordErrors = { remaining: recordErrorsMax }
   try {
-    const prepared = await allSliced(request.topics, topic =>
-      allSliced(topic.partitions, partition =>
-        prepare(ctx, request, topic, partition, recordErrors),
-      ),
+    const prepared = await allSliced(request.topics, ({ name, partitions }) =>
+      allSliced(partitions, partition => prepare(ctx, request, name, partition, recordErrors)),
     )
-    await previous
+    if (previous !== undefined) await previous
     results = await mapSliced(prepared, partitions =>
       partitions.map(each => ('command' in each ? append(ctx, each) : each)),
     )
@@ -79,54 +88,89 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
     release()
     if (caller.lastProduce === proposed) caller.lastProduce = undefined
   }
-  const response = Promise.all(
-    results.map(async (partitions, i) => ({
-      name: request.topics[i]?.name ?? '',
-      // Batches that failed validation are not promises.
-      partitions: await mapSliced(partitions, result => result),
-    })),
-  )
-  return ctx.large.withoutPermit(response)
+  return ctx.large.withoutPermit(collect(ctx, request, results))
 }
 
-async function prepare(
+async function collect(
+  { call }: RequestContext,
+  request: Request,
+  results: readonly (readonly (PartitionResult | Promise<PartitionResult>)[])[],
+): Promise<readonly TopicResult[]> {
+  const topics: TopicResult[] = []
+  for (const [i, { name }] of request.topics.entries()) {
+    const partitions = await allSliced(results[i] ?? [], result => result)
+    if (partitions.some(({ errorCode }) => errorCode === 0)) call.decidedAt = performance.now()
+    topics.push({ name, partitions })
+  }
+  return topics
+}
+
+function prepare(
   ctx: RequestContext,
   { acks }: Request,
-  { name }: Topic,
-  { index, records }: Partition,
-  recordErrors: ValidationOptions['recordErrors'],
-): Promise<Prepared> {
-  const { caller, context } = ctx
-  let start = -1
+  name: string,
+  partition: Partition,
+  recordErrors: RecordErrors,
+): Prepared | Promise<Prepared> {
+  const { index } = partition
+  if (acks !== 0 && acks !== 1 && acks !== -1)
+    return errorResult(
+      index,
+      kafkaError.invalidRequiredAcks,
+      `invalid acks ${acks}: use -1, 0 or 1`,
+    )
   try {
-    if (acks !== 0 && acks !== 1 && acks !== -1)
-      return errorResult(
-        index,
-        kafkaError.invalidRequiredAcks,
-        `invalid acks ${acks}: use -1, 0 or 1`,
-      )
-    caller.access?.require('topic', name, 'write')
+    ctx.caller.access?.require('topic', name, 'write')
+  } catch (error) {
+    return failureResult(ctx, index, error, -1)
+  }
+  const topic = ctx.context.broker.topicByName(name)
+  return topic?.partitions[index] === undefined
+    ? validateAfterCatchUp(ctx, name, partition, recordErrors)
+    : validate(ctx, topic, partition, recordErrors)
+}
+
+async function validateAfterCatchUp(
+  ctx: RequestContext,
+  name: string,
+  partition: Partition,
+  recordErrors: RecordErrors,
+): Promise<Prepared> {
+  try {
     const topic = await ctx.topics.find(name)
-    start = (await ctx.topics.findPartition(topic, index)).start
-    const bytesMax = messageBytesMax(context, topic)
-    const now = Date.now()
-    const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
-    const needsKeys = cleanupPolicy(topic).compact
+    await ctx.topics.findPartition(topic, partition.index)
+    return await validate(ctx, topic, partition, recordErrors)
+  } catch (error) {
+    return failureResult(ctx, partition.index, error, -1)
+  }
+}
+
+/** Validates a batch for a partition that exists. */
+function validate(
+  ctx: RequestContext,
+  topic: TopicState,
+  { index, records }: Partition,
+  recordErrors: RecordErrors,
+): Prepared | Promise<Prepared> {
+  const { start } = ctx.context.topics.partition(topic, index)
+  const bytesMax = messageBytesMax(ctx.context, topic)
+  const now = Date.now()
+  const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
+  const needsKeys = cleanupPolicy(topic).compact
+  const accept = ({ batch, header }: ProducedBatch): ValidBatch | Promise<ValidBatch> => {
+    const { producerEpoch, producerId } = header
+    const plain: Produce = { type: 'produce', topicId: topic.id, partition: index, batch, header }
+    const joins = ctx.version >= implicitAddSince && header.kafka?.transactional === true
+    const command = joins ? { ...plain, joins } : plain
+    const valid = { command, topic: topic.name, start, logAppendTimeMs: isAppendTime ? now : -1 }
+    const check = producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
+    return check === undefined ? valid : check.then(() => valid)
+  }
+  try {
     const read = validateProduced(records, { bytesMax, isAppendTime, now, needsKeys, recordErrors })
-    const { batch, header } = read instanceof Promise ? await read : read
-    if (header.producerId !== 0)
-      await ensureProducerOwner(ctx, header.producerId, header.producerEpoch)
-    const command: Produce = {
-      type: 'produce',
-      topicId: topic.id,
-      partition: index,
-      batch,
-      header,
-      ...(ctx.version >= implicitAddSince && header.kafka?.transactional === true
-        ? { joins: true }
-        : {}),
-    }
-    return { command, topic: name, start, logAppendTimeMs: isAppendTime ? now : -1 }
+    const valid = read instanceof Promise ? read.then(accept) : accept(read)
+    if (!(valid instanceof Promise)) return valid
+    return valid.catch(error => failureResult(ctx, index, error, start))
   } catch (error) {
     return failureResult(ctx, index, error, start)
   }
@@ -139,7 +183,6 @@ async function append(
   const { context } = ctx
   try {
     const decision = acceptedOrThrow(await context.broker.propose(command))
-    ctx.call.decidedAt = performance.now()
     if (decision.duplicate !== true)
       context.stats.produced(topic, command.header.count, command.batch.length)
     const baseOffset = decision.offsets?.[0]?.offset ?? 0

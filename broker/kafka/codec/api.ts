@@ -111,8 +111,9 @@ function readerOf(
 ): KafkaReader {
   const flexible = version >= flexibleFrom
   const reader = new KafkaReader(bytes, version, flexible)
-  reader.take(8)
-  reader.plainString()
+  reader.skip(8)
+  // The client id.
+  reader.skip(Math.max(0, reader.int16()))
   if (flexible)
     for (let tags = reader.tagCount(); tags > 0; tags--) {
       reader.uvarint()

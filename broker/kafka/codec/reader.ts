@@ -67,9 +67,9 @@ export class KafkaReader {
 
   uvarint(): number {
     let value = 0
-    for (let shift = 0; shift < 35; shift += 7) {
+    for (let scale = 1; scale < 2 ** 35; scale *= 128) {
       const byte = this.view.getUint8(this.advance(1))
-      value += (byte & 0x7f) * 2 ** shift
+      value += (byte & 0x7f) * scale
       if (byte < 0x80) return value
     }
     throw new KafkaFormatError('a varint is longer than five bytes')
@@ -122,6 +122,10 @@ export class KafkaReader {
     if (this.elements > kafkaElementsMax)
       throw new KafkaFormatError(`more than ${kafkaElementsMax} elements (kafkaElementsMax)`)
     return length
+  }
+
+  skip(length: number): void {
+    this.advance(length)
   }
 
   take(length: number): Uint8Array {

@@ -245,9 +245,9 @@ export function struct<F extends Fields>(fields: F): Type<StructValue<F>, Struct
     write: (writer, value) => {
       const input = value as Readonly<Record<string, unknown>>
       for (const { name, type: of, optional } of plain) {
-        if (optional === undefined) of.write(writer, input[name])
-        else if (optional.isIn(writer.version))
-          of.write(writer, input[name] === undefined ? optional.fallback : input[name])
+        if (optional?.isIn(writer.version) === false) continue
+        const field = input[name]
+        of.write(writer, field === undefined ? optional?.fallback : field)
       }
       if (writer.flexible) writeTags(writer, tags, input)
     },

@@ -4,7 +4,8 @@
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { elementsPerStep } from './reader.ts'
 
-const chunkBytes = 4096
+/** Size of the first chunk. Node allocates it from its pool, which serves only sizes below 4 KiB. */
+const chunkBytes = 1024
 const sizeBytes = 4
 /** Values of at least this size are not copied. */
 const copyBelowBytes = 4096
