@@ -24,13 +24,14 @@ export class ArgumentError extends Error {
   override readonly name = 'ArgumentError'
 }
 
-export const usage = `npm run bench -- [--only NAME,…] [--full | --tiny] [--resume] [--results DIR] [--docs DIR]
+export const usage = `npm run bench -- [--only NAME,…] [--full | --tiny] [--set NAME=VALUE]… [--resume] [--results DIR] [--docs DIR]
 npm run bench -- --list | --page
 npm run bench -- --compare REV [--full | --tiny]
 
 --only     scenarios or groups to run (default: all)
 --full     more rounds and larger sizes; takes hours
 --tiny     smoke test; takes seconds, and the figures are meaningless
+--set      override a parameter, such as rounds=1 or workloads=keyed:1000,tail; results list them under "params"
 --resume   skip scenarios that already have a result for this commit and mode
 --list     list the scenarios
 --page     regenerate docs/benchmarks.md from the stored results
@@ -56,11 +57,13 @@ export function argumentsOf(
           `Scenarios: ${scenarios.map(s => s.name).join(', ')}`,
       )
   if (values.full && values.tiny) throw new ArgumentError('--full or --tiny, not both')
+  const mode = values.full ? 'full' : values.tiny ? 'tiny' : 'short'
+  const chosen = scenarios.filter(
+    s => names.length === 0 || names.includes(s.name) || names.includes(s.group),
+  )
   return {
-    mode: values.full ? 'full' : values.tiny ? 'tiny' : 'short',
-    chosen: scenarios.filter(
-      s => names.length === 0 || names.includes(s.name) || names.includes(s.group),
-    ),
+    mode,
+    chosen: values.set.reduce((all, assignment) => withParam(all, mode, assignment), chosen),
     resume: values.resume,
     list: values.list,
     page: values.page,
@@ -68,6 +71,29 @@ export function argumentsOf(
     results: values.results,
     docs: values.docs,
   }
+}
+
+/** Applies `NAME=VALUE` to the scenarios that have this parameter. Lists are separated by commas. */
+function withParam(chosen: readonly Scenario[], mode: Mode, assignment: string): Scenario[] {
+  const [name = '', text = ''] = assignment.split('=')
+  const paramsOf = (s: Scenario) => s.params[mode] as Readonly<Record<string, unknown>>
+  const known = new Set(chosen.flatMap(s => Object.keys(paramsOf(s))))
+  if (!known.has(name))
+    throw new ArgumentError(`--set ${name}: no such parameter. Use ${[...known].join(', ')}`)
+  const parse = (word: string, like: unknown): unknown => {
+    if (Array.isArray(like)) return word.split(',').map(item => parse(item, like[0]))
+    if (typeof like === 'string' && word !== '') return word
+    if (typeof like === 'number' && word !== '' && Number(word) >= 0) return Number(word)
+    throw new ArgumentError(`--set ${assignment}: expected a value like ${JSON.stringify(like)}`)
+  }
+  return chosen.map(s => {
+    const params = paramsOf(s)
+    if (!(name in params)) return s
+    return {
+      ...s,
+      params: { ...s.params, [mode]: { ...params, [name]: parse(text, params[name]) } },
+    }
+  })
 }
 
 function parseOptions(args: readonly string[]) {
@@ -78,6 +104,7 @@ function parseOptions(args: readonly string[]) {
         only: { type: 'string' },
         full: { type: 'boolean', default: false },
         tiny: { type: 'boolean', default: false },
+        set: { type: 'string', multiple: true, default: [] },
         resume: { type: 'boolean', default: false },
         list: { type: 'boolean', default: false },
         page: { type: 'boolean', default: false },

@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { nodeFlags } from '../broker/cli/start/node-flags.ts'
-import { connect } from '../client/index.ts'
+import { type Admin, connect } from '../client/index.ts'
 import type { BenchContext } from './context.ts'
 import { type BenchProcess, scriptOf, startProcess } from './processes.ts'
 
@@ -30,10 +30,15 @@ export interface Gauges {
   readonly delayP99: number
   /** CPU time of all threads since the start, in ms. */
   readonly cpuMs: number
+  /** JavaScript heap in use, including garbage. */
+  readonly heapBytes: number
 }
 
 export interface BrokerOptions {
-  readonly loglet: string
+  /** By default, the broker's own default. */
+  readonly loglet?: string
+  /** False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. */
+  readonly gauges?: boolean
   readonly args?: readonly string[]
   /** Emulation; see emulate/machine.ts. */
   readonly env?: Readonly<Record<string, string>>
@@ -47,9 +52,15 @@ export interface BrokerOptions {
 export async function startBroker(context: BenchContext, options: BrokerOptions): Promise<Server> {
   const data = options.data ?? context.directory('broker')
   const args = ['start', '--data', data, '--port', '0', '--format', 'json']
-  const { loglet, env = {}, args: extraArgs = [], checkout } = options
+  const { loglet, env = {}, args: extraArgs = [], checkout, gauges } = options
   const program = checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
-  return serve(context, data, env, [...args, '--loglet', loglet, ...extraArgs], program)
+  if (loglet !== undefined) args.push('--loglet', loglet)
+  return serve(context, data, env, [...args, ...extraArgs], { program, hasGauges: gauges ?? true })
+}
+
+/** Makes the broker commit its state now. A trim starts with a commit, and this one removes nothing. */
+export async function commitState(admin: Admin): Promise<void> {
+  await admin.trimLog(0)
 }
 
 /** The bare loop: see speed/loop-server.ts. */
@@ -79,12 +90,15 @@ async function serve(
   data: string,
   env: Readonly<Record<string, string>>,
   args: readonly string[],
-  program = cli,
+  { program, hasGauges } = { program: cli, hasGauges: true },
 ): Promise<Server> {
   const gauges = `${data}-gauges.json`
   const process = startProcess(program, args, {
     env: { BENCH_GAUGES_FILE: gauges, ...env },
-    preload: [gaugesUrl, ...(Object.keys(env).length > 0 ? [machineUrl] : [])],
+    preload: [
+      ...(hasGauges ? [gaugesUrl] : []),
+      ...(Object.keys(env).length > 0 ? [machineUrl] : []),
+    ],
     flags: nodeFlags,
   })
   context.defer(() => process.stop())

@@ -1,5 +1,6 @@
 // Services for a scenario: temporary directories, cleanup and progress reports.
 
+import { execFileSync } from 'node:child_process'
 import { mkdtempSync, readdirSync, rmSync, statfsSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
@@ -61,6 +62,11 @@ export async function withContext<T>(
     for (const cleanup of cleanups.reverse()) await Promise.resolve(cleanup()).catch(() => {})
     rmSync(scenarioRoot, { recursive: true, force: true })
   }
+}
+
+/** Flushes the page cache, so that writeback does not slow down the next measurement. */
+export function flushPageCache(): void {
+  execFileSync('sync')
 }
 
 function isAlive(pid: number): boolean {

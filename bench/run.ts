@@ -77,6 +77,7 @@ async function runOne(
     const stored = JSON.parse(JSON.stringify(result)) as unknown
     scenario.section(stored, params)
     progress.end('done')
+    if (scenario.printout !== undefined) stream.write(`\n${scenario.printout(stored, params)}\n\n`)
     return { outcome: { kind: 'ok' }, measured: { run, mode, seconds, params, result: stored } }
   } catch (error) {
     const reason = (error as Error).message

@@ -6,7 +6,7 @@ import type { BenchContext } from './context.ts'
 /** `tiny` is for tests: it takes seconds, and its figures are meaningless. */
 export type Mode = 'tiny' | 'short' | 'full'
 
-export const groups = ['switch', 'peers', 'scale', 'limits', 'paper'] as const
+export const groups = ['workloads', 'switch', 'peers', 'scale', 'limits', 'paper'] as const
 export type Group = (typeof groups)[number]
 
 /** A row of the summary table. Its figure is not repeated in the section. */
@@ -40,6 +40,8 @@ export interface Scenario<P = unknown, R = unknown> {
   run(params: P, context: BenchContext): Promise<R>
   /** Pure: the same result gives the same section. */
   section(result: R, params: P): Section
+  /** Text for the terminal after a run, such as which goals were met. */
+  printout?(result: R, params: P): string
 }
 
 /** Erases the parameter and result types, which only the scenario itself uses. */

@@ -19,12 +19,15 @@ import { consumers } from './scale/consumers.ts'
 import { groupMembers } from './scale/group-members.ts'
 import { logLength } from './scale/log-length.ts'
 import { recordSize } from './scale/record-size.ts'
+import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
 import { switchScenario } from './switch/scenario.ts'
+import { workloads } from './workloads/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
+  workloads,
   switchScenario,
   move,
   disaggregated,
@@ -45,6 +48,7 @@ export const scenarios: readonly Scenario[] = [
   groupMembers,
   recordSize,
   logLength,
+  retainedBatches,
   compaction,
   sendMemory,
 ]

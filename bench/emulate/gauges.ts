@@ -1,5 +1,5 @@
-// Preloaded into a server to measure event loop delay and CPU time. SIGUSR2 writes both to BENCH_GAUGES_FILE and resets
-// the delay histogram. The delay is how late a 1 ms timer fires.
+// Preloaded into a server to measure event loop delay, CPU time and heap size. SIGUSR2 writes them to BENCH_GAUGES_FILE
+// and resets the delay histogram. The delay is how late a 1 ms timer fires.
 
 import { renameSync, writeFileSync } from 'node:fs'
 import { monitorEventLoopDelay } from 'node:perf_hooks'
@@ -17,6 +17,7 @@ if (file !== undefined) {
     const gauges = {
       delayP99: ms(delays.percentile(99)),
       cpuMs: (user + system) / 1000,
+      heapBytes: process.memoryUsage().heapUsed,
     }
     writeFileSync(`${file}.new`, JSON.stringify(gauges))
     renameSync(`${file}.new`, file)

@@ -1,22 +1,42 @@
 // Runs a single-node Kafka from its jars, for the speed comparison and for tests that send the same requests to both
 // brokers.
 
-import { execFileSync } from 'node:child_process'
+import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../brokers.ts'
 import { startProgram } from '../processes.ts'
+import { NotRunError } from '../scenario.ts'
 
 const logging = fileURLToPath(new URL('../../../bench/kafka/log4j2.properties', import.meta.url))
 const startTimeoutMs = 90_000
+/** The heap and collector that Kafka's start script chooses. They override those of `javaOptions`. */
+const serverOptions = [
+  '-Xms1G',
+  '-Xmx1G',
+  '-XX:+UseG1GC',
+  '-XX:MaxGCPauseMillis=20',
+  '-XX:InitiatingHeapOccupancyPercent=35',
+  '-XX:+ExplicitGCInvokesConcurrent',
+]
 
 export interface KafkaServer {
   readonly bootstrap: string
   readonly pid: number
   /** Kills the broker and keeps its data. */
   stop(): Promise<void>
+}
+
+/** @returns KAFKA_HOME. @throws NotRunError if Kafka or Java is missing */
+export function requireKafkaHome(): string {
+  const { KAFKA_HOME = '' } = process.env
+  if (!existsSync(KAFKA_HOME) || clientVersionOf(KAFKA_HOME) === undefined)
+    throw new NotRunError('set KAFKA_HOME to a Kafka installation, or to a folder with its jars')
+  if (spawnSync('java', ['--version']).status !== 0)
+    throw new NotRunError('`java` is not on the PATH: install a JDK, version 17 or later')
+  return KAFKA_HOME
 }
 
 /** All jars of an installation: those in `libs` of an Apache distribution, or in the folder itself. */
@@ -32,10 +52,13 @@ export function javaOptions(jars: string): readonly string[] {
 
 /** Kafka and Java versions. */
 export function kafkaVersionOf(home: string): string {
-  const names = readdirSync(jarsOf(home).slice(0, -2))
-  const version = names.flatMap(name => /^kafka-clients-(.+)\.jar$/.exec(name)?.[1] ?? [])[0]
   const java = execFileSync('java', ['--version'], { encoding: 'utf8' }).split('\n')[0]
-  return `${version ?? 'of an unknown version'} (${java})`
+  return `${clientVersionOf(home) ?? 'of an unknown version'} (${java})`
+}
+
+function clientVersionOf(home: string): string | undefined {
+  const names = readdirSync(jarsOf(home).slice(0, -2))
+  return names.flatMap(name => /^kafka-clients-(.+)\.jar$/.exec(name)?.[1] ?? [])[0]
 }
 
 /** @param settings override the single-broker defaults. @throws if Java or Kafka does not start */
@@ -67,7 +90,13 @@ export async function startKafka(
   const id = randomBytes(16).toString('base64url')
   const format = ['kafka.tools.StorageTool', 'format', '--standalone', '-t', id, '-c', file]
   await run([...options, ...format])
-  const server = startProgram('java', ['-Dlevel=INFO', ...options, 'kafka.Kafka', file])
+  const server = startProgram('java', [
+    '-Dlevel=INFO',
+    ...options,
+    ...serverOptions,
+    'kafka.Kafka',
+    file,
+  ])
   // Its output is not read, and a full pipe would block it.
   server.child.stdout?.resume()
   await new Promise<void>((resolve, reject) => {

@@ -1,20 +1,24 @@
-// Compares Kafka with Logloom, using Kafka's Java client on both and the SDK on Logloom: throughput, latency and broker
-// CPU time.
+// Compares Kafka with Logloom on one partition with large batches, using Kafka's Java client on both and the SDK on
+// Logloom: throughput, latency and broker CPU time. ../workloads/ covers small batches.
 
-import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
-import { alternate, type BenchContext } from '../context.ts'
+import { alternate, type BenchContext, flushPageCache } from '../context.ts'
 import type { Command, PeerResponse } from '../peers/peer-client.ts'
 import { sendCommand } from '../peers/send-command.ts'
-import { cpuMsOf } from '../process-cpu.ts'
+import { cpuMsOf } from '../process-usage.ts'
 import { type BenchProcess, scriptOf, startProcess, startProgram } from '../processes.ts'
-import { NotRunError, scenario } from '../scenario.ts'
+import { scenario } from '../scenario.ts'
 import { ratioOf, spreadOf } from '../stats.ts'
-import { jarsOf, javaOptions, kafkaVersionOf, startKafka } from './kafka-server.ts'
+import {
+  jarsOf,
+  javaOptions,
+  kafkaVersionOf,
+  requireKafkaHome,
+  startKafka,
+} from './kafka-server.ts'
 import {
   type Durability,
   durabilities,
@@ -27,7 +31,6 @@ import {
 } from './result.ts'
 import { kafkaSection } from './section.ts'
 
-const { KAFKA_HOME = '' } = process.env
 const javaClient = fileURLToPath(new URL('../../../bench/kafka/JavaClient.java', import.meta.url))
 /** Time for Logloom to delete a topic's files. */
 const deletionMs = 1000
@@ -37,7 +40,7 @@ const inFlightBytes = 5 * 65_536
 export const kafka = scenario<KafkaParams, KafkaResult>({
   name: 'kafka',
   group: 'peers',
-  title: 'Kafka',
+  title: 'Kafka, bulk transfer',
   params: {
     tiny: { durabilities: ['later'], rounds: 1, seconds: 0.2, sizes: [100], rate: 100 },
     short: { durabilities, rounds: 5, seconds: 1, sizes: [100, 1024, 10_240], rate: 1000 },
@@ -71,9 +74,8 @@ interface Round {
 }
 
 async function run(p: KafkaParams, context: BenchContext): Promise<KafkaResult> {
-  if (KAFKA_HOME === '' || !existsSync(KAFKA_HOME))
-    throw new NotRunError('KAFKA_HOME does not point to a Kafka installation')
-  const jars = jarsOf(KAFKA_HOME)
+  const home = requireKafkaHome()
+  const jars = jarsOf(home)
   const sides: Side[] = []
   for (const durability of p.durabilities)
     sides.push(...(await startSides(durability, jars, context)))
@@ -102,7 +104,7 @@ async function run(p: KafkaParams, context: BenchContext): Promise<KafkaResult> 
       ),
     }
   })
-  return { versions: `Kafka ${kafkaVersionOf(KAFKA_HOME)}, Logloom ${packageVersion()}`, rows }
+  return { versions: `Kafka ${kafkaVersionOf(home)}, Logloom ${packageVersion()}`, rows }
 }
 
 function sizeOf(
@@ -214,9 +216,4 @@ async function measure(side: Side, p: KafkaParams, round: string): Promise<Round
   await sleep(deletionMs)
   flushPageCache()
   return { sizes, p50, p99 }
-}
-
-/** Flushes the page cache, so that writeback does not slow down the next measurement. */
-function flushPageCache(): void {
-  execFileSync('sync')
 }

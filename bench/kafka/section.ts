@@ -40,7 +40,8 @@ export function kafkaSection({ versions, rows }: KafkaResult, p: KafkaParams): S
     row === undefined ? '' : `${number(row.p50.median)} / ${number(row.p99.median)}`
   return {
     body: blocks(
-      `${versions}. One partition and one client (Kafka's Java client or the Logloom SDK) with five batches in flight.
+      `${versions}. One partition and one client (Kafka's Java client or the Logloom SDK) with five batches of 64 KiB
+      in flight.
       Consumers use no group and read from memory. *Synced* is \`log.flush.interval.messages=1\` against \`file\`;
       *unsynced* is Kafka's default against \`file,sync=1000ms\`. Throughput in MB/s:`,
       table(
@@ -67,7 +68,7 @@ export function kafkaSection({ versions, rows }: KafkaResult, p: KafkaParams): S
     headlines: measured.flatMap(workload =>
       (['sdk', 'door'] as const).map(
         (side): Headline => ({
-          label: `Versus Kafka: ${workload.title}, ${side === 'sdk' ? 'SDK' : 'Java client'}`,
+          label: `Versus Kafka, bulk: ${workload.title}, ${side === 'sdk' ? 'SDK' : 'Java client'}`,
           value: ratiosBySize(
             rowOf(side, workload)?.sizes.map(size => ({
               bytes: size.bytes,

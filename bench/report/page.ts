@@ -13,6 +13,7 @@ export interface Page {
 }
 
 const headings: Readonly<Record<Group, string>> = {
+  workloads: '## Application workloads compared with Kafka',
   switch: '## Switching the log under load',
   peers: '## Other brokers',
   scale: '## Scaling',
@@ -94,8 +95,8 @@ function summaryOf(headlines: readonly Headline[]): string {
   if (headlines.length === 0) return ''
   return blocks(
     '## Summary',
-    `Ratios are Logloom's throughput divided by the other broker's, by record size. *Synced* means that both sync to
-    disk before the ack; *unsynced* means that neither does.`,
+    `Ratios are Logloom's figure divided by the other broker's: throughput by record size, unless noted. *Synced* means
+    that both sync to disk before the ack, and *unsynced* that neither does. With *default* settings, only Logloom does.`,
     table(
       ['measurement', 'result'],
       headlines.map(({ label, value }) => [label, value]),

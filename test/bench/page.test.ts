@@ -220,19 +220,19 @@ describe('scenarios', () => {
     expect(new Set(scenarios.map(s => s.name)).size).toBe(scenarios.length)
   })
 
-  it('measure every figure at least five times, and all but Kafka in less than 15 minutes', () => {
+  it('measure every figure at least five times, and all but Kafka in less than 16 minutes', () => {
     for (const { params } of scenarios)
       for (const mode of ['short', 'full'] as const) {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
     // These need KAFKA_HOME and ZOOKEEPER_HOME.
-    const needInstallation = ['kafka', 'paper-move']
+    const needInstallation = ['workloads', 'kafka', 'paper-move']
     const secondsOf = (some: typeof scenarios): number =>
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
-    ).toBeLessThan(14.75 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(22 * 60)
+    ).toBeLessThan(15.75 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(34 * 60)
   })
 })

@@ -40,8 +40,9 @@ describe('npm run bench', () => {
   })
   afterAll(() => rmSync(root, { recursive: true, force: true }))
 
-  // `node dist/test/kafka/run.js TOOLS speed` covers the Kafka scenario.
-  for (const { name, title } of scenarios.filter(({ name }) => name !== 'kafka'))
+  // `node dist/test/kafka/run.js TOOLS speed` covers the scenarios that need Kafka.
+  const needKafka = ['workloads', 'kafka']
+  for (const { name, title } of scenarios.filter(({ name }) => !needKafka.includes(name)))
     it.skipIf(name === 'paper-move' && 'skip' in zookeeper)(
       `measures ${name} and shows it`,
       async () => {
@@ -96,7 +97,17 @@ describe('its arguments', () => {
     expect(argumentsOf([], scenarios).chosen).toHaveLength(scenarios.length)
   })
 
+  it('override the parameters of the chosen mode', () => {
+    const args = ['--only', 'workloads', '--set', 'rounds=1', '--set', 'workloads=keyed:1000,tail']
+    const { params } = argumentsOf([...args, '--set', 'partitions=7'], scenarios).chosen[0] ?? {}
+    const workloads = ['keyed:1000', 'tail']
+    expect(params?.short).toMatchObject({ rounds: 1, workloads, partitions: [7], scale: 1 })
+    expect(params?.full).toMatchObject({ rounds: 15 })
+  })
+
   it('are validated', () => {
+    expect(() => argumentsOf(['--set', 'what=1'], scenarios)).toThrow('no such parameter')
+    expect(() => argumentsOf(['--set', 'rounds=many'], scenarios)).toThrow('a value like 5')
     expect(() => argumentsOf(['--full', '--tiny'], scenarios)).toThrow('not both')
     expect(() => argumentsOf(['--what'], scenarios)).toThrow('--what')
   })

@@ -289,20 +289,23 @@ const compare: Program = async ({ bootstrap, tools }) => {
   }
 }
 
-/** A smoke test of the benchmark against Kafka; its figures are ignored. */
+/** A smoke test of the benchmarks against Kafka; their figures are ignored. */
 const speed: Program = async ({ tools }) => {
   const folder = mkdtempSync(join(tmpdir(), 'logloom-speed-'))
   try {
     const program = fileURLToPath(new URL('../../bench/main.js', import.meta.url))
     const where = ['--results', join(folder, 'results'), '--docs', join(folder, 'docs')]
-    const command = [process.execPath, program, '--tiny', '--only', 'kafka', ...where]
+    const command = [process.execPath, program, '--tiny', '--only', 'workloads,kafka', ...where]
     const env = { KAFKA_HOME: join(tools, 'server'), BENCH_DIR: folder }
     const ended = await run(command, { env, timeoutMs: 240_000 })
-    must(ended.code === 0 && ended.err.includes('kafka: done'), 'nothing was measured', ended)
+    const isDone = ['workloads', 'kafka'].every(name => ended.err.includes(`${name}: done`))
+    must(ended.code === 0 && isDone, 'nothing was measured', ended)
     const page = readFileSync(join(folder, 'docs/benchmarks.md'), 'utf8')
     const rows = page.match(/^\| (100 B \| )?Logloom \((Java|SDK)\) \| [\d.,]+ .*$/gm) ?? []
     must(rows.length === 4 && !/NaN/.test(rows.join('')), 'the table is incomplete', ended)
-    return `${rows.length} rows of figures`
+    const workloadRows = page.match(/^\| `[\w:-]+` \| [\d,]+( \| [\d.,]+ \(\S+\)){3} \|$/gm) ?? []
+    must(workloadRows.length === 6, 'the table of workloads is incomplete', ended)
+    return `${rows.length + workloadRows.length} rows of figures`
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

@@ -1,0 +1,68 @@
+// Resource usage of another process, from /proc (see proc(5)).
+
+import { readdirSync, readFileSync } from 'node:fs'
+
+/** USER_HZ on the Linux platforms that Node supports. */
+const ticksPerSecond = 100
+/** HotSpot's JIT threads, by their names, which the kernel truncates to 15 bytes. */
+const jitThread = /^(?:C[12] CompilerThre|Sweeper thread)/
+
+export interface Usage {
+  /** CPU time of all threads except a JVM's JIT compiler. Threads that have exited are missing. */
+  readonly cpuMs: number
+  readonly jitMs: number
+  /** Bytes of read and write system calls on files and sockets. `sendfile` counts as both, `mmap` as neither. */
+  readonly readBytes: number
+  readonly writtenBytes: number
+}
+
+/** CPU time of all threads so far, in steps of 10 ms: fields 14 and 15 of `stat`. */
+export function cpuMsOf(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, 'utf8')
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
+  return ((Number(fields[11]) + Number(fields[12])) * 1000) / ticksPerSecond
+}
+
+/** Resident memory that is not backed by a file, so without LMDB's mapping. */
+export function anonymousBytesOf(pid: number): number {
+  return fieldOf(readFileSync(`/proc/${pid}/status`, 'utf8'), 'RssAnon') * 1024
+}
+
+/** @returns a function that gives the usage since this call */
+export function trackUsage(pid: number): () => Usage {
+  const io = (): string => readFileSync(`/proc/${pid}/io`, 'utf8')
+  const [threadsBefore, ioBefore] = [threadsOf(pid), io()]
+  return () => {
+    const time = { cpuMs: 0, jitMs: 0 }
+    for (const [id, { isJit, ms }] of threadsOf(pid))
+      time[isJit ? 'jitMs' : 'cpuMs'] += ms - (threadsBefore.get(id)?.ms ?? 0)
+    const ioAfter = io()
+    const growthOf = (name: string): number => fieldOf(ioAfter, name) - fieldOf(ioBefore, name)
+    return { ...time, readBytes: growthOf('rchar'), writtenBytes: growthOf('wchar') }
+  }
+}
+
+interface Thread {
+  readonly isJit: boolean
+  readonly ms: number
+}
+
+function threadsOf(pid: number): ReadonlyMap<string, Thread> {
+  const threads = new Map<string, Thread>()
+  for (const id of readdirSync(`/proc/${pid}/task`)) {
+    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'utf8')
+    try {
+      const ns = Number.parseInt(read('schedstat'), 10)
+      threads.set(id, { isJit: jitThread.test(read('comm')), ms: ns / 1e6 })
+    } catch (error) {
+      const { code } = error as NodeJS.ErrnoException
+      const hasExited = code === 'ENOENT' || code === 'ESRCH'
+      if (!hasExited) throw error
+    }
+  }
+  return threads
+}
+
+function fieldOf(text: string, name: string): number {
+  return Number(new RegExp(`^${name}:\\s*(\\d+)`, 'm').exec(text)?.[1])
+}

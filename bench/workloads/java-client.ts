@@ -1,0 +1,81 @@
+// Starts WorkloadClient.java and sends it commands.
+
+import { fileURLToPath } from 'node:url'
+import type { BenchContext } from '../context.ts'
+import { javaOptions } from '../kafka/kafka-server.ts'
+import { startProgram } from '../processes.ts'
+
+const source = fileURLToPath(
+  new URL('../../../bench/workloads/WorkloadClient.java', import.meta.url),
+)
+
+interface Records {
+  readonly topic: string
+  readonly records: number
+  /** Size of each value. */
+  readonly bytes: number
+}
+
+/** Producers and consumers stay open until `close`. */
+export interface JavaCommands {
+  /** `flush` sets `flush.messages=1`. */
+  readonly create: { readonly topic: string; readonly partitions: number; readonly flush: boolean }
+  /** New consumers will start at the topic's current end. */
+  readonly mark: { readonly topic: string }
+  /** Waits for the acks after each `step` records, and starts a step at most once per `intervalMs`. */
+  readonly write: Records & {
+    readonly keyed?: boolean
+    readonly step?: number
+    readonly intervalMs?: number
+    readonly codec?: string
+  }
+  readonly writeEach: Records & { readonly producers: number }
+  readonly interleave: Records & { readonly otherTopic: string; readonly otherBytes: number }
+  readonly roundTrips: Records & { readonly skipLinger: boolean }
+  /** Each pass uses a new consumer. */
+  readonly read: { readonly topic: string; readonly records: number; readonly passes: number }
+  readonly saturate: Omit<Records, 'records'> & { readonly seconds: number; readonly step?: number }
+  readonly traffic: object
+  readonly close: object
+}
+
+/** TCP payload bytes of the open clients so far. */
+export interface Traffic {
+  readonly sent: number
+  readonly received: number
+}
+
+export interface Saturation {
+  readonly recordsPerSecond: number
+  /** Mean batch size. */
+  readonly batchRecords: number
+  readonly batchBytes: number
+  /** From `send` to the ack, in ms. */
+  readonly p50: number
+  readonly p99: number
+}
+
+type ResponseTo<C> = C extends 'traffic' ? Traffic : C extends 'saturate' ? Saturation : unknown
+
+/** Executes a command against one broker. Calls must not overlap, even for different brokers. */
+export type JavaCall = <C extends keyof JavaCommands>(
+  command: C,
+  fields: JavaCommands[C],
+) => Promise<ResponseTo<C>>
+
+export interface JavaClient {
+  readonly pid: number
+  callsTo(bootstrap: string): JavaCall
+}
+
+export function startJavaClient(context: BenchContext, jars: string): JavaClient {
+  const java = startProgram('java', [...javaOptions(jars), '-Xms512M', source])
+  context.defer(() => java.stop())
+  return {
+    pid: java.pid,
+    callsTo: bootstrap => async (command, fields) => {
+      java.writeLine(JSON.stringify({ do: command, bootstrap, ...fields }))
+      return JSON.parse(await java.line()) as ResponseTo<typeof command>
+    },
+  }
+}
