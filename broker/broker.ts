@@ -37,6 +37,7 @@ import { MemberWatch } from './engine/member-watch.ts'
 import { type PastResult, pastResult } from './engine/past-read.ts'
 import { runWithApplyPaused } from './engine/paused-scan.ts'
 import { Persister } from './engine/persister.ts'
+import type { PlannedReads } from './engine/planned-reads.ts'
 import { type ProposalResult, Proposer } from './engine/proposer.ts'
 import {
   type GapItem,
@@ -484,6 +485,11 @@ export class Broker {
     uncommitted: boolean,
   ): Promise<TimedOffset | undefined> {
     return this.reader.recordAtTime(state, time, uncommitted)
+  }
+
+  /** Reads many partitions together. */
+  get plannedReads(): PlannedReads {
+    return this.reader.planned
   }
 
   /** See {@link Reader.read}. */

@@ -23,6 +23,7 @@ import type { AbortedRange, TransactionHistory } from '../state/transactions/his
 import { isAborted } from './aborted.ts'
 import { isMissing, type MissingBatch } from './batch-reads.ts'
 import { JoinedReads } from './joined-reads.ts'
+import { PlannedReads } from './planned-reads.ts'
 import type { TailCache } from './tail-cache.ts'
 import { type TimedOffset, TimeSearch } from './time-search.ts'
 
@@ -107,6 +108,7 @@ export interface ReadOptions {
 }
 
 export class Reader {
+  readonly planned: PlannedReads
   private readonly options: ReaderOptions
   private readonly times: TimeSearch
   private readonly joined: JoinedReads
@@ -114,6 +116,10 @@ export class Reader {
   constructor(options: ReaderOptions) {
     this.options = options
     this.joined = new JoinedReads(options.log, options.defer ?? queueMicrotask)
+    this.planned = new PlannedReads({
+      ...options,
+      recover: async (state, entry) => (await this.readCold(state, [entry])).batches.get(entry),
+    })
     this.times = new TimeSearch({
       ...options,
       cached: entry => this.cached(entry),
@@ -407,7 +413,7 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
   }
   entries.forEach((entry, i) => {
     const batch = slices[i]
-    const { base, span, count } = entry
+    const { base, span } = entry
     if (base > next) addHole(base)
     next = base + span
     if (entry.length === 0) {
@@ -427,21 +433,18 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
       return
     }
     bytes += batch.length
-    items.push({
-      kind: 'batch',
-      offset: base,
-      span,
-      count,
-      lsn: entry.effectLsn,
-      timestamp: entry.timestamp,
-      batch,
-    })
+    items.push(batchItem(entry, batch))
   })
   if (next < holeTo) {
     addHole(holeTo)
     next = holeTo
   }
   return { items, next, start, end, bytes }
+}
+
+export function batchItem(entry: IndexEntry, batch: Uint8Array): Exclude<ReadItem, GapItem> {
+  const { base, count, effectLsn, span, timestamp } = entry
+  return { kind: 'batch', offset: base, span, count, lsn: effectLsn, timestamp, batch }
 }
 
 /** Adds the gap of an index entry without bytes. */

@@ -51,6 +51,10 @@ export class TailCache {
     this.entries.set(lsn, { slab, start, length })
   }
 
+  has(lsn: number): boolean {
+    return this.entries.has(lsn)
+  }
+
   /** A byte range of the entry, if it is cached. It is valid only in the current event loop iteration. */
   slice(lsn: number, start: number, length: number): Uint8Array | undefined {
     const entry = this.entries.get(lsn)

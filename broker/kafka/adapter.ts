@@ -7,6 +7,7 @@ import type { ProtocolAdapter } from '../gateway/kafka-listener.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { ClusterMetadata } from './cluster-metadata.ts'
 import { KafkaConnection } from './connection.ts'
+import { FetchSessionCache } from './fetch/session-cache.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { concurrentElementsMax } from './large-request.ts'
 import { type SharedState } from './request-queue.ts'
@@ -19,8 +20,10 @@ export class KafkaAdapter implements ProtocolAdapter {
 
   constructor(context: GatewayContext) {
     this.context = context
+    const metadata = new ClusterMetadata(context)
     this.shared = {
-      metadata: new ClusterMetadata(context),
+      metadata,
+      fetchSessions: new FetchSessionCache(context, metadata),
       groups: new GroupCoordinator(context),
       elementSemaphore: new WeightedSemaphore(concurrentElementsMax),
     }

@@ -11,6 +11,7 @@ import type { KafkaCaller } from './caller.ts'
 import type { ClusterMetadata, Endpoint } from './cluster-metadata.ts'
 import type { Api } from './codec/api.ts'
 import { ApiError, coordinatorCode, kafkaCodeOf } from './errors.ts'
+import type { FetchSessionCache } from './fetch/session-cache.ts'
 import type { GroupCoordinator } from './groups/coordinator.ts'
 import type { LargeRequest } from './large-request.ts'
 import type { TopicResolver } from './topic-resolver.ts'
@@ -22,6 +23,7 @@ export interface RequestContext {
   readonly call: Call
   readonly metadata: ClusterMetadata
   readonly groups: GroupCoordinator
+  readonly fetchSessions: FetchSessionCache
   readonly topics: TopicResolver
   /** Runs a service operation for the client, with authorization, metrics and auditing. @throws its error */
   run<Op extends GeneralOperation>(op: Op, request: Requests[Op]): Promise<Frame>

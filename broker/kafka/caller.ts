@@ -9,8 +9,7 @@ import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { type LaneSlot, noLane } from '../service/lanes.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
-import { SequentialReader } from '../service/sequential-reader.ts'
-import type { PartitionState } from '../state/topics.ts'
+import { FetchReader } from './fetch/fetch-reader.ts'
 import type { MemberCounter } from './groups/member-connection.ts'
 
 export class KafkaCaller implements Caller {
@@ -26,8 +25,7 @@ export class KafkaCaller implements Caller {
   readonly memberCounter: MemberCounter = { memberships: 0 }
   /** Settles once the previous Produce request is proposed. The next one waits for it, to preserve order. */
   lastProduce: Promise<void> | undefined
-  /** One per partition that the client reads. */
-  private readonly readers = new WeakMap<PartitionState, SequentialReader>()
+  readonly fetchReader: FetchReader
   private readonly context: GatewayContext
   private readonly closeListeners = new Set<() => void>()
   private readonly reauthorizeListeners = new Set<() => void>()
@@ -37,18 +35,9 @@ export class KafkaCaller implements Caller {
     this.principal = principal
     this.address = address
     this.output = output
+    this.fetchReader = new FetchReader(context)
     this.access = context.authorizer.accessOf(principal)
     this.account = context.load.accounts.connect(principal)
-  }
-
-  readerOf(state: PartitionState): SequentialReader {
-    let reader = this.readers.get(state)
-    if (reader === undefined) {
-      const { readAhead, broker } = this.context
-      reader = new SequentialReader(broker, readAhead, state)
-      this.readers.set(state, reader)
-    }
-    return reader
   }
 
   onClosing(fn: () => void): () => void {
@@ -82,6 +71,7 @@ export class KafkaCaller implements Caller {
 
   end(): void {
     this.context.load.accounts.disconnect(this.account)
+    this.fetchReader.end()
     this.cancelWaits()
   }
 }

@@ -49,7 +49,7 @@ interface QueuedRequest {
   readonly large: LargeRequest
 }
 
-export interface SharedState extends Pick<RequestContext, 'groups' | 'metadata'> {
+export interface SharedState extends Pick<RequestContext, 'fetchSessions' | 'groups' | 'metadata'> {
   /** Limits the total number of elements in the large requests being processed. */
   readonly elementSemaphore: WeightedSemaphore
 }
@@ -236,12 +236,13 @@ export class RequestQueue {
     }
     const handle = async (call: Call): Promise<Frame> => {
       activeCall = call
-      const { groups, metadata } = this.shared
+      const { fetchSessions, groups, metadata } = this.shared
       const { caller, connection, context } = this
       const ctx: RequestContext = {
         context,
         caller,
         call,
+        fetchSessions,
         groups,
         metadata,
         topics: new TopicResolver(context, metadata),

@@ -108,6 +108,8 @@ export class GatewayStats {
   readonly durations = new Map<Api, Histogram>(apis.map(api => [api, new Histogram()]))
   /** Kafka request latency by API name. */
   readonly kafka = new Map<string, Histogram>()
+  /** Kafka fetch sessions. */
+  readonly fetchSessions = { sessions: 0, partitions: 0, evictions: 0 }
   readonly stages = new Map<Stage, Histogram>(stages.map(stage => [stage, new Histogram()]))
   readonly batchRecords = new Histogram(recordBuckets)
   readonly batchBytes = new Histogram(byteBuckets)

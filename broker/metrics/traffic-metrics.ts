@@ -61,6 +61,21 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
     latencyBuckets,
     () => gateway.kafka,
   )
+  families.scalarGauge(
+    'logloom_kafka_fetch_sessions',
+    'Cached Kafka fetch sessions',
+    () => gateway.fetchSessions.sessions,
+  )
+  families.scalarGauge(
+    'logloom_kafka_fetch_session_partitions',
+    'Partitions in cached Kafka fetch sessions',
+    () => gateway.fetchSessions.partitions,
+  )
+  families.scalarCounter(
+    'logloom_kafka_fetch_session_evictions_total',
+    'Kafka fetch sessions evicted because the cache was full',
+    () => gateway.fetchSessions.evictions,
+  )
   families.histogram(
     'logloom_request_stage_duration_seconds',
     'Latency of each produce stage',

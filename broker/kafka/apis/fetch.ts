@@ -1,81 +1,54 @@
-// Fetch: reads the requested partitions in order, and long-polls until `minBytes` are available. Batches from Kafka
-// producers are returned unchanged.
+// Fetch: reads all partitions of the request or its session together, and long-polls until `minBytes` are available.
+// If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-import { isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
-import { detachFromCache } from '../../engine/reader.ts'
-import { appendOrTimeout } from '../../service/fetch.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
-import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { kafkaCodeOf, kafkaError } from '../errors.ts'
-import { fetch as api } from '../messages/records.ts'
-import { TopicResolver } from '../topic-resolver.ts'
 
-type Request = RequestOf<typeof api>
-type PartitionData = ResponseOf<typeof api>['topics'][number]['partitions'][number]
+import { type PlannedRead, visibleEnd } from '../../engine/read-plan.ts'
+
+import { appendOrTimeout } from '../../service/fetch.ts'
+import { lastStableOffset, type PartitionState } from '../../state/topics.ts'
+import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
+import type { ResponseOf } from '../codec/api.ts'
+import { kafkaCodeOf } from '../errors.ts'
+import { type FetchLimits, isPending } from '../fetch/fetch-reader.ts'
+import { type PartitionRecords, ResponseRecords } from '../fetch/response-records.ts'
+import {
+  type FetchPartition,
+  type FetchRequest,
+  type FetchSession,
+  type FetchTopic,
+  hasNewBounds,
+  type ReadablePartition,
+} from '../fetch/session.ts'
+import { isFullFetch } from '../fetch/session-cache.ts'
+import { fetch as api } from '../messages/records.ts'
+
+type Response = ResponseOf<typeof api>
+type PartitionData = Response['topics'][number]['partitions'][number]
 
 /** Maximum throttle time sent when a request cannot wait on the broker. */
 const clientBackoffMsMax = 1000
-/** Number of uncached batches that can be read from disk or from other nodes even within a very short wait. */
-const coldMin = 8
-/** The default `fetch.max.wait.ms`. With at least this wait, the number of uncached batches is not limited. */
-const defaultWaitMs = 500
-
-/** A requested partition and its state. */
-interface FetchPartition {
-  readonly index: number
-  readonly from: number
-  readonly maxBytes: number
-  readonly topic: TopicState
-  readonly state: PartitionState
-}
+/** How long a fetch without a wait time waits for the log: such a client expects the records that exist. */
+const zeroWaitReadMsMax = 500
+/** How long records that are ready wait for others from the log. */
+const holdBackMsMax = 100
 
 export const fetch = defineHandler({
   api,
   versions: [4, 18],
   category: 'fetch',
   async handle(ctx, request) {
-    const { call, caller, context, large } = ctx
-    const { fetchBytesMax, fetchWaitMsMax } = context.settings
-    const maxBytes = Math.min(request.maxBytes, fetchBytesMax)
-    const minBytes = Math.min(request.minBytes, maxBytes)
-    const deadline = performance.now() + Math.min(request.maxWaitMs, fetchWaitMsMax)
-    // Fetch sessions (KIP-227) are never created, so an epoch above 0, which would continue one, is an error.
-    if (request.sessionEpoch > 0)
-      return { errorCode: kafkaError.fetchSessionIdNotFound, topics: [] }
-    for (;;) {
-      const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
-      if (reservation !== undefined) await large.withoutPermit(reservation)
-      const pass = new FetchPass(ctx, request, maxBytes)
-      const topics = []
-      for (const topic of request.topics) {
-        const partitions: PartitionData[] = []
-        for (const partition of topic.partitions) {
-          const wait = yieldIfNeeded()
-          if (wait !== undefined) await wait
-          partitions.push(pass.emptyResult(topic, partition) ?? (await pass.read(topic, partition)))
-        }
-        topics.push({ ...topic, partitions })
-      }
-      const now = performance.now()
-      const isComplete =
-        pass.bytes >= minBytes || pass.isUrgent || now >= deadline || caller.isClosing
-      if (isComplete || !large.mayWait) {
-        caller.output.release(call, pass.bytes)
-        call.readBytes = pass.bytes
-        pass.recordMetrics()
-        // Without memory to park the request, use the throttle time to make the client wait instead.
-        return {
-          topics,
-          throttleTimeMs: isComplete ? 0 : Math.ceil(Math.min(clientBackoffMsMax, deadline - now)),
-        }
-      }
-      caller.output.release(call)
-      const watched = pass.watched.map(({ index, topic }) => [topic.id, index] as const)
-      await large.withoutPermit(appendOrTimeout(context, caller, watched, deadline - now))
-      call.parkedMs += performance.now() - now
+    const { caller, fetchSessions, version } = ctx
+    const startedAt = performance.now()
+    const session = await fetchSessions.acquire(caller, request, version)
+    if (typeof session === 'number') return { errorCode: session, topics: [] }
+    try {
+      return await new Fetch(ctx, request, session, startedAt).run()
+    } catch (error) {
+      caller.fetchReader.drop()
+      throw error
+    } finally {
+      fetchSessions.release(session)
     }
   },
   errorResponse: ({ topics }, errorCode) => ({
@@ -87,148 +60,160 @@ export const fetch = defineHandler({
   }),
 })
 
-/** One pass over all requested partitions. */
-class FetchPass {
-  bytes = 0
-  /** True if the response must be sent immediately. */
-  isUrgent = false
-  readonly watched: FetchPartition[] = []
-  private readonly stats: (readonly [topic: string, bytes: number, records: number])[] = []
+/** One request. */
+class Fetch {
   private readonly ctx: RequestContext
-  private readonly topics: TopicResolver
-  private readonly maxBytes: number
-  /** read_uncommitted: include the records of open and aborted transactions. */
-  private readonly uncommitted: boolean
-  private readonly coldMax: number | undefined
+  private readonly session: FetchSession
+  private readonly isFull: boolean
+  private readonly limits: FetchLimits
+  private readonly minBytes: number
+  private readonly deadline: number
+  /** Until when the request waits for reads from the log. */
+  private readonly readDeadline: number
 
-  constructor(ctx: RequestContext, { isolationLevel, maxWaitMs }: Request, maxBytes: number) {
+  constructor(ctx: RequestContext, request: FetchRequest, session: FetchSession, now: number) {
+    const { fetchBytesMax, fetchWaitMsMax } = ctx.context.settings
+    const maxBytes = Math.min(request.maxBytes, fetchBytesMax)
+    const waitMs = Math.min(request.maxWaitMs, fetchWaitMsMax)
     this.ctx = ctx
-    this.topics = new TopicResolver(ctx.context, ctx.metadata)
-    this.maxBytes = maxBytes
-    this.uncommitted = isolationLevel === 0
-    // kafka-go times out if the response takes longer than its max wait, and then resends the same request.
-    const hasShortWait = maxWaitMs > 0 && maxWaitMs < defaultWaitMs
-    this.coldMax = hasShortWait ? Math.max(coldMin, maxWaitMs) : undefined
+    this.session = session
+    this.isFull = isFullFetch(request)
+    this.limits = { maxBytes, uncommitted: request.isolationLevel === 0 }
+    this.minBytes = session.size === 0 ? 0 : Math.min(request.minBytes, maxBytes)
+    this.deadline = now + waitMs
+    this.readDeadline = now + (waitMs > 0 ? waitMs : zeroWaitReadMsMax)
   }
 
-  /** Fast path for a partition without new records, the common case in large requests; otherwise undefined. */
-  emptyResult(
-    { name }: Request['topics'][number],
-    { fetchOffset: from, index, maxBytes }: Request['topics'][number]['partitions'][number],
-  ): PartitionData | undefined {
-    const { caller, context } = this.ctx
-    const topic = context.broker.topicByName(name)
-    const state = topic?.partitions[index]
-    if (topic === undefined || state === undefined) return undefined
-    if (!this.isAtEnd(state, from) || caller.access?.may('topic', name, 'read') === false)
-      return undefined
-    this.watched.push({ index, from, maxBytes, topic, state })
-    return partitionData(index, state, noRecords)
-  }
-
-  async read(
-    { name, topicId }: Request['topics'][number],
-    { fetchOffset: from, index, maxBytes }: Request['topics'][number]['partitions'][number],
-  ): Promise<PartitionData> {
-    const { topics } = this
-    const { caller } = this.ctx
-    try {
-      const byId = name === '' ? await topics.findById(topicId) : undefined
-      caller.access?.require('topic', byId?.name ?? name, 'read')
-      const topic = byId ?? (await topics.find(name))
-      const state = await topics.findPartition(topic, index)
-      // The client may have just learned this offset from a broker that is ahead of this one.
-      if (from > state.next) await topics.fresh()
-      const fetchPartition = { index, from, maxBytes, topic, state }
-      this.watched.push(fetchPartition)
-      const remaining = this.maxBytes - this.bytes
-      const isDone = this.isAtEnd(state, from) || (remaining <= 0 && this.bytes > 0)
-      const records = isDone
-        ? noRecords
-        : await this.readBatches(fetchPartition, Math.min(remaining, maxBytes))
-      return partitionData(index, state, records)
-    } catch (error) {
-      this.isUrgent = true
-      reportError(this.ctx, 'fetch', error)
-      return errorData(index, kafkaCodeOf(error))
+  async run(): Promise<Response> {
+    const { ctx, deadline, limits, session } = this
+    const { call, caller, context, large } = ctx
+    for (;;) {
+      const reservation = caller.output.reserve(call, Math.max(limits.maxBytes, 1))
+      if (reservation !== undefined) await large.withoutPermit(reservation)
+      const { hasErrors, readable, reads } = await this.read()
+      const response = new ResponseRecords(context, limits.maxBytes)
+      const found: PartitionRecords[] = []
+      let isUrgent = hasErrors
+      for (let i = 0; i < readable.length; i++) {
+        const partition = readable[i] as ReadablePartition
+        const end = visibleEnd(partition.state, limits.uncommitted)
+        const records = await response.add(partition, reads[i] as PlannedRead)
+        found.push(records)
+        partition.error = records.error
+        // If a limit ended the read, waiting for `minBytes` would add nothing.
+        if (records.next < end) isUrgent = true
+      }
+      const now = performance.now()
+      const isComplete =
+        response.bytes >= this.minBytes || isUrgent || now >= deadline || caller.isClosing
+      if (isComplete || !large.mayWait) {
+        caller.output.release(call, response.bytes)
+        call.readBytes = response.bytes
+        const topics = await this.respond(readable, found)
+        caller.fetchReader.onResponse(readable, found, limits)
+        // Without memory to park the request, use the throttle time to make the client wait instead.
+        const backoffMs = isComplete ? 0 : Math.ceil(Math.min(clientBackoffMsMax, deadline - now))
+        return { sessionId: session.id, topics, throttleTimeMs: backoffMs }
+      }
+      caller.output.release(call)
+      caller.fetchReader.drop()
+      if (!session.isStale) await this.wait(deadline, () => true)
+      call.parkedMs += performance.now() - now
     }
   }
 
-  /** Updates the topic metrics. Call it only for the pass that is sent. */
-  recordMetrics(): void {
-    for (const [topic, bytes, records] of this.stats) {
-      const stats = this.ctx.context.stats.topic(topic)
+  /** Plans the reads, and waits for the log as long as the request allows. */
+  private async read(): Promise<{
+    readonly readable: readonly ReadablePartition[]
+    readonly reads: readonly PlannedRead[]
+    readonly hasErrors: boolean
+  }> {
+    const { isFull, limits, session } = this
+    const { caller } = this.ctx
+    const reader = caller.fetchReader
+    const heldBackUntil = Math.min(this.readDeadline, performance.now() + holdBackMsMax)
+    for (;;) {
+      const { hasErrors, readable } = await session.refresh(caller, isFull)
+      const reads = await reader.read(readable, limits)
+      const result = { readable, reads, hasErrors }
+      if (!reader.isLoading || caller.isClosing || !reads.some(isUnread)) return result
+      const now = performance.now()
+      if (reader.mustWait) await this.wait(now + zeroWaitReadMsMax, () => !reader.isLoading)
+      else if (now < heldBackUntil) await this.wait(heldBackUntil, () => !reader.isLoading)
+      else if (hasErrors || now >= this.readDeadline || reads.some(hasLoadedBatch)) return result
+      else await this.wait(this.readDeadline, () => true)
+    }
+  }
+
+  /** Waits until `time`, or until `isDone` holds after a partition has changed or batches have been loaded. */
+  private wait(time: number, isDone: () => boolean): Promise<void> {
+    const { session } = this
+    const { caller, context, large } = this.ctx
+    const waiting = appendOrTimeout(context, caller, [], time - performance.now(), wake => {
+      const listen = (listener: (() => void) | undefined): void => {
+        session.onChange = listener
+        caller.fetchReader.onLoad = listener
+      }
+      listen(() => isDone() && wake())
+      const stops = [() => listen(undefined)]
+      // The cache does this for its own sessions, also between requests.
+      if (caller.access !== undefined) stops.push(caller.onReauthorize(() => session.changeAll()))
+      return stops
+    })
+    return large.withoutPermit(waiting)
+  }
+
+  /** Lists all partitions, or for an incremental fetch those with news, and records what the client has been sent. */
+  private async respond(
+    readable: readonly ReadablePartition[],
+    found: readonly PartitionRecords[],
+  ): Promise<Response['topics']> {
+    const { ctx, isFull, session } = this
+    const partitions = isFull
+      ? [...session.topics.values()].flatMap(topic => [...topic.partitions.values()])
+      : [...session.changed]
+    const served = new Map<FetchPartition, readonly Uint8Array[]>()
+    readable.forEach((partition, i) => {
+      const { bytes, chunks, records } = found[i] as PartitionRecords
+      const topic = ctx.context.broker.topicById(partition.state.topicId)
+      if (bytes === 0 || topic === undefined) return
+      served.set(partition, chunks)
+      session.rotate(partition)
+      const stats = ctx.context.stats.topic(topic.name)
       stats.fetchBytes += bytes
       stats.fetchRecords += records
+    })
+    const byTopic = new Map<FetchTopic, PartitionData[]>()
+    for (const partition of partitions) {
+      const wait = yieldIfNeeded()
+      if (wait !== undefined) await wait
+      const { error, index, state, topic } = partition
+      const records = served.get(partition)
+      let data: PartitionData
+      if (error !== undefined || state === undefined) {
+        reportError(ctx, 'fetch', error)
+        data = errorData(index, kafkaCodeOf(error))
+      } else if (isFull || records !== undefined || hasNewBounds(partition, state))
+        data = partitionData(index, state, records ?? noRecords)
+      else continue
+      partition.sentEnd = data.highWatermark
+      partition.sentStable = data.lastStableOffset
+      partition.sentStart = data.logStartOffset ?? -1
+      const listed = byTopic.get(topic)
+      if (listed === undefined) byTopic.set(topic, [data])
+      else listed.push(data)
     }
-  }
-
-  private isAtEnd(state: PartitionState, from: number): boolean {
-    return from <= state.next && from >= (this.uncommitted ? state.next : lastStableOffset(state))
-  }
-
-  /** Reads up to `maxBytes` of batches. Only the first batch of the whole response may exceed a limit (KIP-74). */
-  private async readBatches(
-    fetchPartition: FetchPartition,
-    maxBytes: number,
-  ): Promise<readonly Uint8Array[]> {
-    const { caller, context } = this.ctx
-    const { from, index, state, topic } = fetchPartition
-    const { coldMax, uncommitted } = this
-    const options = { coldMax, uncommitted, isStrict: this.bytes > 0 }
-    // The reader counts stored bytes, which differ from wire bytes, so `add` enforces the exact limit.
-    const storedBytesMax = Math.max(0, maxBytes) + wrapperBytes
-    const { end, items, next } = await detachFromCache(
-      caller.readerOf(state).read(from, storedBytesMax, options),
-    )
-    const chunks: Uint8Array[] = []
-    let bytes = 0
-    let records = 0
-    const add = (batch: readonly Uint8Array[]): boolean => {
-      const length = batch.reduce((sum, chunk) => sum + chunk.length, 0)
-      if (this.bytes + bytes > 0 && bytes + length > maxBytes) return false
-      chunks.push(...batch)
-      bytes += length
-      return true
-    }
-    let isTruncated = false
-    for (const item of items) {
-      if (item.kind === 'batch') {
-        const batch = isKafkaBatch(item.batch)
-          ? item.batch.subarray(wrapperBytes)
-          : await context.converter.asKafka(topic.id, index, item)
-        isTruncated = !add(withBaseOffset(batch, item.offset))
-        if (isTruncated) break
-        records += item.count
-      } else if (item === items.at(-1))
-        isTruncated = !add(fillGap(Math.max(from, item.offset), item.next, topic.createdAt))
-    }
-    // If a limit ended the read, waiting for `minBytes` would add nothing.
-    if (isTruncated || next < end) this.isUrgent = true
-    this.bytes += bytes
-    this.stats.push([topic.name, bytes, records])
-    return chunks
+    return [...byTopic].map(([{ name, topicId }, partitions]) => ({ name, topicId, partitions }))
   }
 }
 
-const leaderEpochEnd = 16
-
-/** Sets the base offset without copying the batch. The leader epoch is 0, since the log is never truncated. */
-function withBaseOffset(batch: Uint8Array, offset: number): readonly Uint8Array[] {
-  const head = Buffer.allocUnsafe(leaderEpochEnd)
-  head.writeInt32BE(Math.floor(offset / 2 ** 32), 0)
-  head.writeUInt32BE(offset % 2 ** 32, 4)
-  head.set(batch.subarray(8, 12), 8)
-  head.writeInt32BE(0, 12)
-  return [head, batch.subarray(leaderEpochEnd)]
+/** True if the read depends on the log: it is being loaded, or it was not planned because another is. */
+function isUnread({ batches, from, next }: PlannedRead): boolean {
+  return next === from || batches.some(isPending)
 }
 
-/** Filler batches for a trailing gap, so that the consumer's position advances past it. */
-function fillGap(from: number, to: number, timestamp: number): readonly Uint8Array[] {
-  const chunks: Uint8Array[] = []
-  for (let at = from; at < to; at += kafkaSpanMax)
-    chunks.push(...withBaseOffset(fillerBatch(Math.min(kafkaSpanMax, to - at), timestamp), at))
-  return chunks
+function hasLoadedBatch({ batches: [first] }: PlannedRead): boolean {
+  return first !== undefined && !isPending(first)
 }
 
 const noRecords: readonly Uint8Array[] = []

@@ -83,8 +83,9 @@ describe('a fetch', () => {
 
   it('does not wait for minBytes while it leaves records unread', async () => {
     const { name } = await makeTopic(client, 'backlog')
-    await Promise.all(Array.from({ length: 520 }, () => write(client, { name, index: 0 })))
-    expect(batchCounts(await fetched(name, 1, { minBytes: 100_000 }))).toEqual([512])
+    await Promise.all(Array.from({ length: 20 }, () => write(client, { name, index: 0 })))
+    const partitionBytes = 12 * batchOf().length
+    expect(batchCounts(await fetched(name, 1, { minBytes: 100_000, partitionBytes }))).toEqual([12])
     const maxBytes = Math.floor(3.5 * batchOf().length)
     expect(batchCounts(await fetched(name, 1, { minBytes: maxBytes, maxBytes }))).toEqual([3])
   })

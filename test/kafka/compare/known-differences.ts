@@ -145,10 +145,6 @@ export const knownDifferences: readonly KnownDifference[] = [
 
   // Records
   {
-    reason: 'Fetch sessions are never created: clients send full fetch requests.',
-    rows: [['Fetch: a new session', 'sessionId', 'some', 0]],
-  },
-  {
     reason:
       'Responses end with a complete batch; Kafka truncates the last one, which clients discard.',
     rows: [['Fetch: one batch and a bit', '*.records[1]', there, missing]],

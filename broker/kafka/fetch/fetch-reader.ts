@@ -1,0 +1,193 @@
+// The log reads of one connection's fetches. A read outlives a fetch that cannot wait for it, and serves the next one.
+// While a consumer reads old records sequentially, the next read starts as soon as a response is sent.
+//
+// Guarantees: one plan is read from the log at a time, and cached batches never wait for it. Between fetches, the
+// batches count toward the read-ahead budget and expire. If that happens before the client got any of them, its next
+// fetch waits for the log, so that it progresses however short its wait time is.
+
+import { runSliced } from '../../../wire/async/time-slice.ts'
+import {
+  type PlannedBatch,
+  type PlannedRead,
+  type ReadPlan,
+  visibleEnd,
+  type WantedRead,
+} from '../../engine/read-plan.ts'
+import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { PartitionState } from '../../state/topics.ts'
+
+export interface FetchLimits {
+  readonly maxBytes: number
+  /** read_uncommitted: include the records of open and aborted transactions. */
+  readonly uncommitted: boolean
+}
+
+/** How much of a planned read a response holds. */
+export interface Progress {
+  /** The number of planned batches that were sent or skipped. */
+  readonly count: number
+  /** The consumer's next fetch offset. */
+  readonly next: number
+  /** True if the next batch was still being read. */
+  readonly isWaiting: boolean
+}
+
+export class FetchReader {
+  /** True if the current fetch must wait for the log even beyond its wait time. */
+  mustWait = false
+  /** Called whenever batches have been read from the log. */
+  onLoad: (() => void) | undefined
+  private readonly context: GatewayContext
+  /** Reads with batches from the log, loaded or not, that have not been sent. */
+  private held = new Map<PartitionState, PlannedRead>()
+  private uncommitted = false
+  private reservation: ReadAheadReservation | undefined
+  private chunksInFlight = 0
+  /** True if a response could not wait for the log, and none has had batches from the log since. */
+  private isStalled = false
+  /** Where the last response ended, for partitions that it read from the log. */
+  private expected = new Map<PartitionState, number>()
+  private isSequential = false
+  /** The planning of a read-ahead, which a fetch must not overlap. */
+  private readingAhead: Promise<void> | undefined
+  private isEnded = false
+
+  constructor(context: GatewayContext) {
+    this.context = context
+  }
+
+  get isLoading(): boolean {
+    return this.chunksInFlight > 0
+  }
+
+  /** Returns a read for each partition, and starts loading the uncached batches. */
+  async read(wanted: readonly WantedRead[], limits: FetchLimits): Promise<readonly PlannedRead[]> {
+    if (this.readingAhead !== undefined) await this.readingAhead
+    const held = this.uncommitted === limits.uncommitted ? this.held : undefined
+    this.uncommitted = limits.uncommitted
+    this.drop()
+    let continued = 0
+    const kept = wanted.map(({ from, state }) => {
+      if (this.expected.get(state) === from) continued++
+      const read = held?.get(state)
+      if (read?.from !== from) return undefined
+      this.held.set(state, read)
+      return read
+    })
+    this.isSequential = continued > 0 && continued === this.expected.size
+    const { reads, uncached } = await this.plan(
+      wanted,
+      limits,
+      this.isLoading || this.held.size > 0,
+    )
+    if (uncached.length > 0) this.mustWait = this.isStalled
+    let planned = 0
+    return kept.map(read => read ?? (reads[planned++] as PlannedRead))
+  }
+
+  /** Call with each response. Keeps what the next fetch can use. */
+  onResponse(
+    wanted: readonly WantedRead[],
+    progress: readonly Progress[],
+    limits: FetchLimits,
+  ): void {
+    this.mustWait = false
+    if (this.held.size === 0 && this.expected.size === 0) return
+    const { held } = this
+    this.drop()
+    this.expected = new Map()
+    const skipped: WantedRead[] = []
+    const served: WantedRead[] = []
+    let hasProgress = false
+    wanted.forEach(({ maxBytes, state }, i) => {
+      const { count, isWaiting, next } = progress[i] as Progress
+      const read = held.get(state)
+      const hasMore = next < visibleEnd(state, limits.uncommitted)
+      const queue = count > 0 ? served : skipped
+      if (hasMore) queue.push({ state, from: next, maxBytes })
+      if (read === undefined) return
+      hasProgress ||= count > 0
+      if (count > 0 && hasMore) this.expected.set(state, next)
+      // A read that was loaded but did not fit is dropped, because it would keep the others from the log.
+      if (count < read.batches.length && (count > 0 || isWaiting))
+        this.held.set(state, { from: next, next: read.next, batches: read.batches.slice(count) })
+    })
+    this.isStalled = !hasProgress && (this.isStalled || progress.some(each => each.isWaiting))
+    if (this.isSequential && this.expected.size > 0 && !this.isLoading)
+      this.readingAhead = this.readAhead([...skipped, ...served], limits)
+        .catch(error => this.context.onInternalError(error, 'kafka read-ahead'))
+        .finally(() => {
+          this.readingAhead = undefined
+        })
+    else this.reserve(this.heldBytes())
+  }
+
+  /** Forgets the batches that have not been sent. */
+  drop(): void {
+    this.held = new Map()
+    this.reservation?.release()
+    this.reservation = undefined
+  }
+
+  end(): void {
+    this.isEnded = true
+    this.drop()
+  }
+
+  /** Plans the partitions that have no held read, and holds those that need the log. */
+  private async plan(
+    all: readonly WantedRead[],
+    limits: FetchLimits,
+    isCachedOnly: boolean,
+  ): Promise<ReadPlan> {
+    const { broker } = this.context
+    const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
+    const plan = await runSliced(broker.plannedReads.plan(wanted, { ...limits, isCachedOnly }))
+    if (plan.uncached.length === 0) return plan
+    plan.reads.forEach((read, i) => {
+      if (read.batches.some(isPending)) this.held.set((wanted[i] as WantedRead).state, read)
+    })
+    for (const chunk of broker.plannedReads.load(plan)) {
+      this.chunksInFlight++
+      void chunk.then(() => {
+        this.chunksInFlight--
+        this.onLoad?.()
+      })
+    }
+    return plan
+  }
+
+  private async readAhead(wanted: readonly WantedRead[], limits: FetchLimits): Promise<void> {
+    const maxBytes = limits.maxBytes - this.heldBytes()
+    if (!this.reserve(limits.maxBytes) || maxBytes <= 0) return
+    // Output is flushed in an immediate. Reading before that would delay the response.
+    await new Promise(resolve => setImmediate(() => setImmediate(resolve)))
+    if (this.isEnded) return
+    await this.plan(wanted, { ...limits, maxBytes }, false)
+    this.reserve(this.heldBytes())
+  }
+
+  /** Replaces the reservation. Drops the held reads now if there is no memory, or else when it expires. */
+  private reserve(bytes: number): boolean {
+    this.reservation?.release()
+    const expire = (): void => {
+      if (this.isLoading) this.reserve(bytes)
+      else this.drop()
+    }
+    const isWanted = bytes > 0 && !this.isEnded
+    this.reservation = isWanted ? this.context.readAhead.reserve(bytes, expire) : undefined
+    if (this.reservation === undefined) this.drop()
+    return this.reservation !== undefined
+  }
+
+  private heldBytes(): number {
+    let bytes = 0
+    for (const { batches } of this.held.values()) for (const { length } of batches) bytes += length
+    return bytes
+  }
+}
+
+export function isPending({ content }: PlannedBatch): boolean {
+  return content === 'pending'
+}

@@ -1,0 +1,150 @@
+// Builds the records of one fetch response from planned reads. Batches from Kafka producers are returned unchanged,
+// except for their base offset and leader epoch.
+//
+// Guarantees: only the first batch of the response may exceed a limit (KIP-74). Small batches are copied once, into a
+// few contiguous buffers; large ones from the log are not copied.
+
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { viewOf } from '../../../wire/bytes/view.ts'
+import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
+import type { PlannedBatch, PlannedRead, WantedRead } from '../../engine/read-plan.ts'
+import { batchItem } from '../../engine/reader.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { Progress } from './fetch-reader.ts'
+
+/** The records of one partition. */
+export interface PartitionRecords extends Progress {
+  readonly chunks: readonly Uint8Array[]
+  readonly bytes: number
+  readonly records: number
+  /** Why the first batch cannot be sent. */
+  readonly error: unknown
+}
+
+const firstBufferBytes = 1024
+const bufferBytesMax = 256 << 10
+/** From this size, a separate chunk costs less than a copy. */
+const zeroCopyBytesMin = 8192
+const batchesPerStep = 256
+
+export class ResponseRecords {
+  /** The size of all partitions' records. */
+  bytes = 0
+  private readonly context: GatewayContext
+  private readonly maxBytes: number
+  /** The current partition's chunks, followed by `buffer[start, used)`. */
+  private chunks: Uint8Array[] = []
+  private buffer: Uint8Array = Buffer.allocUnsafe(firstBufferBytes)
+  private view = viewOf(this.buffer)
+  private start = 0
+  private used = 0
+
+  constructor(context: GatewayContext, maxBytes: number) {
+    this.context = context
+    this.maxBytes = maxBytes
+  }
+
+  /** Adds the batches of a partition, up to the first one that is not loaded yet or does not fit. */
+  async add({ from, maxBytes, state }: WantedRead, read: PlannedRead): Promise<PartitionRecords> {
+    const { broker, converter } = this.context
+    const { batches } = read
+    const before = this.bytes
+    const limit = Math.min(this.maxBytes, before + maxBytes)
+    let next = from
+    // The offsets from `next` up to here have no records.
+    let gapEnd = from
+    let count = 0
+    let records = 0
+    let isWaiting = false
+    let error: unknown
+    try {
+      for (; count < batches.length; count++) {
+        const wait = count % batchesPerStep === 0 ? yieldIfNeeded() : undefined
+        if (wait !== undefined) await wait
+        const planned = batches[count] as PlannedBatch
+        const { entry } = planned
+        const batch = broker.plannedReads.bytesOf(planned)
+        isWaiting = batch === undefined
+        if (batch === undefined) break
+        if (batch !== 'gap') {
+          const isAdded = isKafkaBatch(batch)
+            ? this.write(batch, wrapperBytes, entry.base, limit, planned.content !== 'cached')
+            : this.write(
+                await converter.asKafka(state.topicId, state.partition, batchItem(entry, batch)),
+                0,
+                entry.base,
+                limit,
+                true,
+              )
+          if (!isAdded) break
+          records += entry.count
+          next = entry.base + entry.span
+        }
+        gapEnd = entry.base + entry.span
+      }
+    } catch (cause) {
+      // The next fetch starts at this batch, and then gets the error.
+      if (count === 0) error = cause
+    }
+    if (count === batches.length) gapEnd = read.next
+    const topic = broker.topicById(state.topicId)
+    // Filler batches advance the consumer's position past a trailing gap.
+    while (topic !== undefined && next < gapEnd) {
+      const span = Math.min(kafkaSpanMax, gapEnd - next)
+      if (!this.write(fillerBatch(span, topic.createdAt), 0, next, limit, false)) break
+      next += span
+    }
+    this.endChunk()
+    const { chunks } = this
+    this.chunks = []
+    // After a trim, a gap may stand for deleted records. The next fetch reports the error instead.
+    if (topic === undefined || from < state.start) {
+      this.bytes = before
+      return { chunks: [], bytes: 0, records: 0, count: 0, next: from, isWaiting: false, error }
+    }
+    return { chunks, bytes: this.bytes - before, records, count, next, isWaiting, error }
+  }
+
+  /** Appends `source` without its first `skip` bytes, if it fits. With `isStable`, it may be referenced. */
+  private write(
+    source: Uint8Array,
+    skip: number,
+    offset: number,
+    limit: number,
+    isStable: boolean,
+  ): boolean {
+    const length = source.length - skip
+    if (this.bytes > 0 && this.bytes + length > limit) return false
+    this.bytes += length
+    const copied = isStable && length >= zeroCopyBytesMin ? at.magic : length
+    if (this.used + copied > this.buffer.length) this.nextBuffer(copied)
+    const { used, view } = this
+    this.buffer.set(new Uint8Array(source.buffer, source.byteOffset + skip, copied), used)
+    view.setInt32(used + at.baseOffset, Math.floor(offset / 2 ** 32))
+    view.setUint32(used + at.baseOffset + 4, offset >>> 0)
+    // The log is never truncated, so there is only one leader epoch.
+    view.setInt32(used + at.leaderEpoch, 0)
+    this.used += copied
+    if (copied < length) {
+      this.endChunk()
+      this.chunks.push(source.subarray(skip + copied))
+    }
+    return true
+  }
+
+  private nextBuffer(bytesMin: number): void {
+    this.endChunk()
+    const bytes =
+      bytesMin >= zeroCopyBytesMin ? 0 : Math.min(4 * this.buffer.length, bufferBytesMax)
+    this.buffer = Buffer.allocUnsafe(Math.max(bytesMin, bytes))
+    this.view = viewOf(this.buffer)
+    this.start = 0
+    this.used = 0
+  }
+
+  private endChunk(): void {
+    if (this.used > this.start) this.chunks.push(this.buffer.subarray(this.start, this.used))
+    this.start = this.used
+  }
+}
