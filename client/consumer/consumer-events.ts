@@ -33,6 +33,11 @@ export class ConsumerEvents {
     }
   }
 
+  /** True if the event has a listener. */
+  has(type: keyof ConsumerListener): boolean {
+    return (this.#listeners.get(type)?.size ?? 0) > 0
+  }
+
   assigned(partitions: readonly OwnedPartition[]): void {
     this.hasAssignment = true
     if (partitions.length > 0) this.#emit('assigned', partitions.map(plain))

@@ -43,6 +43,7 @@ import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
 import { type Handler, Runner, type RunOptions, runOptions } from './runner.ts'
+import { StallCheck } from './stall-check.ts'
 
 /** Maximum number of unassigned topics that are checked for existence. */
 const missingTopicsMax = 100
@@ -65,7 +66,11 @@ export class Consumer<V = string, K = string> {
   readonly #checkedTopics = new Set<string>()
   readonly #committer: OffsetCommitter
   readonly #changed = new Notifier()
-  #nextIndex = 0
+  readonly #stallCheck: StallCheck
+  /** Partitions that may have a batch to deliver, longest-waiting first. Idle partitions are never visited. */
+  readonly #ready = new Set<HeldPartition>()
+  /** Partitions that may have an offset to commit. */
+  readonly #advanced = new Set<HeldPartition>()
   #failure: Error | undefined
   #claimed = false
   /** True if records of one partition can be processed in parallel. */
@@ -90,6 +95,7 @@ export class Consumer<V = string, K = string> {
     this.#settings = settings
     this.#onClosed = onClosed
     this.#committer = new OffsetCommitter(connection, settings.groupId, () => this.#joined())
+    this.#stallCheck = new StallCheck(connection, this.#events, settings.stalledAfterMs)
     this.#body = new LoopBody(connection.clock)
     this.#closeDeadline = new CloseDeadline(connection.clock)
     this.#typed = new Map(settings.topics.map(topic => [topicName(topic), topic]))
@@ -260,7 +266,7 @@ export class Consumer<V = string, K = string> {
   async commit(
     target?: OffsetToCommit | GroupBatch<unknown, unknown> | readonly OffsetToCommit[],
   ): Promise<void> {
-    if (target === undefined) return this.#committer.commitProcessed([...this.#held.values()])
+    if (target === undefined) return this.#committer.commitProcessed(this.#uncommitted())
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
     const commits = offsets.map((each): OffsetCommit => {
       const { topic, partition, offset, metadata } = checkedOffset(each)
@@ -285,7 +291,10 @@ export class Consumer<V = string, K = string> {
 
   /** Resumes delivery after {@link pause}, starting with the next undelivered record. */
   resume(topic: string, partition?: number): void {
-    for (const held of this.#matching(topic, partition)) held.paused = false
+    for (const held of this.#matching(topic, partition)) {
+      held.paused = false
+      this.#ready.add(held)
+    }
     this.#changed.notify()
   }
 
@@ -372,7 +381,10 @@ export class Consumer<V = string, K = string> {
       onCommitted: offsets => {
         for (const entry of offsets) {
           const held = this.#held.get(partitionKey(entry))
-          if (held?.generation === entry.generation) held.committed = entry.offset
+          if (held?.generation !== entry.generation) continue
+          held.committed = entry.offset
+          // The application may have committed an earlier offset.
+          this.#advanced.add(held)
         }
       },
       onFailed: error => {
@@ -427,7 +439,7 @@ export class Consumer<V = string, K = string> {
   #hold(partitions: readonly AssignedPartition[]): void {
     const nowMs = this.#connection.clock.nowMs()
     const fresh = partitions.map(entry => {
-      const held = new HeldPartition(entry, nowMs, () => this.#commitAtEpochEnd(held))
+      const held = new HeldPartition(entry, nowMs, () => this.#onProgress(held))
       this.#held.set(partitionKey(entry), held)
       return held
     })
@@ -520,6 +532,8 @@ export class Consumer<V = string, K = string> {
     held
       .read(reader, () => {
         held.lastDeliveryMs = this.#connection.clock.nowMs()
+        if (held.hasBuffered) this.#ready.add(held)
+        this.#advanced.add(held)
         this.#changed.notify()
         // Commit the start offset. Otherwise the partition's next owner might resolve `latest` to a later offset.
         if (offset === undefined && this.#settings.autoCommit && held.committed === undefined)
@@ -537,12 +551,12 @@ export class Consumer<V = string, K = string> {
     for (;;) {
       if (this.#closing !== undefined) return undefined
       if (this.#failure !== undefined) throw this.#failure
-      const all = [...this.#held.values()]
-      for (let step = 0; step < all.length; step++) {
-        const held = all[(this.#nextIndex + step) % all.length] as HeldPartition
+      for (const held of this.#ready) {
+        this.#ready.delete(held)
         if (held.paused || held.revoking || !held.hasBuffered) continue
-        this.#nextIndex = (this.#nextIndex + step + 1) % all.length
-        return this.#open(held)
+        const taken = this.#open(held)
+        if (held.hasBuffered) this.#ready.add(held)
+        return taken
       }
       await this.#changed.wait()
     }
@@ -586,14 +600,26 @@ export class Consumer<V = string, K = string> {
     return { held, seekEpoch, batch, source }
   }
 
+  #onProgress(held: HeldPartition): void {
+    this.#advanced.add(held)
+    if (held.isIdle) this.#commitAtEpochEnd(held)
+  }
+
+  /** The partitions with an offset to commit, now or once their in-flight records have finished. */
+  #uncommitted(): readonly HeldPartition[] {
+    for (const held of this.#advanced)
+      if (!this.#holds(held) || (held.isIdle && held.uncommitted === undefined))
+        this.#advanced.delete(held)
+    return [...this.#advanced]
+  }
+
   /** After partitions are added, the new ones wait until each old one is committed up to its epoch's end offset. */
   #commitAtEpochEnd(held: HeldPartition): void {
     const { topic, partition, generation, revoking } = held
-    if (revoking || !this.#holds(held)) return
     const offset = held.epochEndOffset(!this.#settings.autoCommit)
+    if (offset === undefined || revoking || !this.#holds(held)) return
     // A failed commit is retried on the next tick.
-    if (offset !== undefined)
-      this.#committer.commit(() => [{ topic, partition, generation, offset }]).catch(() => {})
+    this.#committer.commit(() => [{ topic, partition, generation, offset }]).catch(() => {})
   }
 
   #holds(held: HeldPartition): boolean {
@@ -611,34 +637,15 @@ export class Consumer<V = string, K = string> {
     const { autoCommit, autoCommitIntervalMs, stalledAfterMs } = this.#settings
     this.#cancelTick = clock.schedule(Math.min(autoCommitIntervalMs, stalledAfterMs), () => {
       if (this.#closing !== undefined) return
-      const all = [...this.#held.values()].filter(({ revoking }) => !revoking)
+      const due = this.#uncommitted().filter(({ revoking }) => !revoking)
       // A rejection means that the partition moved, which a push reports. Other failures are retried on the next tick.
-      if (autoCommit) this.#committer.commitProcessed(all).catch(() => {})
-      else for (const held of all) this.#commitAtEpochEnd(held)
-      void this.#checkStalled(all)
+      if (autoCommit) this.#committer.commitProcessed(due).catch(() => {})
+      else for (const held of due) this.#commitAtEpochEnd(held)
+      // The check costs requests, and its only result is an event.
+      if (this.#events.has('stalled'))
+        void this.#stallCheck.run([...this.#held.values()].filter(({ revoking }) => !revoking))
       this.#tick()
     })
-  }
-
-  async #checkStalled(all: readonly HeldPartition[]): Promise<void> {
-    const nowMs = this.#connection.clock.nowMs()
-    for (const held of all) {
-      const { topic, partition, position, lastDeliveryMs } = held
-      const isWaiting = held.isIdle && !held.hasBuffered && !held.paused
-      // A partition that is waiting for other partitions of its topic is not stalled.
-      if (!isWaiting || position === undefined || position >= held.limit) continue
-      if (nowMs - lastDeliveryMs < this.#settings.stalledAfterMs) continue
-      held.lastDeliveryMs = nowMs
-      try {
-        const fields = { topic, partition, at: 'end' }
-        const response = await this.#connection.call('listOffsets', fields)
-        const [latest] = response['offsets'] as readonly { readonly offset: number }[]
-        const end = latest?.offset ?? 0
-        if (end > position && held.position === position) this.#events.stalled(held, position, end)
-      } catch {
-        // The client's status already reports an unreachable broker.
-      }
-    }
   }
 
   #find(topic: string, partition: number): HeldPartition {
@@ -653,9 +660,9 @@ export class Consumer<V = string, K = string> {
 
   /** @throws INVALID_REQUEST for an invalid partition number, which would silently match nothing */
   #matching(topic: string, partition: number | undefined): readonly HeldPartition[] {
-    if (partition !== undefined) nonNegativeInteger('partition', partition)
-    return [...this.#held.values()].filter(
-      held => held.topic === topic && (partition === undefined || held.partition === partition),
-    )
+    if (partition === undefined) return [...this.#held.values()].filter(held => held.topic === topic)
+    nonNegativeInteger('partition', partition)
+    const held = this.#held.get(partitionKey({ topic, partition }))
+    return held === undefined ? [] : [held]
   }
 }

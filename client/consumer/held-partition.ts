@@ -54,10 +54,10 @@ export class HeldPartition implements OwnedPartition, Gate {
   #readerPartitions = 0
   /** The offset after the last delivered record. */
   #deliveredEnd: number | undefined
-  readonly #onEnd: () => void
+  readonly #onProgress: () => void
 
-  /** `onEnd` is called whenever the partition may have reached its {@link epochEndOffset}. */
-  constructor(assignment: AssignedPartition, nowMs: number, onEnd: () => void) {
+  /** `onProgress` is called whenever {@link uncommitted} or {@link epochEndOffset} may have advanced. */
+  constructor(assignment: AssignedPartition, nowMs: number, onProgress: () => void) {
     this.topic = assignment.topic
     this.partition = assignment.partition
     this.generation = assignment.generation
@@ -66,12 +66,17 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.lastDeliveryMs = nowMs
     this.#until = assignment.until
     this.#partitions = assignment.partitions
-    this.#onEnd = onEnd
+    this.#onProgress = onProgress
   }
 
   /** Delivery stops before this offset. It is 0 while the topic has partitions that the group has not assigned. */
   get limit(): number {
     return this.#readerPartitions > this.#partitions ? 0 : this.#until
+  }
+
+  /** The topic's partition count according to the group. */
+  get topicPartitions(): number {
+    return this.#partitions
   }
 
   onPartitionCount(partitions: number): void {
@@ -80,7 +85,7 @@ export class HeldPartition implements OwnedPartition, Gate {
 
   onSkipped(next: number): void {
     this.#next = next
-    this.#onEnd()
+    this.#onProgress()
   }
 
   /** Updates the offset up to which the group allows reading. */
@@ -88,7 +93,7 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.#until = until
     this.#partitions = partitions
     this.#reader?.look()
-    this.#onEnd()
+    this.#onProgress()
   }
 
   /**
@@ -96,6 +101,7 @@ export class HeldPartition implements OwnedPartition, Gate {
    * application must also have committed every delivered record.
    */
   epochEndOffset(manual: boolean): number | undefined {
+    if (this.#until === Number.POSITIVE_INFINITY) return undefined
     const { uncommitted, committed = -1 } = this
     if (uncommitted === undefined || uncommitted < this.#until) return undefined
     return manual && this.#deliveredEnd !== undefined && committed < this.#deliveredEnd
@@ -209,6 +215,8 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.#inFlight.add(offset)
     this.#deliveredEnd = offset + 1
     this.#next = next
+    // The offsets before this record may have been a gap.
+    if (this.#inFlight.size === 1) this.#onProgress()
   }
 
   /** Puts back the records of a batch from index `from` on, so that they are taken next. */
@@ -225,11 +233,9 @@ export class HeldPartition implements OwnedPartition, Gate {
   }
 
   finish(offset: number, seekEpoch: number): void {
-    if (seekEpoch !== this.#seekEpoch || !this.#inFlight.delete(offset) || this.#inFlight.size > 0)
-      return
-    this.#idle.notify()
-    // Without a limit there is no epoch end to reach.
-    if (this.#until !== Number.POSITIVE_INFINITY) this.#onEnd()
+    if (seekEpoch !== this.#seekEpoch || !this.#inFlight.delete(offset)) return
+    if (this.#inFlight.size === 0) this.#idle.notify()
+    this.#onProgress()
   }
 
   /** Resolves once no record is in flight. */
@@ -248,6 +254,7 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.#deliveredEnd = undefined
     // A seek may go backward, so allow committing a lower offset.
     this.committed = undefined
+    this.#onProgress()
     this.changed.notify()
   }
 

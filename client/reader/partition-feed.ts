@@ -48,7 +48,7 @@ export interface FeedOptions extends TopicPartition {
   /** Called on a transient error that the feed will retry. */
   readonly onRetry: (error: LogloomError) => void
   /** Called after each delivery, when the start is resolved, and on failure. */
-  readonly onChange: () => void
+  readonly onChange: (feed: PartitionFeed) => void
 }
 
 /** The most that one `take` coalesces after a pause of `pauseMsMin`. It is also capped at a quarter of the window. */
@@ -278,7 +278,7 @@ export class PartitionFeed {
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
     this.firstEnd ??= end
-    this.#options.onChange()
+    this.#options.onChange(this)
   }
 
   /** @throws BAD_FRAME if it exceeds the credit granted */
@@ -303,7 +303,7 @@ export class PartitionFeed {
     this.#queuedBatches += cost.batches
     this.#queuedGaps += cost.gaps
     this.#from = next
-    this.#options.onChange()
+    this.#options.onChange(this)
   }
 
   #isRecreated(topicId: unknown): boolean {
@@ -340,6 +340,7 @@ export class PartitionFeed {
       this.#queue.push({ items: [gap], from: 0, next, end: next, bytes: 0, batches: 0, gaps: 1 })
       this.#queuedGaps++
       this.#from = start
+      this.#options.onChange(this)
       this.#subscribe(link)
       return
     }
@@ -369,6 +370,6 @@ export class PartitionFeed {
     this.error = error
     this.#stopListening()
     this.#cancelRetry?.()
-    this.#options.onChange()
+    this.#options.onChange(this)
   }
 }

@@ -3,19 +3,14 @@
 // A record's resume token is formatted lazily. With `as: 'bytes'`, keys, values and header values are views into the
 // received buffer, so copy any that you retain.
 
-import {
-  formatResumeToken,
-  type Offset,
-  type Position,
-  type TopicPartition,
-} from '../base/positions.ts'
+import { formatResumeToken, type Offset, type TopicPartition } from '../base/positions.ts'
 import { headerText } from './decoder.ts'
+import type { ReadPositions } from './read-positions.ts'
 
 /** A reader's positions when a batch was delivered. Each record's token overrides the position of its own partition. */
 export interface PositionSnapshot {
-  readonly partitions: readonly TopicPartition[]
-  readonly nexts: readonly number[]
-  /** Index of the batch's partition in both lists. */
+  readonly positions: ReadPositions
+  /** Index of the batch's partition in `positions`. */
   readonly at: number
 }
 
@@ -24,12 +19,8 @@ export interface RecordSource extends TopicPartition {
 }
 
 /** A token that resumes at `next` in the batch's own partition. */
-function resumeTokenAt(snapshot: PositionSnapshot, next: number): string {
-  const { partitions, nexts, at } = snapshot
-  const positions: Position[] = partitions.map(({ topic, partition }, i) => {
-    return { topic, partition, next: i === at ? next : (nexts[i] ?? 0) }
-  })
-  return formatResumeToken(positions)
+function resumeTokenAt({ positions, at }: PositionSnapshot, next: number): string {
+  return formatResumeToken(positions.with(at, next).list())
 }
 
 /** A record delivered by a {@link Reader}. `K` and `V` depend on the topic's codec and on `as` and `keyAs`. */

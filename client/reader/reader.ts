@@ -21,7 +21,8 @@ import { DeliveryDecoder } from './delivery-decoder.ts'
 import { reportMissingTopic } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
 import { type ReadSettings, startOfPartition } from './read-options.ts'
-import { DeliveredBatch, type ReadBatch, type ReadRecord } from './read-record.ts'
+import { ReadPositions } from './read-positions.ts'
+import { DeliveredBatch, type PositionSnapshot, type ReadBatch, type ReadRecord } from './read-record.ts'
 
 const windowBytesMin = 4096
 /** The initial credit across all partitions, while the reader's speed is unknown. */
@@ -78,9 +79,14 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   #closeReason: unknown
   /** True while the caller is waiting for a batch. */
   #isAwaited = false
-  #feeds: PartitionFeed[] = []
-  #nexts: number[] = []
-  #nextIndex = 0
+  #feeds: readonly PartitionFeed[] = []
+  /** The index of each feed in `#feeds` and `#positions`. */
+  #indexes: ReadonlyMap<PartitionFeed, number> = new Map()
+  /** Undefined until every feed knows its start offset. Before that, a resume token would be incomplete. */
+  #positions: ReadPositions | undefined
+  /** Feeds that may have queued deliveries, longest-waiting first. Idle feeds are never visited. */
+  readonly #ready = new Set<PartitionFeed>()
+  readonly #failed = new Set<PartitionFeed>()
   #starting: Promise<void> | undefined
   readonly #changed = new Notifier()
   /** Ends the span that covers the application's processing. */
@@ -136,11 +142,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       await this.close()
       throw error
     }
-    return this.#feeds.map(({ topic, partition }, i) => ({
-      topic,
-      partition,
-      next: this.#nexts[i] ?? 0,
-    }))
+    return this.#positions?.list() ?? []
   }
 
   /** Iterates over records. Leaving the loop closes the reader. */
@@ -237,9 +239,16 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     if (this.#closed) return
     const feeds = partitions.flat()
     const window = this.#window(feeds.length)
-    this.#feeds = feeds.map(({ topic, partition }) =>
-      this.#feed(topic, partition, startOfPartition(start, topic, partition), window),
+    this.#setFeeds(
+      feeds.map(({ topic, partition }) =>
+        this.#feed(topic, partition, startOfPartition(start, topic, partition), window),
+      ),
     )
+  }
+
+  #setFeeds(feeds: readonly PartitionFeed[]): void {
+    this.#feeds = feeds
+    this.#indexes = new Map(feeds.map((feed, i) => [feed, i]))
   }
 
   #feed(topic: string, partition: number, from: unknown, window: WindowBounds): PartitionFeed {
@@ -251,7 +260,11 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       window,
       asOf,
       skipTrimmed: onTrimmed === 'skip',
-      onChange: () => this.#changed.notify(),
+      onChange: feed => {
+        if (feed.queued > 0) this.#ready.add(feed)
+        if (feed.error !== undefined) this.#failed.add(feed)
+        this.#changed.notify()
+      },
       onRetry: error => onRetry({ topic, partition, error }),
       onPartitions: count => {
         this.#gate?.onPartitionCount(count)
@@ -370,26 +383,25 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       { length: to - from },
       (_, i) => start.positions?.get(`${topic}-${from + i}`) ?? 0,
     )
-    // Resume tokens require a topic's partitions to be adjacent. Copy the arrays, because records reference the old
-    // ones.
+    // Resume tokens require a topic's partitions to be adjacent.
     const at = this.#feeds.findLastIndex(feed => feed.topic === topic) + 1
-    const feeds = this.#feeds.slice()
-    feeds.splice(at, 0, ...starts.map((n, i) => this.#feed(topic, from + i, n, window)))
-    this.#feeds = feeds
+    const added = starts.map((next, i) => this.#feed(topic, from + i, next, window))
+    this.#setFeeds([...this.#feeds.slice(0, at), ...added, ...this.#feeds.slice(at)])
     if (!hasStarted) return
-    const nexts = this.#nexts.slice()
+    const nexts = this.#positions?.list().map(({ next }) => next) ?? []
     nexts.splice(at, 0, ...starts)
-    this.#nexts = nexts
+    this.#positions = new ReadPositions(this.#feeds, nexts)
   }
 
   /** Advances to the epoch that the cursors have reached. */
   #advanceEpoch(name: string): void {
     const topic = this.#whole.get(name)
     if (!topic || topic.epoch === topic.epochs.length - 1 || !this.#allStarted()) return
+    const positions = this.#positions?.list() ?? []
     const cursors = this.#feeds.flatMap((feed, i) => {
       if (feed.topic !== name) return []
       const isOver = this.#settings.untilEnd && isDone(feed)
-      const cursor = isOver ? Number.POSITIVE_INFINITY : (this.#nexts[i] ?? 0)
+      const cursor = isOver ? Number.POSITIVE_INFINITY : (positions[i]?.next ?? 0)
       return [{ partition: feed.partition, cursor }]
     })
     topic.epoch = epochOf(topic.epochs, cursors)
@@ -404,11 +416,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
       : limitIn(whole.epochs, whole.epoch, partition)
   }
 
-  /** True once every feed knows its start offset. Before that, a resume token would be incomplete. */
+  /** True once every feed knows its start offset. */
   #allStarted(): boolean {
-    if (this.#nexts.length === this.#feeds.length) return true
-    if (!this.#feeds.every(isStarted)) return false
-    this.#nexts = this.#feeds.map(feed => feed.cursor as number)
+    if (this.#positions !== undefined || this.#feeds.length === 0) return true
+    // Responses arrive in the order of the feeds, so a search from the end stops at once.
+    if (this.#feeds.findLast(feed => !isStarted(feed)) !== undefined) return false
+    const cursors = this.#feeds.map(feed => feed.cursor as number)
+    this.#positions = new ReadPositions(this.#feeds, cursors)
     for (const name of this.#whole.keys()) this.#advanceEpoch(name)
     return true
   }
@@ -443,13 +457,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         if (this.#closeReason !== undefined) throw this.#closeReason
         if (this.#closed) return undefined
         if (this.#deferredError !== undefined) throw this.#deferredError.error
-        const index = this.#allStarted() ? this.#readyFeed() : -1
-        const feed = this.#feeds[index]
+        const feed = this.#allStarted() ? this.#readyFeed() : undefined
         const delivery = feed?.take(this.#limit(feed), decodeBytesMax)
         if (feed && delivery) {
           const batch = await this.#decode(feed, delivery)
-          if (this.#settings.untilEnd && isDone(feed)) feed.close()
-          this.#advanceEpoch(feed.topic)
+          const isOver = this.#settings.untilEnd && isDone(feed)
+          if (isOver) feed.close()
+          if (isOver || batch.next >= this.#limit(feed)) this.#advanceEpoch(feed.topic)
           if (batch.records.length > 0 && !this.#closed) return batch
           if (!this.#closed) this.#gate?.onSkipped(batch.next)
         } else if (this.#atEnd()) {
@@ -473,18 +487,17 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   /** Picks the next readable feed, round-robin. */
-  #readyFeed(): number {
-    const count = this.#feeds.length
-    for (let step = 0; step < count; step++) {
-      const index = (this.#nextIndex + step) % count
-      const feed = this.#feeds[index]
-      const head = feed?.cursor === undefined ? undefined : feed.head
-      if (feed && head !== undefined && head < this.#limit(feed)) {
-        this.#nextIndex = index + 1
-        return index
+  #readyFeed(): PartitionFeed | undefined {
+    for (const feed of this.#ready) {
+      const { head } = feed
+      if (head === undefined) this.#ready.delete(feed)
+      else if (feed.cursor !== undefined && head < this.#limit(feed)) {
+        this.#ready.delete(feed)
+        this.#ready.add(feed)
+        return feed
       }
     }
-    return -1
+    return undefined
   }
 
   #atEnd(): boolean {
@@ -499,10 +512,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     if (this.#failure) throw this.#failure
     // Once the connection is closed, queued records would wait forever for other partitions.
     const isOver = this.#connection.closedBy !== undefined
-    for (const feed of this.#feeds) {
-      if (feed.error && (isOver || feed.queued === 0) && !(this.#settings.untilEnd && isDone(feed)))
+    for (const feed of this.#failed)
+      if ((isOver || feed.queued === 0) && !(this.#settings.untilEnd && isDone(feed)))
         throw feed.error
-    }
   }
 
   #throwIfEnded(): void {
@@ -514,10 +526,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   async #decode(feed: PartitionFeed, delivery: Delivery): Promise<ReadBatch<V, K>> {
     const { topic, partition } = feed
     const limit = this.#settings.untilEnd ? (feed.firstEnd as number) : Number.POSITIVE_INFINITY
-    const partitions = this.#feeds
-    const at = partitions.indexOf(feed)
-    const nexts = partitions.length === 1 ? this.#nexts : this.#nexts.slice()
-    const snapshot = { partitions, nexts, at }
+    const snapshot = this.#snapshot(feed)
     const source = { topic, partition, snapshot }
     const decoder = new DeliveryDecoder<V, K>(this.#settings, this.#decoders, source)
     const { records } = decoder
@@ -533,9 +542,15 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     }
     feed.cursor = next
     if (decoder.needsConversion) feed.convertFrom(next)
-    // Look the index up again, because partitions may have been added while decoding.
-    this.#nexts[this.#feeds.indexOf(feed)] = next
+    // Partitions may have been added while decoding.
+    const { positions, at } = this.#snapshot(feed)
+    this.#positions = positions.with(at, next)
     return new DeliveredBatch(topic, partition, records, next, delivery.end as Offset, snapshot)
+  }
+
+  /** All feeds MUST have started. */
+  #snapshot(feed: PartitionFeed): PositionSnapshot {
+    return { positions: this.#positions as ReadPositions, at: this.#indexes.get(feed) as number }
   }
 }
 
