@@ -3,16 +3,20 @@
 // Guarantees: size limits never lose a record. Records that do not fit, are too large for the format or cannot be read
 // are released without counting as a delivery.
 
+import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { detachFromCache } from '../engine/reader.ts'
+import { detachFromCache, type ReadResult } from '../engine/reader.ts'
 import type { OffsetRun } from '../state/share/commands.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
 import type { Acquired } from '../state/share/share-partition.ts'
 import type { Call } from './caller.ts'
 import type { GatewayContext } from './context.ts'
-import { formatItems, type ReadFormat, RecordBudget } from './items.ts'
+import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from './items.ts'
+
+/** The size limit of one read of a run. */
+const readBytesMax = 1 << 20
 
 export type AcquiredRun = readonly [...OffsetRun, deliveryCount: number]
 
@@ -48,16 +52,20 @@ export async function deliver(
   }
   const reply: Reply = { format, call, budget: new RecordBudget(), undelivered: [] }
   try {
-    const records: Frame[] = []
-    for (const [topicId, partition, runs] of byPartition.values()) {
+    const partitions = [...byPartition.values()]
+    const rows: (Frame | undefined)[] = []
+    // Reads that start together are joined. The `records` format fills one budget, in order.
+    const concurrency = format.records ? 1 : partitions.length
+    await forEachConcurrent(partitions, concurrency, async ([topicId, partition, runs], i) => {
       const topic = context.broker.topicById(topicId)
-      if (topic === undefined) continue
+      if (topic === undefined) return
       const { acquired, items } = await itemsOf(context, reply, topicId, partition, runs)
-      if (acquired.length === 0) continue
-      records.push({ topic: topic.name, partition, acquired, items })
+      if (acquired.length === 0) return
+      rows[i] = { topic: topic.name, partition, acquired, items }
       const traffic = context.stats.topic(topic.name)
       traffic.fetchRecords += acquired.reduce((sum, [, count]) => sum + count, 0)
-    }
+    })
+    const records = rows.filter(row => row !== undefined)
     if (reply.undelivered.length > 0) await releaseUndelivered(context, member, reply.undelivered)
     if (records.length === 0 && reply.tooLarge !== undefined) throw reply.tooLarge
     return records
@@ -104,15 +112,16 @@ async function itemsOf(
         skip(from, end)
         break
       }
+      await yieldIfNeeded()
       const start = broker.topicById(topicId)?.partitions[partition]?.start ?? 0
       if (from < start) {
         items.push({ gap: 'trimmed', offset: from, next: start })
         covered = start
         continue
       }
-      // Each record may be in a small batch of its own.
-      await yieldIfNeeded()
-      const read = await detachFromCache(broker.read(topicId, partition, from, 1))
+      const recordsMax = Math.min(end - from, format.records ? budget.recordsLeft : end)
+      const reading = broker.read(topicId, partition, from, readBytesMax, undefined, { recordsMax })
+      const read = before(await detachFromCache(reading), end)
       const result = format.records
         ? read
         : await converter.asNative(topicId, partition, read, format)
@@ -135,6 +144,15 @@ async function itemsOf(
     skip(end, end)
   }
   return { items, acquired }
+}
+
+/** Drops the items from offset `end` on, which a read returns if compaction has removed records before them. */
+function before(read: ReadResult, end: number): ReadResult {
+  const at = read.items.findIndex(({ offset }) => offset >= end)
+  const next = read.items[at]?.offset
+  if (next === undefined) return read
+  const items = read.items.slice(0, at)
+  return { ...read, items, next, bytes: batchBytesOf(items) }
 }
 
 /**

@@ -8,7 +8,7 @@ import {
   recordLockDurationMsMax,
   shareRecordsPerFetchMax,
 } from '../state/share-limits.ts'
-import { lastStableOffset } from '../state/topics.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { appendOrTimeout } from './fetch.ts'
@@ -16,6 +16,7 @@ import { type ReadFormat, readFormat } from './items.ts'
 import { memberKey } from './memberships.ts'
 import { acceptedOrThrow } from './propose.ts'
 import type { ShareFetchRequest } from './requests.ts'
+import { activityOf, type ShareActivity } from './share-activity.ts'
 import { type AcquiredRun, deliver } from './share-delivery.ts'
 import { demandOf } from './share-demand.ts'
 import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
@@ -30,9 +31,6 @@ const maxWaitMsDefault = 500
 const emptyPauseMs = 20
 
 type TopicIdPartition = readonly [topicId: number, partition: number]
-
-/** Rotates the first partition to acquire from. */
-let rotation = 0
 
 /** Pending share fetches, which are aborted when their member leaves. */
 const pendingFetches = new WeakMap<Caller, Map<string, AbortController>>()
@@ -109,12 +107,9 @@ async function poll(
     caller.access?.require('group', name, 'read')
     const group = existingShareGroup(context, name)
     keepAlive(context, group, memberId)
-    const candidates = readablePartitions(
-      context,
-      caller,
-      subscribedPartitions(context, group, topics),
-    )
-    const partitions = withAvailableRecords(context, group, candidates)
+    const topicIds = readableTopics(caller, subscribedTopics(context, group, topics))
+    const activity = activityOf(context, group, waitMs)
+    const partitions = withAvailableRecords(context, group, activity, topicIds)
     // In-flight acquisitions may take everything that is available.
     const hasUnclaimed = (): boolean => available(context, group, partitions) > demand.pending(name)
     if (hasUnclaimed()) {
@@ -151,14 +146,15 @@ async function poll(
     if (now >= deadline || caller.isClosing || signal.aborted) return emptyResponse
     const waitMsMax = Math.min(
       deadline - now,
-      msUntilNextExpiry(context, group, candidates),
+      msUntilNextExpiry(context, group, activity.partitions(topicIds)),
       Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
     )
     const pauseMs = partitions.length > 0 ? emptyPauseMs : waitMsMax
-    await appendOrTimeout(context, caller, candidates, pauseMs, wake => {
+    await appendOrTimeout(context, caller, [], pauseMs, wake => {
       signal.addEventListener('abort', wake)
       const stopAbort = (): void => signal.removeEventListener('abort', wake)
-      return [broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
+      const stopAppend = activity.onAppend(topicIds, wake)
+      return [stopAppend, broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
     })
     call.parkedMs += performance.now() - now
   }
@@ -175,50 +171,42 @@ function existingShareGroup({ broker }: GatewayContext, name: string): ShareGrou
   throw new LogloomError('UNKNOWN_GROUP', `share group ${name} does not exist`, { group: name })
 }
 
-/** The partitions of the group's topics, restricted to `topics` if given. */
-function subscribedPartitions(
+/** The group's topics, restricted to `names` if given. */
+function subscribedTopics(
   { broker }: GatewayContext,
   group: ShareGroup,
-  topics: readonly string[] | undefined,
-): readonly TopicIdPartition[] {
-  const candidates: TopicIdPartition[] = []
-  for (const id of group.topics) {
-    const topic = broker.topicById(id)
-    if (topic === undefined || topics?.includes(topic.name) === false) continue
-    for (const { partition } of topic.partitions) candidates.push([id, partition])
-  }
-  return candidates
+  names: readonly string[] | undefined,
+): readonly TopicState[] {
+  return [...group.topics]
+    .flatMap(id => broker.topicById(id) ?? [])
+    .filter(({ name }) => names?.includes(name) !== false)
 }
 
-/** Filters partitions by read permission. @throws AUTHORIZATION_FAILED if the member may read none of them */
-function readablePartitions(
-  { broker }: GatewayContext,
-  { access }: Caller,
-  candidates: readonly TopicIdPartition[],
-): readonly TopicIdPartition[] {
-  if (access === undefined) return candidates
-  const nameOf = ([topicId]: TopicIdPartition): string => broker.topicById(topicId)?.name ?? ''
-  const readable = candidates.filter(each => access.may('topic', nameOf(each), 'read'))
-  const [first] = candidates
-  if (readable.length === 0 && first !== undefined)
-    throw access.hiddenDenial('topic', nameOf(first), 'read')
-  return readable
+/** The ids of the topics that the member may read. @throws AUTHORIZATION_FAILED if it may read none of them */
+function readableTopics({ access }: Caller, topics: readonly TopicState[]): ReadonlySet<number> {
+  const readable = topics.filter(({ name }) => access?.may('topic', name, 'read') !== false)
+  const [first] = topics
+  if (access !== undefined && readable.length === 0 && first !== undefined)
+    throw access.hiddenDenial('topic', first.name, 'read')
+  return new Set(readable.map(({ id }) => id))
 }
 
 /** Partitions with records to deliver, starting at a different one each time. */
 function withAvailableRecords(
   context: GatewayContext,
   group: ShareGroup,
-  candidates: readonly TopicIdPartition[],
+  activity: ShareActivity,
+  topicIds: ReadonlySet<number>,
 ): readonly TopicIdPartition[] {
-  const found: TopicIdPartition[] = []
-  const begin = rotation++
+  const found: PartitionState[] = []
   const { unfinishedMax } = context.broker
-  for (let i = 0; i < candidates.length && found.length < partitionsPerShareFetchMax; i++) {
-    const each = candidates[(begin + i) % candidates.length] as TopicIdPartition
-    if (availableAt(context, group, each, unfinishedMax) > 0) found.push(each)
+  for (const state of activity.partitions(topicIds)) {
+    if (availableAt(context, group, [state.topicId, state.partition], unfinishedMax) > 0)
+      found.push(state)
+    if (found.length === partitionsPerShareFetchMax) break
   }
-  return found
+  if (found[0] !== undefined) activity.rotate(found[0])
+  return found.map(({ topicId, partition }) => [topicId, partition])
 }
 
 /** The number of records that could be acquired now; a partition with expired locks or delays counts as having one. */
@@ -247,10 +235,10 @@ function availableAt(
 function msUntilNextExpiry(
   { broker }: GatewayContext,
   group: ShareGroup,
-  candidates: readonly TopicIdPartition[],
+  partitions: Iterable<PartitionState>,
 ): number {
   let due = Number.POSITIVE_INFINITY
-  for (const [topicId, partition] of candidates)
+  for (const { topicId, partition } of partitions)
     due = Math.min(due, group.partitions.get(topicPartitionKey(topicId, partition))?.due ?? due)
   return Math.max(0, due - broker.now)
 }

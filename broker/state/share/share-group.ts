@@ -12,6 +12,8 @@ export interface ShareGroup extends DeliveryRules {
   keepsDead: boolean
   /** Log time of the last request, ms. */
   usedAt: number
+  /** Increases with each offset reset. Not part of the replicated state. */
+  resets: number
 }
 
 export const topicPartitionKey = (topicId: number, partition: number): string =>

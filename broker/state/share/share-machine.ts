@@ -115,6 +115,7 @@ export class ShareMachine {
         })
     }
     this.hash.string(name)
+    group.resets++
     // Usually the offsets list all partitions in order, which avoids a map lookup for each.
     const inOrder = group.partitions.values()
     let next = inOrder.next().value

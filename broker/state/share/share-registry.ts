@@ -46,6 +46,7 @@ export class ShareRegistry {
         deliveryCountLimit: row.l as number,
         keepsDead: row.k as boolean,
         usedAt: row.u as number,
+        resets: 0,
       }
       byId.set(group.id, group)
       this.byName.set(group.name, group)
@@ -80,6 +81,7 @@ export class ShareRegistry {
       deliveryCountLimit: 0,
       keepsDead: false,
       usedAt,
+      resets: 0,
     }
     this.byName.set(name, group)
     this.changed(group)
