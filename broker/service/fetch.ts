@@ -12,7 +12,8 @@ import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
 import type { FetchRequest } from './requests.ts'
-import type { SequentialReader } from './sequential-reader.ts'
+import type { PartitionReader } from './sequential-reader.ts'
+import { readInTime } from './timed-read.ts'
 
 const maxBytesDefault = 1 << 20
 const maxWaitMsDefault = 500
@@ -20,7 +21,7 @@ const maxWaitMsDefault = 500
 /** Options for the HTTP API. */
 export interface FetchOptions {
   /** The reader of this partition, for callers that read sequentially. */
-  readonly reader?: SequentialReader
+  readonly reader?: PartitionReader
   /** The limits for the `records` format; default: what fits in one frame. */
   readonly budget?: RecordBudget
 }
@@ -43,6 +44,8 @@ export async function fetch(
   const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const from = await startOffset(context, request.from, topic, partition, past)
   const deadline = performance.now() + maxWaitMs
+  // A client that does not wait for new records still expects a full response.
+  const readDeadline = maxWaitMs === 0 ? deadline + maxWaitMsDefault : deadline
   for (;;) {
     const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
     if (reservation !== undefined) await reservation
@@ -59,12 +62,18 @@ export async function fetch(
       return { items: [trimmed], next: trimmed['next'], start, end: past.end, partitions }
     }
     const until = past?.end
-    const recordsMax = format.records ? budget.recordsLeft : undefined
+    const recordsMax = format.records ? budget.recordsLeft : Number.POSITIVE_INFINITY
     const reading =
       // The topic may have been deleted and recreated since the reader was created.
-      reader?.topicId !== topic.id
-        ? broker.read(topic.id, partition, from, maxBytes, until, { recordsMax })
-        : reader.read(from, maxBytes, { until, recordsMax })
+      reader?.topicId === topic.id
+        ? reader.read(from, maxBytes, { until, recordsMax })
+        : readInTime(context.timers, {
+            from,
+            maxBytes,
+            recordsMax,
+            deadline: readDeadline,
+            read: (at, bytes, options) => broker.read(topic.id, partition, at, bytes, until, options),
+          })
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =
       asOf === undefined ? found : broker.asOf(topic.id, partition, asOf, found)

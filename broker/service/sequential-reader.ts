@@ -30,6 +30,8 @@ export interface SequenceOptions {
   readonly coldMax?: number | undefined
 }
 
+export type PartitionReader = Pick<SequentialReader, 'topicId' | 'read' | 'end'>
+
 /** The version of the partition when a read started. */
 interface Version {
   readonly state: PartitionState

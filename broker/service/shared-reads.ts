@@ -12,7 +12,7 @@ import type { PastResult } from '../engine/past-read.ts'
 import { detachFromCache } from '../engine/reader.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import { countRecords, formatItems, type ReadFormat, RecordBudget } from './items.ts'
-import type { SequentialReader } from './sequential-reader.ts'
+import type { PartitionReader } from './sequential-reader.ts'
 
 /** Batches of at least this average size are not copied. For smaller ones, a separate write would cost more. */
 const zeroCopyBytesMin = 8 * 1024
@@ -42,7 +42,7 @@ export interface ReadParams {
   readonly asOf?: number | undefined
   readonly format: ReadFormat
   /** The reader of this partition, for callers that read sequentially. */
-  readonly reader?: SequentialReader
+  readonly reader?: PartitionReader
 }
 
 interface CachedRead {
