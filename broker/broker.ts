@@ -86,7 +86,7 @@ import { type ShareGroup, topicPartitionKey } from './state/share/share-group.ts
 import { unfinishedRecordsMax } from './state/share/share-partition.ts'
 import { type HashSample, stateVersion } from './state/state-hash.ts'
 import type { ApplyResult, StateMachine } from './state/state-machine.ts'
-import { isHidden, type PartitionState, type TopicState } from './state/topics.ts'
+import { type IndexEntry, isHidden, type PartitionState, type TopicState } from './state/topics.ts'
 import type { TransactionRegistry } from './state/transactions/registry.ts'
 
 const replayReadBytes = 4 << 20
@@ -502,6 +502,11 @@ export class Broker {
     options?: ReadOptions,
   ): ReadResult | Promise<ReadResult> {
     return this.reader.read(topicId, partition, from, maxBytes, until, options)
+  }
+
+  /** See {@link Reader.uncachedAt}. */
+  uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
+    return this.reader.uncachedAt(state, offset)
   }
 
   /** Returns a predicate for whether an open transaction has a pending offset commit for the group and a partition. */

@@ -96,7 +96,7 @@ const batchesPerReadMax = 512
 
 export interface ReadOptions {
   /** Speeds up sequential reads by remembering the index position. */
-  readonly cursor?: IndexCursor | undefined
+  readonly cursor?: Pick<IndexCursor, 'from'> | undefined
   /** Include records of open and aborted transactions. */
   readonly uncommitted?: boolean | undefined
   /** Stop after this many records. */
@@ -105,6 +105,8 @@ export interface ReadOptions {
   readonly coldMax?: number | undefined
   /** Return nothing instead of a first batch that exceeds `maxBytes`. */
   readonly isStrict?: boolean | undefined
+  /** Returns a batch that the caller has read ahead, which then counts as cached. */
+  readonly prefetched?: ((entry: IndexEntry) => Uint8Array | undefined) | undefined
 }
 
 export class Reader {
@@ -157,6 +159,7 @@ export class Reader {
       coldMax = batchesPerReadMax,
       cursor,
       isStrict = false,
+      prefetched,
       recordsMax = Number.POSITIVE_INFINITY,
       uncommitted = false,
     }: ReadOptions = {},
@@ -196,7 +199,7 @@ export class Reader {
       uncommitted || last === undefined
         ? []
         : this.options.history.abortedIn(state, from, last.base + last.span)
-    const slices = entries.map(e => this.cached(e))
+    const slices = entries.map(e => prefetched?.(e) ?? this.cached(e))
     const cold = entries.filter((e, i) => slices[i] === undefined && e.length > 0)
     const { chain } = this.options.log
     const known = { chain, from, entries, aborted, holeTo, abortedFrom: this.abortedFrom(state) }
@@ -235,10 +238,16 @@ export class Reader {
     return gaps
   }
 
+  /** The first batch from this offset on, unless it is in the tail cache. */
+  uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
+    const [first] = this.options.topics.entriesFrom(state, offset)
+    return first === undefined || this.options.cache.has(first.lsn) ? undefined : first
+  }
+
   private entriesFrom(
     state: PartitionState,
     from: number,
-    cursor: IndexCursor | undefined,
+    cursor: ReadOptions['cursor'],
   ): Iterable<IndexEntry> {
     const { topics } = this.options
     return cursor === undefined ? topics.entriesFrom(state, from) : cursor.from(topics, state, from)

@@ -1,15 +1,19 @@
 // Schedules the subscriptions of one connection. Ready subscriptions run at the end of the event loop iteration. Those
-// stalled by backpressure or a quota run when it clears, longest-waiting first.
+// stalled by backpressure or a quota run when it clears, longest-waiting first. Subscriptions at the tail go before
+// those that catch up.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
 import type { GatewayContext } from '../service/context.ts'
+import { Replay } from '../service/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
 import { throttleCheckMs } from './inbound.ts'
 import type { Receiver, Scheduler, Subscription } from './subscription.ts'
 
 /** Fraction of `outputBytesMax` that a connection's in-flight log reads may add up to. */
 const readingShare = 1 / 2
+/** Subscriptions that catch up stop earlier, so that their slow reads do not block those at the tail. */
+const catchUpReadingShare = 3 / 8
 
 export class PushScheduler implements Scheduler {
   readonly receiver: Receiver
@@ -17,6 +21,7 @@ export class PushScheduler implements Scheduler {
   private readonly output: { readonly isFull: boolean }
   private readonly account: Account
   private subscriptions: Map<number, Subscription> | undefined
+  private sharedReplay: Replay | undefined
   private nextSubscription = 1
   private ready: Set<Subscription> | undefined
   private stalled: Set<Subscription> | undefined
@@ -39,6 +44,11 @@ export class PushScheduler implements Scheduler {
 
   get size(): number {
     return this.subscriptions?.size ?? 0
+  }
+
+  get replay(): Replay {
+    this.sharedReplay ??= new Replay(this.context, () => this.size)
+    return this.sharedReplay
   }
 
   /** @throws LIMIT_EXCEEDED, THROTTLED, CONNECTION_CLOSED */
@@ -77,14 +87,16 @@ export class PushScheduler implements Scheduler {
     for (const subscription of this.subscriptions?.values() ?? []) subscription.reauthorize()
   }
 
-  get mayPush(): boolean {
-    return !this.isFull && !this.context.load.budget.isExhausted && this.throttleMs === 0
+  mayPush(subscription: Subscription): boolean {
+    return (
+      !this.isFull(subscription) && !this.context.load.budget.isExhausted && this.throttleMs === 0
+    )
   }
 
   /** In-flight reads count too, so that they cannot overflow the send buffer by completing together. */
-  private get isFull(): boolean {
-    const readingMax = this.context.settings.outputBytesMax * readingShare
-    return this.output.isFull || this.readingBytes >= readingMax
+  private isFull({ isAtTail }: Subscription): boolean {
+    const share = isAtTail ? readingShare : catchUpReadingShare
+    return this.output.isFull || this.readingBytes >= this.context.settings.outputBytesMax * share
   }
 
   async trackRead<T>(bytes: number, reading: Promise<T>): Promise<T> {
@@ -121,7 +133,7 @@ export class PushScheduler implements Scheduler {
     this.stalled ??= new Set()
     this.stalled.add(subscription)
     // A draining send buffer or a completed read will wake it.
-    if (this.isFull) return
+    if (this.isFull(subscription)) return
     const { load, timers } = this.context
     const waitMs = Math.min(this.throttleMs, throttleCheckMs)
     if (waitMs === 0 && load.budget.isExhausted) load.budget.onceAvailable(this.pumpStalled)
@@ -133,8 +145,9 @@ export class PushScheduler implements Scheduler {
     this.ready = undefined
     if (ready === undefined || this.ended) return
     const served: Subscription[] = []
-    for (const subscription of ready) {
-      if (this.isFull) this.pumpLater(subscription)
+    const inOrder = [...ready].sort((a, b) => Number(b.isAtTail) - Number(a.isAtTail))
+    for (const subscription of inOrder) {
+      if (this.isFull(subscription)) this.pumpLater(subscription)
       else {
         subscription.pump()
         served.push(subscription)

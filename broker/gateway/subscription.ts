@@ -7,7 +7,8 @@ import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { ReadFormat } from '../service/items.ts'
-import { SequentialReader } from '../service/sequential-reader.ts'
+import type { Replay } from '../service/replay/replay.ts'
+import type { ReplayReader } from '../service/replay/replay-reader.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
 
 /** Soft limit for one push. */
@@ -36,7 +37,8 @@ export interface Receiver extends Pick<Caller, 'access' | 'reportDenied'> {
 /** Decides when a subscription may push. */
 export interface Scheduler {
   readonly receiver: Receiver
-  readonly mayPush: boolean
+  readonly replay: Replay
+  mayPush(subscription: Subscription): boolean
   /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
   trackRead<T>(bytes: number, reading: Promise<T>): Promise<T>
   /** Runs the subscription at the end of this event loop iteration. */
@@ -52,6 +54,8 @@ export class Subscription {
   readonly id: number
   readonly topic: TopicState
   readonly partition: number
+  /** True if the last read reached the end of the partition. */
+  isAtTail: boolean
   private readonly context: GatewayContext
   private readonly scheduler: Scheduler
   private readonly receiver: Receiver
@@ -59,7 +63,7 @@ export class Subscription {
   private readonly stopListening: () => void
   private readonly until: number | undefined
   private readonly asOf: number | undefined
-  private readonly reader: SequentialReader
+  private readonly reader: ReplayReader
   /** The partition count last sent to the client. */
   private partitions: number
   private next: number
@@ -87,10 +91,9 @@ export class Subscription {
     this.partitions = target.topic.partitions.length
     this.credit = start.credit
     this.format = start.format
-    this.reader = new SequentialReader(context.broker, context.readAhead, {
-      topicId: target.topic.id,
-      partition: target.partition,
-    })
+    const state = context.topics.partition(target.topic, target.partition)
+    this.isAtTail = start.next >= lastStableOffset(state)
+    this.reader = scheduler.replay.open(state, start.next)
     this.stopListening = context.broker.onAppend(target.topic.id, target.partition, () =>
       scheduler.pumpSoon(this),
     )
@@ -138,7 +141,7 @@ export class Subscription {
     const state = this.context.topics.partition(topicState, this.partition)
     this.notifyPartitionCount(topicState, lastStableOffset(state))
     const deadline = performance.now() + pumpMsMax
-    while (!this.ended && this.credit > 0 && this.scheduler.mayPush) {
+    while (!this.ended && this.credit > 0 && this.scheduler.mayPush(this)) {
       // Notify the client before the first record written after the change.
       this.notifyPartitionCount(topicState, lastStableOffset(state))
       const end = this.until ?? lastStableOffset(state)
@@ -151,6 +154,13 @@ export class Subscription {
       }
       if (this.next >= end) return
       const { maxBytes } = this
+      const scanning = this.isAtTail ? undefined : this.reader.prepare(end, maxBytes)
+      if (scanning !== undefined) {
+        await scanning
+        // The readers of a scan wake together, so they queue up again.
+        this.scheduler.pumpSoon(this)
+        return
+      }
       const reading = reads.read({
         topicId: this.topic.id,
         partition: this.partition,
@@ -170,9 +180,10 @@ export class Subscription {
       traffic.fetchBytes += read.bytes
       traffic.fetchRecords += read.records
       this.batchBytes = Math.max(1, Math.ceil(read.bytes / read.items))
+      this.isAtTail = read.next >= end
       this.push(read.packed, read.next, read.bytes, read.end, read.compacted)
       // If the send buffer is full, fall through and queue up after the subscriptions that are still waiting.
-      if (performance.now() < deadline || !this.scheduler.mayPush) continue
+      if (performance.now() < deadline || !this.scheduler.mayPush(this)) continue
       this.scheduler.pumpSoon(this)
       return
     }
@@ -189,6 +200,7 @@ export class Subscription {
     compacted = false,
   ): void {
     this.next = next
+    this.reader.advance(next)
     this.credit -= bytes
     const throttleMs = this.scheduler.charge(bytes)
     const throttle = throttleMs > 0 ? { throttleMs } : {}

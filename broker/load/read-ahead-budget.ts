@@ -1,5 +1,5 @@
-// The memory budget for read-ahead (sequential-reader.ts). It is small and reservations expire quickly, so stalled
-// readers cannot starve others, and an idle connection holds no more memory than it would without read-ahead.
+// The memory budget for read-ahead (sequential-reader.ts, replay.ts). It is small and reservations expire quickly, so
+// stalled readers cannot starve others, and an idle connection holds no more memory than it would without read-ahead.
 
 import type { MemoryBudget } from './memory-budget.ts'
 import type { Timers } from './timers.ts'
@@ -29,6 +29,16 @@ export class ReadAheadBudget {
     this.budget = budget
     this.timers = timers
     this.bytesMax = Math.floor(budget.hardBytes * readAheadShare)
+  }
+
+  get availableBytes(): number {
+    const { budget } = this
+    return budget.isOverSoftLimit ? 0 : Math.max(0, this.bytesMax - budget.heldOf('ahead'))
+  }
+
+  /** Accounts for memory that the caller expires itself. `bytes` is negative when it is released. */
+  add(bytes: number): void {
+    this.budget.add('ahead', bytes)
   }
 
   /** Resolves with the result of `reading`, or with `fallback` if that takes too long. */

@@ -72,7 +72,8 @@ export async function fetch(
             maxBytes,
             recordsMax,
             deadline: readDeadline,
-            read: (at, bytes, options) => broker.read(topic.id, partition, at, bytes, until, options),
+            read: (at, bytes, options) =>
+              broker.read(topic.id, partition, at, bytes, until, options),
           })
     const found = await (format.records ? detachFromCache(reading) : reading)
     const read: PastResult =

@@ -1,5 +1,5 @@
-// A read that ends in time on slow storage. Uncached batches are read in steps of growing size, and a step that is still
-// running at the deadline is abandoned.
+// A read that ends in time on slow storage. Uncached batches are read in steps of growing size, and a step that is
+// still running at the deadline is abandoned.
 //
 // The first step is always awaited, so that a client with a short deadline still makes progress.
 

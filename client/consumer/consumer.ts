@@ -660,7 +660,8 @@ export class Consumer<V = string, K = string> {
 
   /** @throws INVALID_REQUEST for an invalid partition number, which would silently match nothing */
   #matching(topic: string, partition: number | undefined): readonly HeldPartition[] {
-    if (partition === undefined) return [...this.#held.values()].filter(held => held.topic === topic)
+    if (partition === undefined)
+      return [...this.#held.values()].filter(held => held.topic === topic)
     nonNegativeInteger('partition', partition)
     const held = this.#held.get(partitionKey({ topic, partition }))
     return held === undefined ? [] : [held]

@@ -22,7 +22,12 @@ import { reportMissingTopic } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
 import { type ReadSettings, startOfPartition } from './read-options.ts'
 import { ReadPositions } from './read-positions.ts'
-import { DeliveredBatch, type PositionSnapshot, type ReadBatch, type ReadRecord } from './read-record.ts'
+import {
+  DeliveredBatch,
+  type PositionSnapshot,
+  type ReadBatch,
+  type ReadRecord,
+} from './read-record.ts'
 
 const windowBytesMin = 4096
 /** The initial credit across all partitions, while the reader's speed is unknown. */

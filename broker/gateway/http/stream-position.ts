@@ -25,6 +25,15 @@ export class StreamPosition {
     return [...this.offsets].map(([partition, next]) => `${partition}:${next}`).join()
   }
 
+  /** Formats the ids in which only this partition's offset differs from the current ones. */
+  idsOf(partition: number): (next: number) => string {
+    const pairs = [...this.offsets].map(([each, next]) => `${each}:${next}`)
+    const at = [...this.offsets.keys()].indexOf(partition)
+    const before = [...pairs.slice(0, at), `${partition}:`].join()
+    const after = ['', ...pairs.slice(at + 1)].join()
+    return next => `${before}${next}${after}`
+  }
+
   /** An id-only message: it dispatches no event, but a browser that reconnects resumes from it. */
   get checkpoint(): string {
     return `id: ${this.id},created:${this.topic.createdAt}\n\n`

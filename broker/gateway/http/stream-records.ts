@@ -4,17 +4,18 @@
 //   id: 0:12,1:5        see stream-position.ts
 //   data: {"partition":0,"offset":11,…}
 //
-// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Partitions are read
-// one at a time, so a slow client holds at most one fetch response in memory. The stream ends when the topic is
-// deleted.
+// Guarantees: no record is repeated after a reconnect, and none is skipped without a `gap` event. Partitions are sent
+// one at a time, so a slow client holds at most one fetch response in memory, apart from read-ahead. The stream ends
+// when the topic is deleted.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { appendOrTimeout, existingTopic, fetch } from '../../service/fetch.ts'
 import { RecordBudget } from '../../service/items.ts'
+import { Replay } from '../../service/replay/replay.ts'
+import type { ReplayReader } from '../../service/replay/replay-reader.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
-import { SequentialReader } from '../../service/sequential-reader.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
 import { parseQuery, parseStart, parseUintParam } from '../query.ts'
 import { errorBody, invalid } from './http-error.ts'
@@ -75,13 +76,17 @@ class EventStream {
   private readonly topic: TopicState
   private readonly position: StreamPosition
   private readonly asJson: boolean
-  private readonly readers = new Map<number, SequentialReader>()
+  private readonly replay: Replay
+  private readonly readers = new Map<number, ReplayReader>()
+  /** The partitions that had no more records to send after their last read. */
+  private readonly atTail = new Set<number>()
 
   constructor(http: HttpRequest, topic: TopicState, position: StreamPosition, asJson: boolean) {
     this.http = http
     this.topic = topic
     this.position = position
     this.asJson = asJson
+    this.replay = new Replay(http.context, () => position.offsets.size)
   }
 
   get isDeleted(): boolean {
@@ -101,7 +106,10 @@ class EventStream {
       checkCount(topic.name, position.offsets.size)
       const partitions = [...position.offsets.keys()]
       const ready = partitions.filter(partition => this.hasRecords(partition))
-      for (const partition of ready) if (!isDone()) await this.sendNext(partition)
+      const scans = ready.map(partition => this.prepare(partition))
+      for (const [i, partition] of ready.entries())
+        if (scans[i] === undefined && !isDone()) await this.sendNext(partition)
+      if (ready.length > 0 && scans.every(scan => scan !== undefined)) await Promise.race(scans)
       if (ready.length === 0) {
         // An SSE comment as a keepalive for proxies.
         if (isIdle && !http.response.writableNeedDrain) http.response.write(':\n\n')
@@ -121,17 +129,37 @@ class EventStream {
   }
 
   private hasRecords(partition: number): boolean {
+    return (this.position.offsets.get(partition) ?? 0) < this.endOf(partition)
+  }
+
+  private endOf(partition: number): number {
     const end = lastStableOffset(this.topic.partitions[partition] as PartitionState)
-    const next = this.position.offsets.get(partition) ?? 0
-    return next < Math.min(end, this.position.limit(partition))
+    return Math.min(end, this.position.limit(partition))
+  }
+
+  /** @returns a promise if the partition waits for a scan of the log */
+  private prepare(partition: number): Promise<void> | undefined {
+    if (this.atTail.has(partition)) return undefined
+    return this.readerOf(partition).prepare(this.endOf(partition), maxBytes)
+  }
+
+  private readerOf(partition: number): ReplayReader {
+    const state = this.topic.partitions[partition] as PartitionState
+    const reader =
+      this.readers.get(partition) ??
+      this.replay.open(state, this.position.offsets.get(partition) ?? 0)
+    this.readers.set(partition, reader)
+    return reader
   }
 
   private async sendNext(partition: number): Promise<void> {
     const { position } = this
+    const end = this.endOf(partition)
     const { items, next } = await this.read(partition, position.offsets.get(partition) ?? 0)
     // The response may be from a recreated topic with the same name.
     if (this.isDeleted) return
     const limit = position.limit(partition)
+    const idAt = position.idsOf(partition)
     let text = ''
     for (const item of items) {
       if (item.offset >= limit) break
@@ -140,9 +168,12 @@ class EventStream {
       text +=
         item.text === undefined
           ? this.gapEvent(partition, { ...item, next: after })
-          : `id: ${position.id}\ndata: ${item.text}\n\n`
+          : `id: ${idAt(after)}\ndata: ${item.text}\n\n`
     }
     position.offsets.set(partition, Math.min(next, limit))
+    this.readerOf(partition).advance(Math.min(next, limit))
+    if (next >= end && limit === Number.POSITIVE_INFINITY) this.atTail.add(partition)
+    else this.atTail.delete(partition)
     await this.http.write(text + position.checkpoint)
   }
 
@@ -152,10 +183,7 @@ class EventStream {
   ): Promise<{ readonly items: readonly StreamItem[]; readonly next: number }> {
     const { http, topic } = this
     const { caller, context } = http
-    const reader =
-      this.readers.get(partition) ??
-      new SequentialReader(context.broker, context.readAhead, { topicId: topic.id, partition })
-    this.readers.set(partition, reader)
+    const reader = this.readerOf(partition)
     const budget = new RecordBudget({
       elementsMax: pageElementsMax,
       convert: record => ({
