@@ -1,4 +1,4 @@
-// Bundles the console into scripts, one stylesheet and one page. Run by `npm run build`.
+// Bundles the console into one script, one stylesheet and one page. Run by `npm run build`.
 
 import { copyFileSync, mkdirSync, rmSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
@@ -14,9 +14,7 @@ await build({
   outdir: files,
   bundle: true,
   minify: true,
-  // The SDK loads Kafka's codecs on demand.
-  format: 'esm',
-  splitting: true,
+  format: 'iife',
   platform: 'browser',
   conditions: ['browser'],
   target: 'es2023',
