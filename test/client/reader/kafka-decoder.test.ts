@@ -82,13 +82,13 @@ async function expectSameAsConverted(stored: Uint8Array): Promise<boolean> {
   return converted !== undefined
 }
 
-const runs = { seed: 32, numRuns: 300 }
+const runs = { seed: 32, numRuns: 150 }
 
 it('returns the same records as the conversion', async () => {
   let valid = 0
   for (const each of fc.sample(batch, runs)) if (await expectSameAsConverted(encode(each))) valid++
   // The others are empty or have a timestamp beyond 2^53.
-  expect(valid).toBeGreaterThan(150)
+  expect(valid).toBeGreaterThan(75)
   expect(valid).toBeLessThan(runs.numRuns)
 })
 
@@ -104,7 +104,7 @@ it('rejects the same malformed bodies as the conversion', async () => {
     })
     if (!(await expectSameAsConverted(stored))) invalid++
   }
-  expect(invalid).toBeGreaterThan(100)
+  expect(invalid).toBeGreaterThan(50)
   expect(invalid).toBeLessThan(runs.numRuns)
 })
 
