@@ -24,7 +24,7 @@ const fastGzipBytesMax = 4 << 20
 /**
  * The gzip level for a converted body, or undefined to send it uncompressed. A producer's choice to compress is kept
  * for the sake of slow links, with gzip because all consumers support it. Level 1 takes half the time of the default
- * level, for up to 15% more bytes.
+ * level, for 10 to 20% more bytes.
  */
 function gzipLevel(original: KafkaCodec, bodyBytes: number): number | undefined {
   if (original === 'none' || bodyBytes < gzipBytesMin) return undefined

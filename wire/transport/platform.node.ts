@@ -5,7 +5,6 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { setMaxListeners } from 'node:events'
 import type { Socket } from 'node:net'
 import type { Transform } from 'node:stream'
-import { promisify } from 'node:util'
 import { getHeapStatistics } from 'node:v8'
 import { MessageChannel, type MessagePort } from 'node:worker_threads'
 import * as zlib from 'node:zlib'
@@ -29,11 +28,6 @@ const deflateRatio = 1032
 const closeTimeoutMs = 1000
 /** Chunk size for streaming decompression. */
 const chunkBytesMax = 256 << 10
-
-type Decompress = (
-  bytes: Uint8Array,
-  options: { readonly maxOutputLength: number; readonly chunkSize: number },
-) => Promise<Uint8Array>
 
 type Decompressor = (options: { readonly chunkSize: number }) => Transform
 
@@ -60,8 +54,8 @@ export function compress(
   bytes: Uint8Array,
   gzipLevel?: number,
 ): Promise<Uint8Array> {
-  const run = promisify((codec === 'gzip' ? zlib.gzip : zstdCompress) as typeof zlib.gzip)
-  return run(bytes, gzipLevel === undefined ? {} : { level: gzipLevel })
+  const run = codec === 'gzip' ? zlib.gzip : zstdCompress
+  return callZlib(run, bytes, gzipLevel === undefined ? {} : { level: gzipLevel })
 }
 
 /** Decompresses `bytes`; rejects if the result would exceed `bytesMax`. */
@@ -70,13 +64,18 @@ export function decompress(
   bytes: Uint8Array,
   bytesMax: number,
 ): Promise<Uint8Array> {
-  const run = promisify(
-    (codec === 'gzip' ? zlib.gunzip : zstdDecompress) as typeof zlib.gunzip,
-  ) as Decompress
+  const run = codec === 'gzip' ? zlib.gunzip : zstdDecompress
   // Use one output buffer, filled outside the event loop, because joining many would block it. Allocate no more than
   // this input can decompress to.
   const chunkSize = Math.max(64, Math.min(bytesMax + 1, bytes.length * deflateRatio + 64))
-  return run(bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize })
+  return callZlib(run, bytes, { maxOutputLength: Math.max(1, bytesMax), chunkSize })
+}
+
+function callZlib(run: unknown, bytes: Uint8Array, options: zlib.ZlibOptions): Promise<Uint8Array> {
+  const call = run as typeof zlib.gzip
+  return new Promise((resolve, reject) => {
+    call(bytes, options, (error, result) => (error === null ? resolve(result) : reject(error)))
+  })
 }
 
 /**
