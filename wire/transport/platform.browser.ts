@@ -29,7 +29,8 @@ interface ByteStream {
   }
 }
 interface Port {
-  onmessage: () => void
+  addEventListener(type: 'message', listener: () => void): void
+  start(): void
   postMessage(message: null): void
   close(): void
 }
@@ -152,10 +153,11 @@ export function nextLoopIteration(): Promise<void> {
       return
     }
     const { port1, port2 } = new platform.MessageChannel()
-    port1.onmessage = () => {
+    port1.addEventListener('message', () => {
       port1.close()
       resolve()
-    }
+    })
+    port1.start()
     port2.postMessage(null)
   })
 }

@@ -64,6 +64,7 @@ describe.each(Object.entries(kinds))('a %s', (kind, open) => {
     onTestFinished(() => asNative.mockRestore())
     const records = recordsAt([...Array(12).keys()])
     expect(await readThrough(topic, 11)).toEqual({ records, gaps: [] })
+    expect(asNative).toHaveBeenCalled()
     // A conversion is asynchronous.
     expect(asNative.mock.results.filter(({ value }) => value instanceof Promise)).toEqual([])
   })

@@ -136,7 +136,7 @@ it.each([
 })
 
 function bomb(mebibytes: number): Uint8Array {
-  const blocks = Array(8 * mebibytes).fill({ byte: 97, times: 128 << 10 })
+  const blocks = Array.from({ length: 8 * mebibytes }, () => ({ byte: 97, times: 128 << 10 }))
   return around('zstd', zstdFrame(blocks, 128 << 10), mebibytes << 20)
 }
 
