@@ -85,7 +85,8 @@ describe('a broker with tierTo', () => {
     await write(client, 'kept', 300)
     await until(async () => (await movedOf(client)) > 0)
     await write(client, 'gone', 1000)
-    await until(async () => (await movedOf(client)) > 1)
+    // A slow write spans several segments.
+    await until(async () => (await movedOf(client)) > 1 && tiered.bytes > 1_300_000)
     const before = tiered.bytes
     await client.admin().deleteTopic('gone')
     await until(() => tiered.bytes < before - 1_000_000)
@@ -108,7 +109,8 @@ describe('a broker with tierTo', () => {
     await until(async () => (await movedOf(client)) > 0)
     await write(client, 'kept', 50)
     await write(client, 'gone', 1000)
-    await until(async () => (await movedOf(client)) > 1)
+    // A slow write spans several segments.
+    await until(async () => (await movedOf(client)) > 1 && tiered.bytes > 1_300_000)
     const before = tiered.bytes
     await client.admin().deleteTopic('gone')
     await until(() => tiered.bytes < before - 900_000)
