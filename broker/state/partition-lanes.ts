@@ -61,7 +61,10 @@ export class PartitionLanes {
   /** Deletes the lanes of a producer. */
   delete(producerId: number): void {
     for (const lanes of this.index.get(producerId)?.values() ?? [])
-      for (const lane of lanes.values()) this.cached.delete(lane)
+      for (const lane of lanes.values()) {
+        this.cached.delete(lane)
+        lane.commit = 0
+      }
     this.index.delete(producerId)
     this.deleted.set(producerId, this.nextCommit)
   }
@@ -75,7 +78,7 @@ export class PartitionLanes {
         ops.push({ type: 'deleteRange', low: laneKey(id, 0, 0), high })
       }
     for (const lane of this.dirty) {
-      if (!this.cached.has(lane)) continue
+      if (lane.commit !== commit) continue
       const value = isCompact ? packLane(lane) : packFrame(legacyLane(lane))
       ops.push({ type: 'put', key: keyOf(lane), value })
       yield

@@ -40,12 +40,16 @@ export class VarintWriter {
   signed(value: number): void {
     if (!Number.isSafeInteger(value))
       throw new RangeError(`a varint must be a safe integer, got ${value}`)
+    if (Math.abs(value) < smallLimit / 2) {
+      this.unsigned((value << 1) ^ (value >> 31))
+      return
+    }
     // Doubling could exceed the safe range, so the first byte is written separately.
     const magnitude = value < 0 ? -value - 1 : value
     const first = (magnitude % 64) * 2 + (value < 0 ? 1 : 0)
     this.reserve(1)
-    this.buffer[this.end++] = magnitude < 64 ? first : first | 128
-    if (magnitude >= 64) this.unsigned(Math.floor(magnitude / 64))
+    this.buffer[this.end++] = first | 128
+    this.unsigned(Math.floor(magnitude / 64))
   }
 
   /** Appends raw bytes, without a length. */
