@@ -56,6 +56,8 @@ export class LevelGate {
 
   /** Returns the command in a form that all members can read. @throws UNSUPPORTED_VERSION if there is none */
   admit(proposed: Command): Command {
+    // The hot path. Once the newest level is finalized, each member reads all forms of this command.
+    if (proposed.type === 'produce' && this.has(featureLevel)) return proposed
     const command = this.has(integrityLevel) ? proposed : withoutLeaderEpochs(proposed)
     const needed = levelOf(command)
     if (needed <= baseLevel) return atLevel(command, this.options.sessions())

@@ -4,15 +4,21 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type { Command } from '../state/commands.ts'
+import type { Rejection } from '../state/decisions.ts'
 import type { ProducerIdentity } from '../state/producer-identity.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 
-/** Throws a rejected command as a client error. `decided` means that its sequence number was consumed. */
+/** Throws a rejected command as a client error. */
 export function acceptedOrThrow(decision: ProposalResult): ProposalResult & { ok: true } {
   if (decision.ok) return decision
-  throw new LogloomError(decision.code, decision.message, {
+  throw rejectionError(decision)
+}
+
+/** The client error for a rejected command. `decided` means that its sequence number was consumed. */
+export function rejectionError(decision: Rejection): LogloomError {
+  return new LogloomError(decision.code, decision.message, {
     ...decision.details,
     decided: decision.decided,
   })

@@ -281,20 +281,24 @@ function writeHeader(writer: EntryWriter, command: Command, code: number, flags 
   writer.u32(commandBytes(command) - commandHeaderBytes)
 }
 
+function writeProduce(writer: EntryWriter, command: Produce): LocatedCommand {
+  const code = command.partitions === undefined ? typeCodes.produce : mappedProduceCode
+  const flags =
+    (command.expect === undefined ? 0 : flagPresent) + (command.joins === true ? flagJoins : 0)
+  writeHeader(writer, command, code, flags, produceHeaderBytes + 4)
+  writer.u32(command.topicId)
+  writer.u32(command.partition)
+  writer.u64(command.expect ?? 0)
+  if (command.partitions !== undefined) writer.u32(command.partitions)
+  const batchStarts = [writer.position]
+  writer.bytes(command.batch)
+  return { command, batchStarts }
+}
+
 function writeCommand(writer: EntryWriter, command: Command): LocatedCommand {
+  if (command.type === 'produce') return writeProduce(writer, command)
   const batchStarts: number[] = []
-  if (command.type === 'produce') {
-    const code = command.partitions === undefined ? typeCodes.produce : mappedProduceCode
-    const flags =
-      (command.expect === undefined ? 0 : flagPresent) + (command.joins === true ? flagJoins : 0)
-    writeHeader(writer, command, code, flags, produceHeaderBytes + 4)
-    writer.u32(command.topicId)
-    writer.u32(command.partition)
-    writer.u64(command.expect ?? 0)
-    if (command.partitions !== undefined) writer.u32(command.partitions)
-    batchStarts.push(writer.position)
-    writer.bytes(command.batch)
-  } else if (command.type === 'publish') {
+  if (command.type === 'publish') {
     const flags = command.producer === undefined ? 0 : flagPresent
     writeHeader(writer, command, publishCode(command), flags)
     const prefix = publishPrefix(command)
@@ -405,6 +409,7 @@ function parseCommand(
   return { command, batchStarts: [] }
 }
 
+type Produce = Command & { readonly type: 'produce' }
 type Publish = Command & { readonly type: 'publish' }
 
 function publishCode({ maps, commit, ack }: Publish): number {

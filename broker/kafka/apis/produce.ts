@@ -5,8 +5,8 @@
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
 import { messageBytesMax } from '../../service/produce.ts'
-import { acceptedOrThrow } from '../../service/propose.ts'
-import type { Command } from '../../state/commands.ts'
+import { rejectionError } from '../../service/propose.ts'
+import type { Command, Decision } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topic-policy.ts'
 import type { TopicState } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
@@ -91,18 +91,16 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
   return ctx.large.withoutPermit(collect(ctx, request, results))
 }
 
-async function collect(
+function collect(
   { call }: RequestContext,
-  request: Request,
+  { topics }: Request,
   results: readonly (readonly (PartitionResult | Promise<PartitionResult>)[])[],
 ): Promise<readonly TopicResult[]> {
-  const topics: TopicResult[] = []
-  for (const [i, { name }] of request.topics.entries()) {
+  return allSliced([...topics.entries()], async ([i, { name }]) => {
     const partitions = await allSliced(results[i] ?? [], result => result)
     if (partitions.some(({ errorCode }) => errorCode === 0)) call.decidedAt = performance.now()
-    topics.push({ name, partitions })
-  }
-  return topics
+    return { name, partitions }
+  })
 }
 
 function prepare(
@@ -176,23 +174,40 @@ function validate(
   }
 }
 
-async function append(
+function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {
+  return ctx.context.broker.propose(batch.command).then(
+    decision => decisionResult(ctx, batch, decision),
+    error => appendFailure(ctx, batch, error),
+  )
+}
+
+function decisionResult(
   ctx: RequestContext,
-  { command, logAppendTimeMs, start, topic }: ValidBatch,
-): Promise<PartitionResult> {
-  const { context } = ctx
-  try {
-    const decision = acceptedOrThrow(await context.broker.propose(command))
-    if (decision.duplicate !== true)
-      context.stats.produced(topic, command.header.count, command.batch.length)
-    const baseOffset = decision.offsets?.[0]?.offset ?? 0
-    const { partition: index } = command
-    return { index, errorCode: 0, baseOffset, logAppendTimeMs, logStartOffset: start }
-  } catch (error) {
-    const failure = failureResult(ctx, command.partition, error, start)
-    const isTransactional = command.header.kafka?.transactional === true
-    return isTransactional ? { ...failure, errorCode: codeOf(ctx, failure.errorCode) } : failure
+  batch: ValidBatch,
+  decision: Decision,
+): PartitionResult {
+  if (!decision.ok) return appendFailure(ctx, batch, rejectionError(decision))
+  const { command, logAppendTimeMs, start, topic } = batch
+  if (decision.duplicate !== true)
+    ctx.context.stats.produced(topic, command.header.count, command.batch.length)
+  const baseOffset = decision.offsets?.[0]?.offset ?? 0
+  return {
+    index: command.partition,
+    errorCode: 0,
+    baseOffset,
+    logAppendTimeMs,
+    logStartOffset: start,
   }
+}
+
+function appendFailure(
+  ctx: RequestContext,
+  { command, start }: ValidBatch,
+  error: unknown,
+): PartitionResult {
+  const failure = failureResult(ctx, command.partition, error, start)
+  const isTransactional = command.header.kafka?.transactional === true
+  return isTransactional ? { ...failure, errorCode: codeOf(ctx, failure.errorCode) } : failure
 }
 
 /** The error code for a transactional batch. From version 11, clients understand TRANSACTION_ABORTABLE. */

@@ -307,10 +307,16 @@ function writeTags(
   tags: readonly Field[],
   value: Readonly<Record<string, unknown>>,
 ): void {
-  const present = tags.filter(({ name, optional }) => {
-    const field = value[name]
-    return field !== undefined && field !== optional?.fallback && optional?.isIn(writer.version)
-  })
+  const present: Field[] = []
+  for (const tag of tags) {
+    const field = value[tag.name]
+    if (
+      field !== undefined &&
+      field !== tag.optional?.fallback &&
+      tag.optional?.isIn(writer.version)
+    )
+      present.push(tag)
+  }
   writer.uvarint(present.length)
   for (const { name, type, optional } of present) {
     const content = new KafkaWriter(writer.version, true)
