@@ -22,11 +22,13 @@ export function smallBatchFill(topic: string, partitions: number): Fill {
     const link = await rawLink(url, reply => onReply(reply))
     const send = (index: number): void => link.send(frames[index % frames.length] as Uint8Array)
     try {
-      await new Promise(resolve => {
+      await new Promise((resolve, reject) => {
+        link.lost.catch(reject)
         onReply = resolve
         link.send(clientFrame(helloFrame))
       })
       await new Promise<void>((resolve, reject) => {
+        link.lost.catch(reject)
         let [sent, acked] = [0, 0]
         onReply = reply => {
           try {

@@ -4,21 +4,23 @@
 
 import { randomBytes } from 'node:crypto'
 import { request } from 'node:http'
-import type { Duplex } from 'node:stream'
 
-const binary = 0x82
+const final = 0x80
 const masked = 0x80
 const opcodeBinary = 2
+const opcodePing = 9
+const opcodePong = 10
 
-/** Encodes one binary message, masked as usual so that the server does the same work as for other clients. */
-export function clientFrame(payload: Uint8Array): Uint8Array {
+/** Encodes one message, masked as usual so that the server does the same work as for other clients. */
+export function clientFrame(payload: Uint8Array, opcode = opcodeBinary): Uint8Array {
+  const first = final | opcode
   const { length } = payload
   const header =
     length < 126
-      ? Buffer.from([binary, masked | length])
+      ? Buffer.from([first, masked | length])
       : length < 65_536
-        ? Buffer.from([binary, masked | 126, length >> 8, length & 255])
-        : Buffer.from([binary, masked | 127, 0, 0, 0, 0, ...bigEndian(length)])
+        ? Buffer.from([first, masked | 126, length >> 8, length & 255])
+        : Buffer.from([first, masked | 127, 0, 0, 0, 0, ...bigEndian(length)])
   const mask = randomBytes(4)
   const body = payload.map((byte, i) => byte ^ (mask[i & 3] as number))
   return Buffer.concat([header, mask, body])
@@ -29,6 +31,8 @@ const bigEndian = (n: number): readonly number[] => [24, 16, 8, 0].map(by => (n 
 export interface RawLink {
   /** Sends a frame built by {@link clientFrame}. */
   send(frame: Uint8Array): void
+  /** Rejects if the connection ends before `close`. */
+  readonly lost: Promise<never>
   close(): void
 }
 
@@ -48,26 +52,37 @@ export function rawLink(url: string, onMessage: (payload: Buffer) => void): Prom
       reject(new Error(`${url} responded with ${statusCode} instead of an upgrade`)),
     )
     upgradeRequest.once('upgrade', (_response, socket, head) => {
-      const frames = new FrameReader(onMessage)
+      const frames = new FrameReader((opcode, payload) => {
+        if (opcode === opcodeBinary) onMessage(payload)
+        else if (opcode === opcodePing) socket.write(clientFrame(payload, opcodePong))
+      })
+      let isClosed = false
+      const lost = new Promise<never>((_, fail) => {
+        const onLost = (cause?: Error): void => {
+          if (!isClosed) fail(new Error(`lost the connection to ${url}`, { cause }))
+        }
+        socket.on('error', onLost).on('end', onLost)
+      })
+      const close = (): void => {
+        isClosed = true
+        socket.destroy()
+      }
       frames.push(head)
       socket.on('data', (data: Buffer) => frames.push(data))
-      resolve({ send: frame => void socket.write(frame), close: () => end(socket) })
+      resolve({ send: frame => void socket.write(frame), lost, close })
     })
     upgradeRequest.end()
   })
 }
 
-function end(socket: Duplex): void {
-  socket.on('error', () => {})
-  socket.destroy()
-}
+type OnFrame = (opcode: number, payload: Buffer) => void
 
 class FrameReader {
-  private readonly onMessage: (payload: Buffer) => void
+  private readonly onFrame: OnFrame
   private pending: Buffer = Buffer.alloc(0)
 
-  constructor(onMessage: (payload: Buffer) => void) {
-    this.onMessage = onMessage
+  constructor(onFrame: OnFrame) {
+    this.onFrame = onFrame
   }
 
   push(data: Buffer): void {
@@ -75,8 +90,7 @@ class FrameReader {
     for (let size = this.frameSize(); size <= this.pending.length; size = this.frameSize()) {
       const frame = this.pending.subarray(0, size)
       this.pending = this.pending.subarray(size)
-      if ((frame.readUInt8(0) & 15) === opcodeBinary)
-        this.onMessage(frame.subarray(headerSize(frame)))
+      this.onFrame(frame.readUInt8(0) & 15, frame.subarray(headerSize(frame)))
     }
   }
 
