@@ -83,7 +83,7 @@ const short: Params = {
   changeBatches: 10_000,
   crashBatches: 50_000,
   restarts: 5,
-  baselineSeconds: 5,
+  baselineSeconds: 3,
 }
 
 export const retainedBatches = scenario<Params, Result>({
@@ -103,7 +103,7 @@ export const retainedBatches = scenario<Params, Result>({
     full: { ...short, batches: [2e6, 20e6] },
   },
   seconds: p =>
-    p.batches.reduce((sum, n) => sum + n / 70_000 + p.restarts * 3 + p.baselineSeconds, 0),
+    p.batches.reduce((sum, n) => sum + n / 50_000 + p.restarts * 3 + 2 * p.baselineSeconds, 0),
   run: async (p, context) => {
     const fill = smallBatchFill(topic, p.partitions)
     const rows: Row[] = []

@@ -41,7 +41,7 @@ export const workloads = scenario<WorkloadsParams, WorkloadsResult>({
   seconds: p => {
     const synced = p.workloads.includes('synced') ? 2 * (syncedSeconds * p.scale + 0.5) : 0
     const round = selected(p).reduce((sum, { seconds }) => sum + seconds, synced)
-    return 60 + p.sides.length * (p.rounds + p.warmUps) * round
+    return 120 + p.sides.length * (p.rounds + p.warmUps) * round
   },
   run,
   section: workloadsSection,
