@@ -87,8 +87,9 @@ export async function startKafka(
   const lines = Object.entries(all).map(([key, value]) => `${key}=${value}\n`)
   writeFileSync(file, lines.join(''))
   const options = javaOptions(jars)
-  const id = randomBytes(16).toString('base64url')
-  const format = ['kafka.tools.StorageTool', 'format', '--standalone', '-t', id, '-c', file]
+  // A single argument, because an id that starts with a dash would be taken for an option.
+  const id = `--cluster-id=${randomBytes(16).toString('base64url')}`
+  const format = ['kafka.tools.StorageTool', 'format', '--standalone', id, '-c', file]
   await run([...options, ...format])
   const server = startProgram('java', [
     '-Dlevel=INFO',
