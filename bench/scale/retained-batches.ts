@@ -197,8 +197,7 @@ async function measure(
     afterKill.push(await restart('SIGKILL'))
   }
 
-  step('expiry')
-  const expiry = await expireHalf(broker, quarterLsn, p)
+  const expiry = await expireHalf(broker, quarterLsn, p, step)
   await broker.client.close()
   await broker.server.stop()
   context.remove(data)
@@ -239,7 +238,12 @@ async function checkpoint({ admin, server }: Running, lsn: number): Promise<Chec
 }
 
 /** Halves `retention.bytes`, and then trims the log to `deadLsn` unless the cleaner has already done so. */
-async function expireHalf(broker: Running, deadLsn: number, p: Params): Promise<Expiry> {
+async function expireHalf(
+  broker: Running,
+  deadLsn: number,
+  p: Params,
+  step: (name: string) => void,
+): Promise<Expiry> {
   const { admin, server } = broker
   const { partitions } = await admin.describeTopic(topic)
   const limit = Math.floor(partitions.reduce((sum, { bytes }) => sum + bytes, 0) / p.partitions / 2)
@@ -253,6 +257,7 @@ async function expireHalf(broker: Running, deadLsn: number, p: Params): Promise<
   const before = await latencyDuring(other, baseline)
   let [seconds, expiredBatches] = [0, 0]
   const during = await latencyDuring(other, async () => {
+    step('expiry')
     const startedAt = performance.now()
     await admin.alterTopic(topic, { 'retention.bytes': String(limit) })
     // Describing all partitions would add to the latency, so first wait for the last one.
@@ -263,6 +268,7 @@ async function expireHalf(broker: Running, deadLsn: number, p: Params): Promise<
       await sleep(5 * pollMs)
     seconds = (performance.now() - startedAt) / 1000
     expiredBatches = now.partitions.reduce((sum, { startOffset }) => sum + startOffset, 0)
+    step('trim')
     await admin.trimLog(deadLsn, slow)
   })
   await other.close()
