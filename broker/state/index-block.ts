@@ -3,7 +3,7 @@
 // varint relative to the previous entry:
 //
 //   0xff, then per entry:
-//   count and flags   [hole before it]   [span − count]   Δ lsn   [Δ effect LSN]   start   Δ length   Δ time   Δ max time
+//   count and flags  [hole before it]  [span − count]  Δ lsn  [Δ effect LSN]  start  Δ length  Δ time  Δ max time
 //
 // Below that level, a row is a single entry of fixed size. A store can have both kinds.
 

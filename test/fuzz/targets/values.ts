@@ -149,7 +149,8 @@ const readers: readonly ((body: Message) => unknown)[] = [
   body => native.stringField(body, 'store'),
   body => native.listField(body, 'entries').map(native.parseEntry),
   body => checkItems(native.parseItems(native.listField(body, 'items'), 0, 50)),
-  body => native.parseSlices(native.listField(body, 'slices')),
+  body =>
+    native.parseSlices(native.listField(body, 'slices'), [{ position: 0, start: 0, length: 1 }]),
 ]
 
 export const peers: Target = {
