@@ -4,7 +4,9 @@
 import type { Chain } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import { upperBound } from '../../loglets/upper-bound.ts'
+import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { isIntactKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
 import { checkStored, verifyStored } from '../batches/stored-batch.ts'
 import type { IndexEntry } from '../state/topics.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
@@ -63,7 +65,7 @@ export async function readBatches(
   entries: readonly Location[],
   { willBeStored = false }: { readonly willBeStored?: boolean } = {},
 ): Promise<readonly FoundBatch[]> {
-  const slices = entries.map(e => ({ lsn: e.lsn as Lsn, start: e.start, length: e.length }))
+  const slices = entries as readonly LsnSlice[]
   const results = await readWithRefresh(log, () => log.readSlices(slices))
   /** The indexes of the batches that failed their CRC, by LSN. */
   const corrupt = new Map<Lsn, number[]>()
@@ -99,7 +101,8 @@ export async function readBatches(
 function verified(batch: Uint8Array, { start }: Location, willBeStored: boolean): FoundBatch {
   try {
     if (willBeStored) checkStored(batch, { bytesMax: Number.MAX_SAFE_INTEGER })
-    else verifyStored(batch)
+    // The header was validated before the batch was stored, so a correct CRC suffices.
+    else if (!isIntactKafkaBatch(batch)) verifyStored(batch)
     return batch
   } catch (error) {
     return { trimmed: false, detail: `batch at byte ${start}: ${(error as Error).message}` }

@@ -59,8 +59,11 @@ export interface PlanSources {
   readonly cache: TailCache
 }
 
-/** Bounds the memory of a plan, however small its batches are. */
-const batchesMax = 16_384
+/**
+ * The batches in a plan: enough to amortize the cost of each partition, but no more, because the objects of a large
+ * plan survive minor GCs and are copied by them.
+ */
+const planBatches = { perPartition: 16, min: 2048, max: 16_384 }
 /** How many partitions get a batch out of log order. Each may cost a scattered read. */
 const leadingPartitions = 16
 const pageEntriesMax = 512
@@ -72,8 +75,10 @@ export function* planReads(
   wanted: readonly WantedRead[],
   { isCachedOnly, maxBytes, uncommitted }: PlanOptions,
 ): Steps<ReadPlan> {
+  const { max, min, perPartition } = planBatches
+  const batchesMax = Math.min(max, Math.max(min, perPartition * wanted.length))
   // Somewhat more than an equal share, so that most partitions need one index lookup.
-  const share = 1.5 / wanted.length
+  const share = 1.25 / wanted.length
   const page = { entries: batchesMax * share, bytes: maxBytes * share }
   const scans = wanted.map(read => new IndexScan(sources, read, uncommitted, page))
   const uncached: PlannedBatch[] = []

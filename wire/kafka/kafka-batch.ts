@@ -11,7 +11,6 @@ import type { BatchHeader } from '../batches/batch.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { crc32 } from '../bytes/crc32.ts'
 import { getU64 } from '../bytes/u64.ts'
-import { viewOf } from '../bytes/view.ts'
 
 /** Indexed by Kafka's codec id. */
 export const kafkaCodecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -109,10 +108,24 @@ export function readKafkaHeader(stored: Uint8Array): StoredHeader {
 
 /** Checks the header and the CRC-32, which also covers the batch's own CRC-32C. @throws BATCH_CORRUPT */
 export function verifyKafkaBatch(stored: Uint8Array): StoredHeader {
-  const covered = stored.subarray(wrapperBytes)
-  if (covered.length > 0 && viewOf(stored).getUint32(4) !== crc32(covered))
+  if (stored.length > wrapperBytes && !matchesCrc(stored))
     corrupt('CRC-32 mismatch in a Kafka batch')
   return readKafkaHeader(stored)
+}
+
+/** Whether the bytes are a stored Kafka batch with a correct CRC. Does not parse the header. */
+export function isIntactKafkaBatch(stored: Uint8Array): boolean {
+  const hasHeader = isKafkaBatch(stored) && stored.length >= wrapperBytes + kafkaHeaderBytes
+  return hasHeader && matchesCrc(stored)
+}
+
+/** Runs for each batch that is read from the log, so it allocates no DataView. */
+function matchesCrc(stored: Uint8Array): boolean {
+  const { buffer, byteOffset, length } = stored
+  const covered = new Uint8Array(buffer, byteOffset + wrapperBytes, length - wrapperBytes)
+  let expected = 0
+  for (let i = 4; i < wrapperBytes; i++) expected = (expected << 8) | (stored[i] as number)
+  return expected === (crc32(covered) | 0)
 }
 
 /** The records of a Kafka batch, still compressed. */

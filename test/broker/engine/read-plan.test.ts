@@ -72,7 +72,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
 })
 
 it('a plan has a bounded number of batches, which are the oldest', () => {
-  const batches = Array.from({ length: 17_000 }, (_, i) => [i % partitionCount, 70] as const)
+  const batches = Array.from({ length: 3000 }, (_, i) => [i % partitionCount, 70] as const)
   const { uncached } = logOf(batches, Infinity)([], 4 << 20, 1 << 20)
-  expect([uncached.length, uncached.at(-1)?.lsn]).toEqual([16_384, 16_383])
+  expect([uncached.length, uncached.at(-1)?.lsn]).toEqual([2048, 2047])
 })
