@@ -1,6 +1,6 @@
 // Plans of random logs: within their limits, and without skipping or repeating a batch.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { planReads, type ReadPlan, sizeOf } from '../../../broker/engine/read-plan.ts'
 import { TailCache } from '../../../broker/engine/tail-cache.ts'
