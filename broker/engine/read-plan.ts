@@ -96,11 +96,8 @@ export function* planReads(
   }
 
   const heap: IndexScan[] = []
-  for (
-    let i = 0;
-    i < scans.length && (count === 0 || (bytes < maxBytes && count < batchesMax));
-    i++
-  ) {
+  for (let i = 0; i < scans.length; i++) {
+    if (count > 0 && (bytes >= maxBytes || count >= batchesMax)) break
     const scan = scans[i] as IndexScan
     for (scan.advance(); scan.head !== undefined; ) {
       const { head } = scan

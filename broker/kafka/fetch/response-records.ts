@@ -90,9 +90,9 @@ export class ResponseRecords {
     if (count === batches.length) gapEnd = read.next
     const topic = broker.topicById(state.topicId)
     // Filler batches advance the consumer's position past a trailing gap.
-    while (topic !== undefined && next < gapEnd) {
+    while (next < gapEnd) {
       const span = Math.min(kafkaSpanMax, gapEnd - next)
-      if (!this.write(fillerBatch(span, topic.createdAt), 0, next, limit, false)) break
+      if (!this.write(fillerBatch(span, topic?.createdAt ?? 0), 0, next, limit, false)) break
       next += span
     }
     this.endChunk()

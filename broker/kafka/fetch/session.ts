@@ -98,7 +98,9 @@ export class FetchSession {
     const readable: ReadablePartition[] = []
     let resolver: TopicResolver | undefined
     let hasErrors = false
-    for (const partition of [...this.changed]) {
+    // Listeners add to the set in the meantime, which could keep this loop running.
+    const changed = [...this.changed]
+    for (const partition of changed) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
       partition.error = undefined
