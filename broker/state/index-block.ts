@@ -18,7 +18,7 @@ export type IndexRow = readonly [base: number, value: Uint8Array]
 /** A single entry starts with the top byte of a safe integer, which is 0. */
 const blockMarker = Uint8Array.of(0xff)
 /** Four blocks with their keys fill an LMDB page of 4 KiB. */
-const blockBytesMax = 992
+const blockBytesMax = 984
 const singleEntryBytes = 52
 
 const flags = { hasHole: 1, isSparse: 2, isMoved: 4 } as const

@@ -69,7 +69,7 @@ async function dumpPartition(
   const at = asOf === undefined ? {} : { asOf }
   let from: unknown = 'beginning'
   for (;;) {
-    const fields = { topic, partition, from, maxBytes: 4 << 20, maxWaitMs: 0, ...at }
+    const fields = { topic, partition, from, maxBytes: 4 << 20, maxWaitMs: 0, stored: false, ...at }
     const reply = await connection.call('fetch', fields)
     for (const item of reply['items'] as Frame[]) items.push(itemOf(item))
     const { end, next, start } = reply as { end: number; next: number; start: number }

@@ -14,7 +14,7 @@ import { packCall, packError, packReply, readError } from '../../../broker/clust
 import { peerGuardLimits } from '../../../broker/cluster/rpc/peer-limits.ts'
 import { loadPeers } from '../../../broker/cluster/rpc/peer-list.ts'
 import { decodeChain, encodeChain, extend, firstChain, modify } from '../../../loglets/chain.ts'
-import { lsn } from '../../../loglets/contract.ts'
+import { lsn, type Position } from '../../../loglets/contract.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import {
   ballotMessage,
@@ -150,7 +150,9 @@ const readers: readonly ((body: Message) => unknown)[] = [
   body => native.listField(body, 'entries').map(native.parseEntry),
   body => checkItems(native.parseItems(native.listField(body, 'items'), 0, 50)),
   body =>
-    native.parseSlices(native.listField(body, 'slices'), [{ position: 0, start: 0, length: 1 }]),
+    native.parseSlices(native.listField(body, 'slices'), [
+      { position: 0 as Position, start: 0, length: 1 },
+    ]),
 ]
 
 export const peers: Target = {
