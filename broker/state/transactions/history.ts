@@ -6,8 +6,8 @@
 //             first                    end     A aborts here: all its batches in [first, end) are aborted
 
 import { putU64, readU64 } from '../../../wire/bytes/u64.ts'
-import type { Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
+import type { PendingCommit } from '../steps.ts'
+import type { StateStore } from '../store.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import type { PartitionState } from '../topics.ts'
 import { type PartitionRow, PartitionRows } from './partition-rows.ts'
@@ -157,15 +157,8 @@ export class TransactionHistory {
     this.ends.deletePartition(partition)
   }
 
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
-    const abortedDone = yield* this.aborted.takeChanges(ops)
-    const advancesDone = yield* this.advances.takeChanges(ops)
-    const endsDone = yield* this.ends.takeChanges(ops)
-    return () => {
-      endsDone()
-      abortedDone()
-      advancesDone()
-    }
+  takeChanges(): readonly PendingCommit[] {
+    return [this.aborted.takeChanges(), this.advances.takeChanges(), this.ends.takeChanges()]
   }
 }
 

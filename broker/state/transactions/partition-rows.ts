@@ -1,12 +1,12 @@
 // Per-partition rows ordered by offset or LSN, appended at the end and trimmed from the front. Only unstored rows are
-// in memory.
+// in memory. Trimmed rows stay in the store until the next commit, and readers skip them.
 //
-//   offsets   |-- rows in the store --|-- recent --|
+//   offsets   |-- trimmed --|-- rows in the store --|-- recent --|
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
-import { rowsPerStep, type Steps } from '../steps.ts'
+import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
 import type { StateStore, StoreOp } from '../store.ts'
 import type { PartitionState } from '../topics.ts'
 
@@ -28,7 +28,10 @@ export class PartitionRows<T extends PartitionRow> {
   private readonly store: StateStore
   private readonly codec: RowCodec<T>
   private readonly recent = new Map<PartitionState, T[]>()
-  private deletions: StoreOp[] = []
+  /** Per partition, the next commit deletes the stored rows below this offset. */
+  private trims = new Map<PartitionState, number>()
+  /** The same for the commit in progress. */
+  private committingTrims = new Map<PartitionState, number>()
 
   constructor(store: StateStore, codec: RowCodec<T>) {
     this.store = store
@@ -57,7 +60,7 @@ export class PartitionRows<T extends PartitionRow> {
   *from(partition: PartitionState, at: number): Generator<T> {
     const recent = this.recent.get(partition) ?? []
     const stop = recent[0]?.at ?? Number.MAX_SAFE_INTEGER
-    for (let low = at; low < stop; ) {
+    for (let low = Math.max(at, this.storedFrom(partition)); low < stop; ) {
       const page = this.store.range({
         low: this.key(partition, low),
         high: this.key(partition, stop - 1),
@@ -78,9 +81,10 @@ export class PartitionRows<T extends PartitionRow> {
     const recent = this.recent.get(partition) ?? []
     for (let i = firstAt(recent, at) - 1; i >= 0; i--) yield recent[i] as T
     let high = Math.min(at, recent[0]?.at ?? Number.MAX_SAFE_INTEGER) - 1
-    while (high >= 0) {
+    const low = this.storedFrom(partition)
+    while (high >= low) {
       const page = this.store.range({
-        low: this.key(partition, 0),
+        low: this.key(partition, low),
         high: this.key(partition, high),
         reverse: true,
         limit: pageSize,
@@ -96,39 +100,61 @@ export class PartitionRows<T extends PartitionRow> {
 
   /** Removes the rows before `at`. */
   trim(partition: PartitionState, at: number): void {
-    if (at <= 0) return
-    const rows = this.recent.get(partition)
-    if (rows !== undefined) this.keep(partition, row => row.at >= at)
-    this.deletions.push({
-      type: 'deleteRange',
-      low: this.key(partition, 0),
-      high: this.key(partition, at - 1),
-    })
+    if (at > (this.trims.get(partition) ?? 0)) this.trims.set(partition, at)
+    this.dropRecent(partition, rows => firstAt(rows, at))
   }
 
   deletePartition(partition: PartitionState): void {
     this.trim(partition, Number.MAX_SAFE_INTEGER)
   }
 
-  /** Adds the pending changes to `ops`. Returns a function to call once they are stored. */
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
-    for (const deletion of this.deletions) ops.push(deletion)
-    this.deletions = []
-    const stored = new Set<T>()
-    for (const [partition, rows] of this.recent)
-      for (const row of rows) {
-        ops.push({ type: 'put', key: this.key(partition, row.at), value: this.codec.encode(row) })
-        stored.add(row)
-        if (ops.length % rowsPerStep === 0) yield
-      }
-    return () => {
-      if (stored.size === 0) return
-      for (const partition of this.recent.keys()) this.keep(partition, row => !stored.has(row))
+  takeChanges(): PendingCommit {
+    const { trims } = this
+    const taken = new Map([...this.recent].map(([partition, rows]) => [partition, rows.slice()]))
+    this.committingTrims = trims
+    this.trims = new Map()
+    return {
+      encode: ops => this.encode(trims, taken, ops),
+      done: () => {
+        trims.clear()
+        for (const [partition, stored] of taken) {
+          const last = stored.at(-1) as T
+          this.dropRecent(partition, rows => {
+            const i = firstAt(rows, last.at)
+            // The last row may have been replaced meanwhile.
+            return rows[i] === last ? i + 1 : i
+          })
+        }
+      },
     }
   }
 
-  private keep(partition: PartitionState, isKept: (row: T) => boolean): void {
-    const kept = (this.recent.get(partition) ?? []).filter(isKept)
+  private *encode(
+    trims: ReadonlyMap<PartitionState, number>,
+    taken: ReadonlyMap<PartitionState, readonly T[]>,
+    ops: StoreOp[],
+  ): Steps {
+    for (const [partition, at] of trims) {
+      const [low, high] = [this.key(partition, 0), this.key(partition, at - 1)]
+      if (ops.push({ type: 'deleteRange', low, high }) % rowsPerStep === 0) yield
+    }
+    for (const [partition, rows] of taken)
+      for (const row of rows) {
+        ops.push({ type: 'put', key: this.key(partition, row.at), value: this.codec.encode(row) })
+        if (ops.length % rowsPerStep === 0) yield
+      }
+  }
+
+  /** The stored rows below this offset are trimmed. */
+  private storedFrom(partition: PartitionState): number {
+    return Math.max(this.trims.get(partition) ?? 0, this.committingTrims.get(partition) ?? 0)
+  }
+
+  /** Drops the first `count` recent rows. */
+  private dropRecent(partition: PartitionState, count: (rows: readonly T[]) => number): void {
+    const rows = this.recent.get(partition)
+    if (rows === undefined) return
+    const kept = rows.slice(count(rows))
     if (kept.length === 0) this.recent.delete(partition)
     else this.recent.set(partition, kept)
   }

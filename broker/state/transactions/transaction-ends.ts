@@ -10,8 +10,8 @@
 
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
-import type { Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
+import type { PendingCommit } from '../steps.ts'
+import type { StateStore } from '../store.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import type { PartitionState } from '../topics.ts'
 import { type PartitionRow, PartitionRows } from './partition-rows.ts'
@@ -102,8 +102,6 @@ export class TransactionEnds {
   compacted(partition: PartitionState, lsn: number): void {
     let seen = 0
     for (const { at } of this.rows.before(partition, lsn)) {
-      // Dropped rows stay in the store until the next commit.
-      if (at < partition.historyFrom) return
       if (++seen <= compactedTransactionsMax) continue
       this.dropBefore(partition, at + 1)
       return
@@ -114,8 +112,8 @@ export class TransactionEnds {
     this.rows.deletePartition(partition)
   }
 
-  takeChanges(ops: StoreOp[]): Steps<() => void> {
-    return this.rows.takeChanges(ops)
+  takeChanges(): PendingCommit {
+    return this.rows.takeChanges()
   }
 
   private dropBefore(partition: PartitionState, lsn: number): void {

@@ -18,7 +18,7 @@ import type { ProducerMachine } from '../producer-machine.ts'
 import type { Producer } from '../producers.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import type { StateParts } from '../state-parts.ts'
-import type { Steps } from '../steps.ts'
+import type { PendingCommit, Steps } from '../steps.ts'
 import type { StateStore, StoreOp } from '../store.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../topics.ts'
 import type { TransactionalProducer, TransactionCommand } from './commands.ts'
@@ -151,9 +151,10 @@ export class TransactionMachine {
     this.history.load()
   }
 
-  *takeChanges(ops: StoreOp[]): Steps<() => void> {
+  /** Adds the changed transactions to `ops`. Returns the changes of their history. */
+  *takeChanges(ops: StoreOp[]): Steps<readonly PendingCommit[]> {
     yield* this.registry.takeChanges(ops)
-    return yield* this.history.takeChanges(ops)
+    return this.history.takeChanges()
   }
 
   private init(command: Of<'initTransactions'>, context: ApplyContext): Decision {

@@ -88,8 +88,8 @@ class World {
       await compaction.run(topic, partition, signal)
   }
 
-  clean(): Promise<void> {
-    return new AbortedBatches(this.options).run(signal)
+  clean(isJobLeader = (): boolean => true): Promise<void> {
+    return new AbortedBatches({ ...this.options, isJobLeader }).run(signal)
   }
 
   /** Returns values and gap kinds, preceded by `incomplete` if compaction has passed the position. */
@@ -164,6 +164,18 @@ describe('batches of aborted transactions', () => {
     expect([...history.withAborted()]).toEqual([])
     expect(history.oldestAborted(fed.partition(topicId))).toBeUndefined()
     expect((await fed.rebuilt()).digest()).toBe(fed.machine.digest())
+  })
+
+  it('are removed with two commands per abort, without waiting for a state commit', async () => {
+    const world = new World()
+    const { fed, topicId } = world
+    for (let i = 0; i < 3; i++) world.write(['never'], false)
+    await fed.commit()
+    fed.stamp += abortedRetentionMs + 1
+    const { applied } = fed.machine
+    await world.clean(() => fed.machine.applied < applied + 100)
+    expect(fed.machine.applied - applied).toBe(6)
+    expect(fed.index(topicId)).toEqual([])
   })
 })
 
