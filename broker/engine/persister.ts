@@ -289,7 +289,10 @@ export class Persister {
   private async commitOnce(prepare: () => Promise<Changes>): Promise<void> {
     if (this.fatalError !== undefined) throw this.fatalError
     // Changes that failed on a full disk are retried before newer ones.
-    this.uncommitted ??= await prepare()
+    this.uncommitted ??= await prepare().catch((error: unknown) => {
+      // The changes have left the state machine, so a later commit would skip them.
+      throw this.fail(error as Error)
+    })
     const changes = this.uncommitted
     // Yield first, so that entries that waited for the encoding can be applied.
     if (changes.ops.length > opsPerSlice) await new Promise<void>(next => this.options.defer(next))
@@ -298,17 +301,19 @@ export class Persister {
       await this.options.store.commit(changes.ops)
     } catch (error) {
       this.failed = true
-      if (isDiskFull(error)) throw error
-      this.fatalError = new Error(
-        `the state store can no longer be written: ${(error as Error).message}`,
-        { cause: error },
-      )
-      this.options.onFatal(this.fatalError)
-      throw this.fatalError
+      throw isDiskFull(error) ? error : this.fail(error as Error)
     }
     this.uncommitted = undefined
     this.failed = false
     changes.done()
+  }
+
+  private fail(cause: Error): Error {
+    const message = `the state store can no longer be written: ${cause.message}`
+    this.failed = true
+    this.fatalError = new Error(message, { cause })
+    this.options.onFatal(this.fatalError)
+    return this.fatalError
   }
 }
 

@@ -70,7 +70,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'file,sync: the stored state includes entries that a power loss drops',
     file: 'broker/engine/persister.ts',
-    find: `await this.options.syncLog?.()`,
+    find: `await changes.before?.()`,
     replace: ``,
     scenario: 'interval',
   },

@@ -1,6 +1,6 @@
 // When the state is committed: early under load, rarely when idle, and with a delay after a failure.
 
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { Persister, type PersisterOptions } from '../../../broker/engine/persister.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { encodeEntry } from '../../../broker/state/entry.ts'
@@ -262,5 +262,19 @@ describe('the state', () => {
     await clock.pass(3 * intervalMs)
     await expect(persister.flush()).rejects.toThrow('EIO')
     expect([store.commits, persister.stalled]).toEqual([1, true])
+  })
+
+  it('is never committed again after changes could not be encoded', async () => {
+    const { store, clock, produce, errors, failures, persister } = setUp(compactStateLevel)
+    await clock.pass(50)
+    const { persisted } = persister
+    vi.spyOn(store, 'range').mockImplementationOnce(() => {
+      throw new Error('MDB_CORRUPTED')
+    })
+    produce(1)
+    await clock.pass(3 * intervalMs)
+    expect(new StateMachine(store).applied).toBe(persisted)
+    expect(failures.map(String)).toEqual([expect.stringContaining('MDB_CORRUPTED')])
+    expect(errors).toEqual([])
   })
 })
