@@ -4,7 +4,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import type { JobReporter } from '../host/background-jobs.ts'
-import { compactStateLevel, integrityLevel } from '../state/feature-level.ts'
+import { integrityLevel } from '../state/feature-level.ts'
 import { type RetentionDefaults, retained } from '../state/retained-batches.ts'
 import type { JobContext } from './job-context.ts'
 
@@ -19,7 +19,7 @@ export interface RetentionOptions extends JobContext {
 
 /** Batches deleted per command, so that applying it blocks the event loop for only a few milliseconds. */
 export const retainBatchesMax = 4000
-/** The same below `compactStateLevel`, where each batch takes a store read. */
+/** The same until the index is migrated to blocks, since each batch then takes a store read. */
 export const retainSinglesMax = 500
 /** A command's fixed cost per partition, as a fraction of its limit. */
 const partitionCost = 1 / 100
@@ -78,7 +78,7 @@ export class Retention {
     const time = now()
     const slicer = new TimeSlicer(clock, scanLimits)
     let due: (readonly [topicId: number, partition: number])[] = []
-    const batchesMax = machine.level >= compactStateLevel ? retainBatchesMax : retainSinglesMax
+    const batchesMax = topics.isIndexMigrated ? retainBatchesMax : retainSinglesMax
     let budget = batchesMax
     for (const topic of topics.byName.values())
       for (const partition of topic.partitions)

@@ -8,7 +8,7 @@ import { replaceRows } from './index-commit.ts'
 import { baseOfKey, migrationKey, partitionOfKey, prefixRange } from './keys.ts'
 import { isWindow, LocationWindow } from './location-window.ts'
 import type { Steps } from './steps.ts'
-import type { StateStore, StoreOp, StorePair } from './store.ts'
+import { keyAfter, type StateStore, type StoreOp, type StorePair } from './store.ts'
 
 /** Fits in one store transaction. */
 const rowsPerCommit = 3500
@@ -39,7 +39,7 @@ export function* migrateIndex(store: StateStore): Steps<StoreOp[]> {
       rows.push(...page)
       budget -= page.length
       const last = page[rowsPerRead - 1]
-      next = last === undefined ? after : Uint8Array.of(...last[0], 0)
+      next = last === undefined ? after : keyAfter(last[0])
       yield
     }
     yield* convert(rows, ops)

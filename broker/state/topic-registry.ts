@@ -4,6 +4,7 @@
 import { BatchIndex, endingAfter } from './batch-index.ts'
 import { BatchLocations } from './batch-locations.ts'
 import { IndexCommit } from './index-commit.ts'
+import { isIndexMigrated } from './index-migration.ts'
 import { partitionKey, prefixRange, topicKey, topicRanges } from './keys.ts'
 import type { PendingCommit, Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
@@ -89,6 +90,11 @@ export class TopicRegistry {
     for (const entry of this.entriesFrom(partition, start)) records += entry.count
     this.dirtyPartitions.add(partition)
     return records
+  }
+
+  /** Whether the stored index consists only of blocks. */
+  get isIndexMigrated(): boolean {
+    return isIndexMigrated(this.store)
   }
 
   partition(topicId: number, partition: number): PartitionState | undefined {

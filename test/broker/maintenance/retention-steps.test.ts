@@ -8,7 +8,9 @@ import {
 } from '../../../broker/maintenance/retention.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { compactStateLevel } from '../../../broker/state/feature-level.ts'
+import { migrateIndex } from '../../../broker/state/index-migration.ts'
 import { retainedBatchesMax } from '../../../broker/state/retained-batches.ts'
+import { runSteps } from '../../../broker/state/steps.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { ManualMachine } from '../engine/manual-machine.ts'
@@ -20,9 +22,11 @@ const header = readBatchHeader(batch)
 async function dropsOf(
   partitions: number,
   batches: number,
-  isFinalized: boolean,
+  stage: 'unfinalized' | 'migrating' | 'migrated',
 ): Promise<readonly number[]> {
   const log = new ManualMachine()
+  const isFinalized = stage !== 'unfinalized'
+  if (stage === 'migrated') await log.store.commit(runSteps(migrateIndex(log.store)))
   if (isFinalized) log.propose({ type: 'finalizeLevel', level: compactStateLevel })
   log.propose({ type: 'createTopic', topic: 't', partitions, config: {}, ifNotExists: false })
   for (let partition = 0; partition < partitions; partition++)
@@ -64,13 +68,18 @@ it.each([
 ])(
   'drops at most its limit with one command, of %i partitions with %i batches',
   async (...sizes) => {
-    const drops = await dropsOf(...sizes, true)
+    const drops = await dropsOf(...sizes, 'migrated')
     expect(Math.max(...drops)).toBeLessThanOrEqual(retainBatchesMax)
     expect(drops.length).toBeLessThan(40)
   },
 )
 
+it('drops fewer batches per command until the index is migrated', async () => {
+  expect(await dropsOf(1, 600, 'migrating')).toEqual([retainSinglesMax, 100])
+  expect(await dropsOf(1, 600, 'migrated')).toEqual([600])
+})
+
 it('lists few partitions per command while older brokers apply it', async () => {
-  expect(Math.max(...(await dropsOf(40, 300, false)))).toBeLessThan(retainSinglesMax + 300)
-  expect(await dropsOf(1, 12_000, false)).toEqual([retainedBatchesMax, 2000])
+  expect(Math.max(...(await dropsOf(40, 300, 'unfinalized')))).toBeLessThan(retainSinglesMax + 300)
+  expect(await dropsOf(1, 12_000, 'unfinalized')).toEqual([retainedBatchesMax, 2000])
 })
