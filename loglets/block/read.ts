@@ -165,8 +165,8 @@ async function readPartSlices(
       const from = offsetOf(slice)
       return range.copy(from, from + slice.length, target)
     })
-  if (slices.length === 1)
-    return [{ gap: (await gapAt(context, first.position, opened.block)).gap }]
+  const gap = await gapAt(context, first.position, opened.block)
+  if (gap.gap === 'trimmed' || slices.length === 1) return withGap(context, slices, gap)
   // The object may only be truncated. Bisect, to return the slices before that point.
   const head = await readPartSlices(context, opened, slices.slice(0, slices.length >>> 1))
   const rest = slices.slice(head.length)

@@ -182,6 +182,30 @@ it('returns the slices before the end of a truncated block', async () => {
   expect(results.slice(7)).toEqual(slices.slice(7).map(() => ({ gap: 'lost' })))
 })
 
+it('needs few requests for the slices of a block that is trimmed during the read', async () => {
+  const first = await create()
+  await first.append([new Uint8Array(2 << 20)])
+  await first.append([Uint8Array.of(1)])
+  const second = await open()
+  // Caches the entry table, but not the second part.
+  await second.readSlices([{ position: position(0), start: 0, length: 1 }])
+  const get = store.get.bind(store)
+  store.get = async (key, range) => {
+    store.get = get
+    await first.prefixTrim(position(1))
+    await until(() => !store.objects.has(key))
+    store.requests = []
+    return get(key, range)
+  }
+  const slices = Array.from({ length: 1000 }, (_, i) => ({
+    position: position(0),
+    start: (1 << 20) + i * 300,
+    length: 280,
+  }))
+  expect(await second.readSlices(slices)).toEqual(slices.map(() => ({ gap: 'trimmed' })))
+  expect(store.requests.length).toBeLessThan(10)
+})
+
 it('deletes trimmed blocks, and resumes a deletion that another process started', async () => {
   const first = await create()
   for (let n = 0; n < 20; n++) await first.append([Uint8Array.of(n, 1)])
