@@ -84,6 +84,8 @@ export class ReadWorker {
         if (this.pending.length === 0) worker.unref()
       })
       worker.on('error', error => this.fail(error))
+      // An embedding application can terminate the thread, which is not an error.
+      worker.on('exit', code => this.fail(`it exited with code ${code}`))
       this.worker = worker
     } catch (error) {
       this.fail(error)
@@ -92,6 +94,7 @@ export class ReadWorker {
   }
 
   private fail(error: unknown): void {
+    if (this.hasFailed) return
     process.emitWarning(
       `the read worker failed, so scattered reads will use more CPU: ${String(error)}`,
     )

@@ -1,8 +1,10 @@
 // Scattered reads on the real disk, where many ranges go to a worker thread, and on a file that has only `read`.
 
+import { once } from 'node:events'
 import { mkdtemp, open, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import type { Worker } from 'node:worker_threads'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { nodeDisk } from '../../../loglets/ports/node-disk.ts'
 import type { DiskFile, FileRange } from '../../../loglets/ports/ports.ts'
@@ -59,4 +61,19 @@ it('reads in the worker, which leaves the ranges from a failed read on to the ca
   await handle.close()
   expect(read?.count).toBe(1)
   expect(Buffer.from(read?.buffer as ArrayBuffer, 0, 10)).toEqual(content.subarray(5, 15))
+})
+
+it('leaves all reads to the caller, with a warning, once the worker is terminated', async () => {
+  const handle = await open(join(dir, 'data'))
+  const worker = new ReadWorker()
+  const read = () => worker.read(handle.fd, [{ at: 0, length: 1 }], 1)
+  const started = once(process, 'worker')
+  expect((await read())?.count).toBe(1)
+  const [thread] = (await started) as [Worker]
+  const warned = once(process, 'warning')
+  const exited = thread.terminate()
+  await Promise.all([read(), exited])
+  expect(await read()).toBeUndefined()
+  expect(await warned).toMatchObject([{ message: expect.stringContaining('read worker') }])
+  await handle.close()
 })
