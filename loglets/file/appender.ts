@@ -148,14 +148,16 @@ export class Appender {
   }
 
   /**
-   * Drops the reference to the file handle; call it before closing the file. Returns false while work is in progress. A
-   * later repair reopens the file.
+   * Drops the references to the file handle and the index; call it before closing the file. Returns false while work is
+   * in progress. A later repair reopens the file.
    */
   releaseFile(): boolean {
     const isBusy =
       this.writing !== undefined || this.syncing !== undefined || this.idleLoop !== undefined
     if (!this.durable.sealed || isBusy || this.queue.length > 0) return false
     this.file = undefined
+    // A sealed file never gets an index record, and readers search for entries that their index lacks.
+    this.index = new SparseIndex()
     return true
   }
 

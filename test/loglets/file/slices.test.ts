@@ -1,5 +1,7 @@
 // What `readSlices` costs on the file loglet, in reads and bytes, and what it returns from a damaged file.
 
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { describe, expect, it } from 'vitest'
 import { type Loglet, position, type Slice } from '../../../loglets/contract.ts'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
@@ -8,6 +10,7 @@ import { OpenFiles } from '../../../loglets/file/open-files.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import type { Disk, DiskFile } from '../../../loglets/ports/ports.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
+import { until } from '../../until.ts'
 
 const id = '000001-abcdef'
 const firstFile = `loglets/${id}/${'0'.repeat(16)}.log`
@@ -128,4 +131,40 @@ it('counts the entry tables of files that were only written', async () => {
   await using file = await setUp(10, 3000, false, new OpenFiles(256, 4000))
   for (let n = 11; n < 45; n++) await file.append(n)
   expect((await file.read([slice(5, 2000)])).reads).toBeGreaterThan(1)
+})
+
+it('frees the entry table of a sealed loglet when its file is closed', async () => {
+  setFlagsFromString('--expose-gc')
+  const collect = runInNewContext('gc') as () => void
+  const bufferBytes = (): number => {
+    // Buffers are freed in the background; the second collection waits for that.
+    collect()
+    collect()
+    return process.memoryUsage().arrayBuffers
+  }
+  const disk = new SimDisk()
+  await disk.mkdir('loglets')
+  const openFiles = new OpenFiles(1)
+  const provider = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, openFiles })
+  const params = { kind: 'file', options: {} }
+  const create = (id: string) => provider.create(id, params)
+  const [first, second] = [await create(id), await create('000002-abcdef')]
+  // Each entry takes a page of the table, 3 MB in total.
+  await Promise.all(
+    range(1000).flatMap(n => [
+      first.append([Uint8Array.of(7)]),
+      first.skipTo(position(256 * (n + 1))),
+    ]),
+  )
+  await first.close()
+  const reopened = await provider.open(id, params)
+  await reopened.seal()
+  const before = bufferBytes()
+  await second.seal()
+  await until(async () => {
+    await second.releaseIfSealed()
+    return before - bufferBytes() > 2_500_000
+  })
+  expect(await reopened.readSlices([slice(2560, 0, 1)])).toEqual([Uint8Array.of(7)])
+  await Promise.all([reopened.close(), second.close()])
 })
