@@ -1,7 +1,13 @@
 // Format-independent access to stored batches, which are either native (protocol.md 4.1) or Kafka batches
 // (wire/kafka). Code that stores, relocates, compacts or reads batches uses this module.
 
-import { checkBatch, readBatchHeader, verifyBatch, walkBatch } from '../../wire/batches/batch.ts'
+import {
+  batchMagic,
+  checkBatch,
+  readBatchHeader,
+  verifyBatch,
+  walkBatch,
+} from '../../wire/batches/batch.ts'
 import type { RecordWalk } from '../../wire/batches/body-scan.ts'
 import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
 import { getU64, putU32 } from '../../wire/bytes/u64.ts'
@@ -67,9 +73,10 @@ export const storedHeaderBytes = wrapperBytes + kafkaHeaderBytes
 
 /**
  * An upper bound for the timestamps in a batch, from its first `storedHeaderBytes`. Infinity if the producer left the
- * field unset, as old versions of Sarama do.
+ * field unset, as old versions of Sarama do, or if the bytes are not a batch header, such as those of a zeroed sector.
  */
 export function timestampBound(head: Uint8Array): number {
+  if (head[0] !== batchMagic) return Number.POSITIVE_INFINITY
   if (!isKafkaBatch(head)) return getU64(viewOf(head), nativeMaxTimestampAt)
   const { max } = declaredTimestamps(head)
   return max < 0 ? Number.POSITIVE_INFINITY : max

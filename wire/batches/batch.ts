@@ -26,7 +26,7 @@ export type { BatchRecord } from './batch-body.ts'
 export { type BatchProducer, batchHeaderBytes } from './batch-builder.ts'
 export type { RecordWalk } from './body-scan.ts'
 
-const magic = 0xb1
+export const batchMagic = 0xb1
 const version = 1
 const flagSparse = 1
 const flagKeyed = 2
@@ -141,7 +141,8 @@ export function readBatchHeader(batch: Uint8Array): BatchHeader {
   if (batch.length < batchHeaderBytes)
     corrupt(`the batch has ${batch.length} bytes, less than its header (${batchHeaderBytes})`)
   const view = viewOf(batch)
-  if (view.getUint8(0) !== magic) corrupt(`magic is 0x${view.getUint8(0).toString(16)}, not 0xb1`)
+  if (view.getUint8(0) !== batchMagic)
+    corrupt(`magic is 0x${view.getUint8(0).toString(16)}, not 0xb1`)
   if (view.getUint8(1) !== version) corrupt(`batch version ${view.getUint8(1)} is not ${version}`)
   const codec = codecs[view.getUint8(8)]
   if (codec === undefined)

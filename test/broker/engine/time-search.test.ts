@@ -7,6 +7,7 @@ import { readStoredHeader } from '../../../broker/batches/stored-batch.ts'
 import { Reader } from '../../../broker/engine/reader.ts'
 import { TailCache } from '../../../broker/engine/tail-cache.ts'
 import type { TimedOffset } from '../../../broker/engine/time-search.ts'
+import type { IndexEntry } from '../../../broker/state/topics.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { at } from '../../../wire/kafka/kafka-batch.ts'
 import { batchOf } from '../../kafka/compare/batches.ts'
@@ -15,7 +16,7 @@ import { ManualMachine } from './manual-machine.ts'
 const farFuture = 1_700_000_000_000_000
 
 /** One partition, and a reader that counts what it reads from the log. */
-function setUp() {
+function setUp(onCorruption = (detail: string): void => expect.unreachable(detail)) {
   const fed = new ManualMachine()
   const topicId = fed.createTopic()
   const reads = { slices: 0, bytes: 0 }
@@ -25,12 +26,19 @@ function setUp() {
     for (const { length } of slices) reads.bytes += length
     return log.readSlices(slices)
   }
+  // Called only for a corrupt batch, whose entry fails its checksum too.
+  const readNext: VirtualLog['readNext'] = async (from, to) => [
+    { kind: 'gap', gap: 'lost', from, to },
+  ]
   const reader = new Reader({
-    log: Object.create(log, { readSlices: { value: readSlices } }) as VirtualLog,
+    log: Object.create(log, {
+      readSlices: { value: readSlices },
+      readNext: { value: readNext },
+    }) as VirtualLog,
     topics: fed.machine.topics,
     history: fed.machine.transactions.history,
     cache: new TailCache(0),
-    onCorruption: (_, detail) => expect.unreachable(detail),
+    onCorruption: (_, detail) => onCorruption(detail),
     sync: async () => {},
   })
   const state = fed.partition(topicId)
@@ -118,6 +126,16 @@ it('scans only headers after a future record was deleted, yields to the event lo
   }
   expect(await find(count + 1)).toBeUndefined()
   expect(await find('newest')).toEqual({ offset: count, timestamp: count })
+})
+
+it('does not skip a batch whose header was overwritten with zeros', async () => {
+  const reported: string[] = []
+  const { fed, find, state, write } = setUp(detail => void reported.push(detail))
+  for (const time of [10, 20, 30]) write([time])
+  const { length, lsn, start } = fed.machine.topics.floor(state, 1) as IndexEntry
+  fed.entries[lsn]?.fill(0, start, start + length)
+  expect(await find(15)).toMatchObject({ offset: 1 })
+  expect(reported).toHaveLength(1)
 })
 
 it('searches batches that an earlier release stored without a maximum timestamp', async () => {
