@@ -146,7 +146,8 @@ export class Persister {
   whilePaused<T>(work: (applied: number) => Promise<T>): Promise<T> {
     const done = this.pausedWork.then(async () => {
       await this.flush()
-      while (this.running !== undefined) await this.running
+      // A migration commit that failed may be partly stored.
+      while (this.running !== undefined || this.uncommitted !== undefined) await this.commit()
       this.paused = true
       try {
         return await work(this.persistedLsn)

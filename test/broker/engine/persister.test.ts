@@ -252,6 +252,19 @@ describe('the state', () => {
     expect(persister.persisted).toBe(machine.applied)
   })
 
+  it('is not paused for a checkpoint while a migration commit may be partly stored', async () => {
+    const { store, clock, produce, put, persister } = setUp()
+    produce(10)
+    put(0, [{ type: 'finalizeLevel', level: compactStateLevel }])
+    await persister.flush()
+    store.failure = 'ENOSPC'
+    await clock.pass(50)
+    const pause = (): Promise<boolean> => persister.whilePaused(async () => isIndexMigrated(store))
+    await expect(pause()).rejects.toThrow('ENOSPC')
+    store.failure = undefined
+    expect(await pause()).toBe(true)
+  })
+
   it('is never committed again after any other store failure, which is fatal', async () => {
     const { store, clock, produce, failures, persister } = setUp()
     store.failure = 'EIO'
