@@ -14,6 +14,7 @@
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { BrokerLogger } from '../host/logger.ts'
 import { isCheckpoint, removeObsoleteFiles } from '../state/checkpoint.ts'
 import { isIntact, writeDataFile } from '../state/checkpoints/data-file.ts'
 import {
@@ -45,6 +46,7 @@ export interface CheckpointExchangeOptions {
   readonly others: () => readonly NodeId[]
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
+  readonly logger?: Pick<BrokerLogger, 'warn'>
 }
 
 export class CheckpointExchange {
@@ -133,14 +135,21 @@ export class CheckpointExchange {
     for (const stop of this.unregisters) stop()
   }
 
-  /** Tries the other nodes in order and skips failures, since the next node may succeed. */
+  /** Tries the other nodes in order and only logs failures, since the next node may succeed. */
   private async firstOf(
     request: (node: NodeId) => Promise<number | undefined>,
   ): Promise<number | undefined> {
-    for (const node of this.options.others()) {
-      const found = await request(node).catch(() => undefined)
-      if (found !== undefined) return found
-    }
+    const { others, logger } = this.options
+    for (const node of others())
+      try {
+        const found = await request(node)
+        if (found !== undefined) return found
+      } catch (error) {
+        logger?.warn(
+          { node, error: (error as Error).message },
+          'cannot get a checkpoint from a node',
+        )
+      }
     return undefined
   }
 

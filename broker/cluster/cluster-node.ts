@@ -220,6 +220,7 @@ export class ClusterNode {
       dir: checkpointsDir,
       others: () => this.members().flatMap(({ node }) => (node === config.self ? [] : [node])),
       replicasNeeded: () => majority(this.roster.brokersTotal()),
+      logger: this.logger,
     })
     net.handle(chainVerb, async (_, { version: changed }) => {
       const { log } = this

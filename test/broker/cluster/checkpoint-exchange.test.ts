@@ -17,6 +17,7 @@ interface Target {
   readonly disk: SimDisk
   readonly net: Net
   readonly exchange: CheckpointExchange
+  readonly warnings: readonly object[]
 }
 
 /** An empty node that is connected to `source`. `onCall` runs before each request. */
@@ -39,7 +40,9 @@ function targetOf(
   const common = { dir, others: () => ['n1'], replicasNeeded: () => 2 }
   new CheckpointExchange({ ...common, net: netOf('n1'), disk: source.disk })
   const own = { net: netOf('n2'), disk: new SimDisk() }
-  return { ...own, exchange: new CheckpointExchange({ ...common, ...own }) }
+  const warnings: object[] = []
+  const logger = { warn: (fields: object): void => void warnings.push(fields) }
+  return { ...own, warnings, exchange: new CheckpointExchange({ ...common, ...own, logger }) }
 }
 
 it('fetches a format 1 checkpoint with the verbs of older releases', async () => {
@@ -84,6 +87,13 @@ it('rejects a checkpoint with a corrupt file, and resumes once the source has re
   expect(await exchange.fetch(1)).toBe(1)
   expect(await source.expectRestorable(disk)).toBe(1)
   expect(requests).toBe(files.length + 1)
+})
+
+it('logs why a download failed', async () => {
+  const { disk, exchange, warnings } = targetOf(await nodeWith(40))
+  disk.faults.spaceLeft = 5000
+  expect(await exchange.fetch(1)).toBeUndefined()
+  expect(warnings).toEqual([{ node: 'n1', error: expect.stringContaining('ENOSPC') }])
 })
 
 it('serves only data files by name', async () => {
