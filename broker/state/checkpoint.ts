@@ -51,7 +51,8 @@ export async function isCheckpoint(
   signal?: AbortSignal,
 ): Promise<boolean> {
   const manifest = await ifReadable(readManifest(disk, path))
-  if (manifest === undefined) return (await ifReadable(readFullFile(disk, path))) === applied
+  if (manifest === undefined)
+    return (await ifReadable(readFullFile(disk, path, () => signal?.throwIfAborted()))) === applied
   const dir = path.slice(0, path.lastIndexOf('/'))
   for (const file of manifest.files) {
     signal?.throwIfAborted()
@@ -114,16 +115,21 @@ export async function removeObsoleteFiles(
   keep: readonly string[] = [],
 ): Promise<void> {
   const needed = new Set(keep)
-  for (const applied of (await checkpointsIn(disk, dir)).slice(-keptCheckpoints)) {
-    const name = checkpointName(applied)
+  const names = await namesIn(disk, dir)
+  for (const name of names.filter(isCheckpointName).slice(-keptCheckpoints)) {
     needed.add(name)
-    for (const file of (await readManifest(disk, `${dir}/${name}`))?.files ?? [])
-      needed.add(file.name)
+    // A read error may be temporary, so a manifest that cannot be read keeps all data files.
+    const files = await ifReadable(dataFilesOf(disk, `${dir}/${name}`))
+    for (const file of files ?? names.filter(isDataFileName)) needed.add(file)
   }
-  const obsolete = (await namesIn(disk, dir)).filter(name => isOwnFile(name) && !needed.has(name))
+  const obsolete = names.filter(name => isOwnFile(name) && !needed.has(name))
   // A previous process may have renamed the newest checkpoint without syncing it.
   if (obsolete.length > 0) await disk.syncDir(dir)
   for (const name of obsolete) await disk.remove(`${dir}/${name}`)
+}
+
+async function dataFilesOf(disk: Disk, path: string): Promise<readonly string[]> {
+  return (await readManifest(disk, path))?.files.map(({ name }) => name) ?? []
 }
 
 function isOwnFile(name: string): boolean {

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { checkpointName } from '../../../../broker/state/checkpoints/files.ts'
 import { crashDisk } from '../../../simulation/crash.ts'
-import type { SimDisk } from '../../../simulation/sim-disk.ts'
+import { DiskError, type SimDisk } from '../../../simulation/sim-disk.ts'
 import { Rng } from '../../../simulation/world.ts'
 import { type CheckpointNode, dir, expectNoGarbage, nodeWith } from './checkpoint-node.ts'
 
@@ -113,4 +113,22 @@ describe.each(Object.entries(damages))('a %s', (kind, damage) => {
     expect(await node.expectRestorable()).toBe(node.applied)
     await expectNoGarbage(node.disk)
   })
+})
+
+it('an unreadable manifest does not fail the scrub, and its data files are kept', async () => {
+  const node = await nodeWith(16)
+  const { disk } = node
+  const before = disk.fork()
+  await node.advance(1)
+  const open = disk.open.bind(disk)
+  disk.open = (path, options) =>
+    path === `${dir}/${checkpointName(1)}`
+      ? Promise.reject(new DiskError('EIO', path))
+      : open(path, options)
+  await node.checkpointer.scrub(1)
+  expect(await node.expectRestorable()).toBe(2)
+  expect(disk.paths()).toEqual(expect.arrayContaining([...before.paths()]))
+  await node.advance(1)
+  await node.checkpoint()
+  await expectNoGarbage(disk)
 })
