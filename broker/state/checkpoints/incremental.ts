@@ -23,7 +23,7 @@ import {
   type SweepPosition,
   sizeOf,
 } from './manifest.ts'
-import { firstKey, pageAt } from './scan.ts'
+import { firstKey, pageAt, pageBytesMax } from './scan.ts'
 import type { Base, TrackedStore } from './tracked-store.ts'
 
 /** Bytes swept per changed byte. A higher ratio trades writes for disk space. */
@@ -32,7 +32,6 @@ const sweepRatio = 3
 const checkpointsPerCycleMax = 256
 /** Bounds the time to decode a file of small rows. */
 const opsPerFileMax = 1 << 15
-const pageBytesMax = 256 << 10
 
 export interface CheckpointSizes {
   /** A data file is closed at this size. */

@@ -5,8 +5,12 @@ import { keyAfter, type StateStore, type StorePair } from '../store.ts'
 
 /** Rows read or written per event loop iteration. */
 export const rowsPerPage = 512
+/** A page also ends with the row that reaches this size. */
+export const pageBytesMax = 256 << 10
 export const firstKey = Uint8Array.of(0)
 
+/** A read copies its rows, also those that no longer fit in the page. */
+const rowsPerRead = 32
 const journalPrefix = journalKey(0)[0]
 
 export interface Page {
@@ -16,15 +20,21 @@ export interface Page {
 }
 
 /** The page that starts at `low`. It ends early with the row that reaches `bytesMax`. */
-export function pageAt(store: StateStore, low: Uint8Array, bytesMax = Infinity): Page {
-  const found = store.range({ low, high: changeLogStart, limit: rowsPerPage })
+export function pageAt(store: StateStore, low: Uint8Array, bytesMax = pageBytesMax): Page {
   const rows: StorePair[] = []
   let bytes = 0
-  for (const row of found) {
-    const [key, value] = row
-    if (key[0] !== journalPrefix) rows.push(row)
-    bytes += key.length + value.length
-    if (bytes >= bytesMax || row === found[rowsPerPage - 1]) return { rows, next: keyAfter(key) }
+  let next = low
+  for (let read = 0; read < rowsPerPage; read += rowsPerRead) {
+    const found = store.range({ low: next, high: changeLogStart, limit: rowsPerRead })
+    for (const row of found) {
+      const [key, value] = row
+      if (key[0] !== journalPrefix) rows.push(row)
+      bytes += key.length + value.length
+      if (bytes >= bytesMax) return { rows, next: keyAfter(key) }
+    }
+    const last = found[rowsPerRead - 1]
+    if (last === undefined) return { rows, next: undefined }
+    next = keyAfter(last[0])
   }
-  return { rows, next: undefined }
+  return { rows, next }
 }

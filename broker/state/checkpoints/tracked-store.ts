@@ -18,7 +18,7 @@ import {
   type StoreRange,
 } from '../store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
-import { rowsPerPage } from './scan.ts'
+import { pageBytesMax, rowsPerPage } from './scan.ts'
 
 /** Keys remembered as already logged. Forgetting them only causes duplicates in the log. */
 const loggedKeysMax = 1 << 17
@@ -146,8 +146,7 @@ export class TrackedStore implements StateStore {
    */
   *changes(from: Mark, to: Mark): Generator<readonly StoreOp[]> {
     for (const page of this.logPages(from, to)) yield page.filter(op => op.type === 'deleteRange')
-    for (const page of this.logPages(from, to))
-      yield page.flatMap(op => (op.type === 'deleteRange' ? [] : [this.redo(op.key)]))
+    for (const page of this.logPages(from, to)) yield* this.redoPages(page)
   }
 
   /** The operation that gives a key its current value. */
@@ -159,6 +158,23 @@ export class TrackedStore implements StateStore {
   private get hasOverflowed(): boolean {
     const { base, start, end } = this.head
     return end.bytes - start.bytes >= (base?.changedBytesMax ?? 0)
+  }
+
+  /** Reads the current values of the logged keys. Large values fill several pages. */
+  private *redoPages(logged: readonly StoreOp[]): Generator<readonly StoreOp[]> {
+    let page: StoreOp[] = []
+    let bytes = 0
+    for (const entry of logged) {
+      if (entry.type === 'deleteRange') continue
+      const op = this.redo(entry.key)
+      page.push(op)
+      bytes += encodedSizeOf(op)
+      if (bytes < pageBytesMax) continue
+      yield page
+      page = []
+      bytes = 0
+    }
+    yield page
   }
 
   /** Joins the rows of small commits into pages. */

@@ -1,10 +1,12 @@
 // Incremental checkpoints restore the state of their position, and their cost follows what changed.
 
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { EngineOptions } from '../../../../broker/engine/broker-options.ts'
 import { restoreEmptyStore } from '../../../../broker/engine/load-state.ts'
+import { hasCheckpoint } from '../../../../broker/state/checkpoint.ts'
 import { checkpointName } from '../../../../broker/state/checkpoints/files.ts'
 import { readFullFile } from '../../../../broker/state/checkpoints/full-file.ts'
+import { firstKey, pageAt, pageBytesMax } from '../../../../broker/state/checkpoints/scan.ts'
 import { compactStateLevel } from '../../../../broker/state/feature-level.ts'
 import { allKeys, batchKey, journalKey } from '../../../../broker/state/keys.ts'
 import type { StoreOp } from '../../../../broker/state/store.ts'
@@ -89,6 +91,23 @@ describe('incremental checkpoints', () => {
     expect(await node.expectRestorable()).toBeGreaterThan(20)
   })
 
+  it('read large rows a few at a time, and only a few that they do not write', async () => {
+    const rowBytes = 16 << 10
+    const node = new CheckpointNode()
+    await node.store.whileCheckpointing(async mark => {
+      const from = mark()
+      await node.commit(
+        Array.from({ length: 300 }, (_, n) => node.put(batchKey(1, 0, n), rowBytes)),
+      )
+      const pages = [...node.store.changes(from, mark())]
+      expect(pages.flat()).toHaveLength(301)
+      expect(Math.max(...pages.map(page => page.length))).toBe(pageBytesMax / rowBytes)
+    })
+    const range = vi.spyOn(node.inner, 'range')
+    const { rows } = pageAt(node.store, firstKey, pageBytesMax)
+    expect(range.mock.results.flatMap(({ value }) => value).length).toBeLessThan(2 * rows.length)
+  })
+
   it('use less than twice the size of the state, and shrink with it', async () => {
     const node = await nodeWith(100)
     for (let round = 0; round < 40; round++) {
@@ -160,4 +179,16 @@ describe('incremental checkpoints', () => {
     await expect(node.checkpoint()).rejects.toMatchObject({ code: 'SHUTTING_DOWN' })
     await expectNoGarbage(node.disk)
   })
+
+  it.each([compactStateLevel - 1, compactStateLevel])(
+    'stop a scrub at level %d when the broker closes',
+    async level => {
+      const node = new CheckpointNode()
+      node.machine.level = level
+      await node.advance(20, 0)
+      await node.checkpoint()
+      const signal = AbortSignal.abort(new Error('closed'))
+      await expect(hasCheckpoint(node.disk, dir, 0, signal)).rejects.toThrow('closed')
+    },
+  )
 })
