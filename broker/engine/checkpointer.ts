@@ -97,9 +97,13 @@ export class Checkpointer {
   /** Runs `work` after all earlier work. Then removes obsolete files, including those of a failure or a crash. */
   private exclusive<T>(work: () => Promise<T>): Promise<T> {
     const { disk, checkpointsDir } = this.options
-    const done = this.queue.then(() => {
+    const done = this.queue.then(async () => {
       this.stopping.signal.throwIfAborted()
-      return work().finally(() => removeObsoleteFiles(disk, checkpointsDir))
+      try {
+        return await work()
+      } finally {
+        await removeObsoleteFiles(disk, checkpointsDir)
+      }
     })
     // The caller gets the error.
     this.queue = done.catch(() => {})

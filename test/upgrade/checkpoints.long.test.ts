@@ -119,7 +119,7 @@ class Nodes {
     expect(own).toEqual(other)
     expect(Object.keys(own?.groups ?? {})).toHaveLength(groups)
     const retained = { start: this.rounds - 1, end: this.rounds }
-    expect(own?.topics.t?.dumped).toMatchObject(Array(partitions).fill(retained))
+    expect(own?.topics.t?.dumped).toMatchObject(Array.from({ length: partitions }, () => retained))
   }
 
   async restart(node: number, cli: string, removed?: string): Promise<void> {

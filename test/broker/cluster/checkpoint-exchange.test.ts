@@ -1,6 +1,6 @@
 // A node downloads another node's checkpoint, also while that node removes files, and never keeps a partial one.
 
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { CheckpointExchange } from '../../../broker/cluster/checkpoint-exchange.ts'
 import { checkpointsIn } from '../../../broker/state/checkpoints/files.ts'
 import { compactStateLevel } from '../../../broker/state/feature-level.ts'
@@ -38,7 +38,8 @@ function targetOf(
     },
   })
   const common = { dir, others: () => ['n1'], replicasNeeded: () => 2 }
-  new CheckpointExchange({ ...common, net: netOf('n1'), disk: source.disk })
+  const server = new CheckpointExchange({ ...common, net: netOf('n1'), disk: source.disk })
+  onTestFinished(() => server.close())
   const own = { net: netOf('n2'), disk: new SimDisk() }
   const warnings: object[] = []
   const logger = { warn: (fields: object): void => void warnings.push(fields) }
@@ -62,7 +63,7 @@ it('continues with a newer checkpoint if a file is removed, and fetches no file 
   const fetched: unknown[] = []
   const { disk, exchange } = targetOf(source, async (verb, { name }) => {
     if (verb !== 'state.data' || fetched.push(name) !== 2) return
-    while (await source.disk.exists(`${dir}/${name}`)) {
+    while (await source.disk.exists(`${dir}/${name as string}`)) {
       await source.advance(1)
       await source.checkpoint()
     }
