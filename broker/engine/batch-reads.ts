@@ -75,7 +75,7 @@ export async function readBatches(
       const gap = slice?.gap
       return { trimmed: gap === 'trimmed', detail: `bytes are ${gap ?? 'missing'}` }
     }
-    const batch = verified(slice, entry, willBeStored)
+    const batch = verified(slice, entry.start, willBeStored)
     if (batch === slice) return batch
     const indexes = corrupt.get(entry.lsn as Lsn) ?? []
     indexes.push(i)
@@ -90,7 +90,7 @@ export async function readBatches(
       const entry = entries[i] as Location
       batches[i] = verified(
         item.bytes.subarray(entry.start, entry.start + entry.length),
-        entry,
+        entry.start,
         willBeStored,
       )
     }
@@ -98,7 +98,13 @@ export async function readBatches(
   return batches
 }
 
-function verified(batch: Uint8Array, { start }: Location, willBeStored: boolean): FoundBatch {
+/** Whether `bytes[from, to)` is a stored batch with a correct CRC. */
+export function isIntact(bytes: Uint8Array, from: number, to: number): boolean {
+  if (to > bytes.length) return false
+  return isIntactKafkaBatch(bytes, from, to) || !isMissing(verified(bytes.subarray(from, to), from))
+}
+
+function verified(batch: Uint8Array, start: number, willBeStored = false): FoundBatch {
   try {
     if (willBeStored) checkStored(batch, { bytesMax: Number.MAX_SAFE_INTEGER })
     // The header was validated before the batch was stored, so a correct CRC suffices.

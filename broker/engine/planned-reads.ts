@@ -1,19 +1,21 @@
 // Reads many partitions together: plans the batches (read-plan.ts) and loads the uncached ones in log order. They
 // become available chunk by chunk, so that a caller with a deadline can use what has arrived.
 
+import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { Steps } from '../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../state/topics.ts'
 import { isAborted } from './aborted.ts'
-import { chunksOf, type FoundBatch, readBatches } from './batch-reads.ts'
+import { chunksOf, isIntact, type Location } from './batch-reads.ts'
+import type { Extent, PlannedRead } from './planned-read.ts'
 import {
-  type PlannedBatch,
   type PlanOptions,
   type PlanSources,
   planReads,
   type ReadPlan,
   type WantedRead,
 } from './read-plan.ts'
+import { readWithRefresh } from './read-with-refresh.ts'
 
 export interface PlannedReadsOptions extends PlanSources {
   readonly log: VirtualLog
@@ -34,40 +36,66 @@ export class PlannedReads {
   }
 
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */
-  load({ uncached }: ReadPlan): readonly Promise<void>[] {
-    return chunksOf(uncached, this.options.log.chain).map(chunk =>
-      this.loadChunk(chunk).catch((error: Error) => {
-        for (const batch of chunk) if (batch.content === 'pending') batch.content = error
+  load(plan: ReadPlan): readonly Promise<void>[] {
+    return chunksOf(plan.extents, this.options.log.chain).map(chunk =>
+      this.loadChunk(plan, chunk).catch((error: Error) => {
+        for (const extent of chunk) if (extent.content === 'pending') extent.content = error
       }),
     )
   }
 
   /**
-   * The stored bytes, `gap` if the batch has no records to deliver, or undefined if it is not loaded yet or has left
-   * the tail cache. The bytes of a cached batch are valid only in the current event loop iteration.
+   * The stored bytes of batch `i`, `gap` if it has no records to deliver, or undefined if it is not loaded yet or has
+   * left the tail cache. The bytes of a cached batch are valid only in the current event loop iteration.
    * @throws the log's error if the batch could not be read
    */
-  bytesOf(batch: PlannedBatch): Uint8Array | 'gap' | undefined {
-    const { aborted, content, entry, length, lsn, start } = batch
-    const bytes = content === 'cached' ? this.options.cache.slice(lsn, start, length) : content
-    if (bytes instanceof Uint8Array) return isAborted(bytes, entry.base, aborted) ? 'gap' : bytes
+  bytesOf(read: PlannedRead, i: number): Uint8Array | 'gap' | undefined {
+    const bytes = read.isCached(i)
+      ? this.options.cache.slice(read.lsnOf(i), read.startOf(i), read.lengthOf(i))
+      : read.contentOf(i)
+    if (bytes instanceof Uint8Array)
+      return isAborted(bytes, read.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
     if (bytes instanceof Error) throw bytes
     return bytes === 'gap' ? bytes : undefined
   }
 
-  private async loadChunk(chunk: readonly PlannedBatch[]): Promise<void> {
-    const { log, recover } = this.options
-    const found = await readBatches(log, chunk)
-    const missing: PlannedBatch[] = []
-    chunk.forEach((batch, i) => {
-      const bytes = found[i] as FoundBatch
-      if (bytes instanceof Uint8Array) batch.content = bytes
-      else missing.push(batch)
+  private async loadChunk(plan: ReadPlan, chunk: readonly Extent[]): Promise<void> {
+    const { log } = this.options
+    const slices = chunk as readonly Location[] as readonly LsnSlice[]
+    const results = await readWithRefresh(log, () => log.readSlices(slices))
+    const recoveries: Promise<void>[] = []
+    chunk.forEach((extent, i) => {
+      const result = results[i]
+      const bytes = result instanceof Uint8Array ? result : noBytes
+      const missing = missingBatches(plan, extent, bytes)
+      if (missing.length === 0) extent.content = bytes
+      else recoveries.push(this.recover(extent, bytes, missing))
     })
-    await Promise.all(
-      missing.map(async batch => {
-        batch.content = (await recover(batch.state, batch.entry)) ?? 'gap'
-      }),
-    )
+    await Promise.all(recoveries)
   }
+
+  private async recover(extent: Extent, bytes: Uint8Array, missing: Missing): Promise<void> {
+    const found = missing.map(async ([state, entry]) => {
+      const batch = await this.options.recover(state, entry)
+      return [entry.start, batch ?? 'gap'] as const
+    })
+    extent.recovered = new Map<number, Uint8Array | 'gap'>(await Promise.all(found))
+    extent.content = bytes
+  }
+}
+
+type Missing = readonly (readonly [PartitionState, IndexEntry])[]
+
+const noBytes = new Uint8Array()
+
+/** The extent's batches that are not intact in `bytes`. */
+function missingBatches({ uncached }: ReadPlan, extent: Extent, bytes: Uint8Array): Missing {
+  const missing: [PartitionState, IndexEntry][] = []
+  for (let n = extent.from; n < extent.to; n++) {
+    const read = uncached.reads[n] as PlannedRead
+    const i = uncached.indexes[n] as number
+    const at = read.startOf(i) - extent.start
+    if (!isIntact(bytes, at, at + read.lengthOf(i))) missing.push([read.state, read.entryOf(i)])
+  }
+  return missing
 }

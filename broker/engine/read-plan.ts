@@ -9,9 +9,10 @@
 import { wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import type { Steps } from '../state/steps.ts'
 import type { TopicRegistry } from '../state/topic-registry.ts'
-import { type IndexEntry, lastStableOffset, type PartitionState } from '../state/topics.ts'
-import type { AbortedRange, TransactionHistory } from '../state/transactions/history.ts'
-import { byLocation, type Location } from './batch-reads.ts'
+import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import type { TransactionHistory } from '../state/transactions/history.ts'
+import { byLocation } from './batch-reads.ts'
+import { type Extent, PlannedRead } from './planned-read.ts'
 import type { TailCache } from './tail-cache.ts'
 
 export interface WantedRead {
@@ -30,27 +31,13 @@ export interface PlanOptions {
   readonly isCachedOnly: boolean
 }
 
-export interface PlannedBatch extends Location {
-  readonly entry: IndexEntry
-  readonly state: PartitionState
-  /** The aborted transactions that the batch may belong to. */
-  readonly aborted: readonly AbortedRange[]
-  /** Its bytes once they are read from the log, or the error of that read. A `gap` has no readable records. */
-  content: Uint8Array | Error | 'pending' | 'cached' | 'gap'
-}
-
-/** The part of a plan for one partition: offsets `[from, next)`. Offsets outside the batches are holes. */
-export interface PlannedRead {
-  readonly from: number
-  readonly next: number
-  readonly batches: readonly PlannedBatch[]
-}
-
 export interface ReadPlan {
   /** In the order of the wanted reads. */
   readonly reads: readonly PlannedRead[]
-  /** The batches to read from the log, in log order. */
-  readonly uncached: readonly PlannedBatch[]
+  /** What to read from the log, in log order. */
+  readonly extents: readonly Extent[]
+  /** The uncached batches: the read that each belongs to, and its index there. */
+  readonly uncached: { readonly reads: readonly PlannedRead[]; readonly indexes: readonly number[] }
 }
 
 export interface PlanSources {
@@ -59,11 +46,11 @@ export interface PlanSources {
   readonly cache: TailCache
 }
 
-/**
- * The batches in a plan: enough to amortize the cost of each partition, but no more, because the objects of a large
- * plan survive minor GCs and are copied by them.
- */
-const planBatches = { perPartition: 16, min: 2048, max: 16_384 }
+/** Bounds the time and memory of a plan. */
+const planBatchesMax = 16_384
+/** An extent covers the framing between two batches, but not another batch. */
+const extentGapBytesMax = 64
+const extentBytesMax = 256 << 10
 /** How many partitions get a batch out of log order. Each may cost a scattered read. */
 const leadingPartitions = 16
 const pageEntriesMax = 512
@@ -75,63 +62,51 @@ export function* planReads(
   wanted: readonly WantedRead[],
   { isCachedOnly, maxBytes, uncommitted }: PlanOptions,
 ): Steps<ReadPlan> {
-  const { max, min, perPartition } = planBatches
-  const batchesMax = Math.min(max, Math.max(min, perPartition * wanted.length))
   // Somewhat more than an equal share, so that most partitions need one index lookup.
   const share = 1.25 / wanted.length
-  const page = { entries: batchesMax * share, bytes: maxBytes * share }
+  const page = { entries: planBatchesMax * share, bytes: maxBytes * share }
   const scans = wanted.map(read => new IndexScan(sources, read, uncommitted, page))
-  const uncached: PlannedBatch[] = []
-  let bytes = 0
-  let count = 0
-  const fitsPartition = (scan: IndexScan, batch: PlannedBatch): boolean =>
-    count === 0 || sizeOf(batch) <= scan.bytesLeft
-  const fitsPlan = (batch: PlannedBatch): boolean =>
-    count === 0 || (bytes + sizeOf(batch) <= maxBytes && count < batchesMax)
-  const take = (scan: IndexScan, batch: PlannedBatch): void => {
-    if (batch.content === 'pending') uncached.push(batch)
-    bytes += sizeOf(batch)
-    count++
-    scan.take(batch)
-  }
+  const plan = new PlanBuilder(maxBytes)
 
   const heap: IndexScan[] = []
-  for (let i = 0; i < scans.length; i++) {
-    if (count > 0 && (bytes >= maxBytes || count >= batchesMax)) break
+  for (let i = 0; i < scans.length && !plan.isFull; i++) {
     const scan = scans[i] as IndexScan
-    for (scan.advance(); scan.head !== undefined; ) {
-      const { head } = scan
-      if (!fitsPartition(scan, head) || !fitsPlan(head)) break
-      if (head.content === 'pending') {
+    for (scan.advance(); scan.head !== 'none' && plan.fitsPartition(scan) && plan.fits(scan); ) {
+      if (scan.head === 'uncached') {
         if (isCachedOnly) break
-        if (count > 0 && (i >= leadingPartitions || scan.batches.length > 0)) {
+        if (plan.count > 0 && (i >= leadingPartitions || scan.read.size > 0)) {
           heap.push(scan)
           break
         }
       }
-      take(scan, head)
-      if (count % batchesPerStep === 0) yield
+      plan.take(scan)
+      if (plan.count % batchesPerStep === 0) yield
     }
     yield
   }
 
   // A sorted array is a valid min-heap.
   heap.sort(byHead)
-  for (let scan = heap[0]; scan !== undefined; scan = heap[0]) {
-    const head = scan.head as PlannedBatch
-    if (!fitsPlan(head)) break
-    take(scan, head)
-    const hasMore = scan.head !== undefined && fitsPartition(scan, scan.head)
-    const top = hasMore ? scan : (heap.pop() as IndexScan)
-    if (heap.length > 0) replaceTop(heap, top)
-    if (count % batchesPerStep === 0) yield
-  }
-  const reads = scans.map(({ batches, from, next }) => ({ from, next, batches }))
-  return { reads, uncached: uncached.sort(byLocation) }
+  while (mergeSome(heap, plan)) yield
+  const { extents, uncached } = plan
+  return { reads: scans.map(({ read }) => read), extents: extents.sort(byLocation), uncached }
 }
 
-/** The size without the header that Kafka clients do not get. */
-export function sizeOf({ length }: Location): number {
+/** Takes batches in log order. @returns whether there may be more */
+function mergeSome(heap: IndexScan[], plan: PlanBuilder): boolean {
+  for (let i = 0; i < batchesPerStep; i++) {
+    const scan = heap[0]
+    if (scan === undefined || !plan.fits(scan)) return false
+    plan.take(scan)
+    const hasMore = scan.head !== 'none' && plan.fitsPartition(scan)
+    const top = hasMore ? scan : (heap.pop() as IndexScan)
+    if (heap.length > 0) replaceTop(heap, top)
+  }
+  return true
+}
+
+/** A batch's size without the header that Kafka clients do not get. */
+export function sizeOf(length: number): number {
   return Math.max(0, length - wrapperBytes)
 }
 
@@ -140,27 +115,79 @@ export function visibleEnd(state: PartitionState, uncommitted: boolean): number 
   return uncommitted ? state.next : lastStableOffset(state)
 }
 
-const noAborts: readonly AbortedRange[] = []
+class PlanBuilder {
+  readonly extents: Extent[] = []
+  readonly uncached = { reads: [] as PlannedRead[], indexes: [] as number[] }
+  count = 0
+  private bytesLeft: number
+
+  constructor(maxBytes: number) {
+    this.bytesLeft = maxBytes
+  }
+
+  get isFull(): boolean {
+    return this.count > 0 && (this.bytesLeft <= 0 || this.count >= planBatchesMax)
+  }
+
+  fits({ length }: IndexScan): boolean {
+    return this.count === 0 || (sizeOf(length) <= this.bytesLeft && this.count < planBatchesMax)
+  }
+
+  fitsPartition({ bytesLeft, length }: IndexScan): boolean {
+    return this.count === 0 || sizeOf(length) <= bytesLeft
+  }
+
+  /** Takes the scan's head. */
+  take(scan: IndexScan): void {
+    this.count++
+    this.bytesLeft -= sizeOf(scan.length)
+    scan.take(scan.head === 'uncached' ? this.extend(scan) : (scan.head as 'cached' | 'gap'))
+  }
+
+  /** Adds the scan's head to the last extent, or to a new one. */
+  private extend({ length, lsn, read, start }: IndexScan): Extent {
+    const { extents, uncached } = this
+    const to = uncached.reads.push(read)
+    uncached.indexes.push(read.size)
+    const last = extents.at(-1)
+    if (last?.lsn === lsn) {
+      const gap = start - last.start - last.length
+      if (gap >= 0 && gap <= extentGapBytesMax && last.length + length <= extentBytesMax) {
+        last.length += gap + length
+        last.to = to
+        return last
+      }
+    }
+    const from = to - 1
+    const extent: Extent = {
+      lsn,
+      start,
+      length,
+      from,
+      to,
+      content: 'pending',
+      recovered: undefined,
+    }
+    extents.push(extent)
+    return extent
+  }
+}
 
 /** Walks a partition's index in pages, so that no iterator stays open while the state changes. */
 class IndexScan {
-  readonly from: number
-  /** The batches taken so far, which cover the offsets up to `next`. */
-  readonly batches: PlannedBatch[] = []
-  next: number
+  readonly read: PlannedRead
   bytesLeft: number
-  /** The batch to take next; undefined at the end. */
-  head: PlannedBatch | undefined
+  /** The batch to take next, and its location. */
+  head: 'cached' | 'uncached' | 'gap' | 'none' = 'none'
+  lsn = 0
+  start = 0
+  length = 0
   private readonly sources: PlanSources
-  private readonly state: PartitionState
   private readonly uncommitted: boolean
   private readonly end: number
-  private page: IndexEntry[] = []
-  private at = 0
   private pageEntries: number
   private pageBytes: number
   private isLastPage = false
-  private aborted = noAborts
 
   constructor(
     sources: PlanSources,
@@ -169,64 +196,61 @@ class IndexScan {
     firstPage: { readonly entries: number; readonly bytes: number },
   ) {
     this.sources = sources
-    this.state = state
+    this.read = new PlannedRead(state, from)
     this.uncommitted = uncommitted
-    this.from = from
-    this.next = from
     this.end = visibleEnd(state, uncommitted)
     this.bytesLeft = maxBytes
     this.pageEntries = firstPage.entries
     this.pageBytes = firstPage.bytes
   }
 
-  take(head: PlannedBatch): void {
-    this.batches.push(head)
-    this.next = head.entry.base + head.entry.span
-    this.bytesLeft -= sizeOf(head)
+  take(source: Extent | 'cached' | 'gap'): void {
+    this.read.take(source)
+    this.bytesLeft -= sizeOf(this.length)
     this.advance()
   }
 
   advance(): void {
-    if (this.at === this.page.length && !this.isLastPage) this.loadPage()
-    if (this.at === this.page.length) {
-      this.head = undefined
+    const { read } = this
+    const i = read.size
+    if (i === read.candidates && !this.isLastPage) this.loadPage()
+    if (i === read.candidates) {
+      this.head = 'none'
       // The partition may end with a hole.
-      this.next = Math.max(this.next, this.end)
+      read.next = Math.max(read.next, this.end)
       return
     }
-    const entry = this.page[this.at++] as IndexEntry
-    const { length, lsn, start } = entry
-    const content = length === 0 ? 'gap' : this.sources.cache.has(lsn) ? 'cached' : 'pending'
-    this.head = { lsn, start, length, entry, state: this.state, aborted: this.aborted, content }
+    this.lsn = read.lsnOf(i)
+    this.start = read.startOf(i)
+    this.length = read.lengthOf(i)
+    if (this.length === 0) this.head = 'gap'
+    else this.head = this.sources.cache.has(this.lsn) ? 'cached' : 'uncached'
   }
 
   private loadPage(): void {
-    const { end, next, sources, state } = this
-    const entriesMax = Math.min(this.pageEntries, pageEntriesMax)
-    const bytesMax = Math.min(this.pageBytes, this.bytesLeft)
-    const page: IndexEntry[] = []
-    let bytes = 0
+    const { end, read, sources } = this
+    const { next, size, state } = read
+    let entriesLeft = Math.min(this.pageEntries, pageEntriesMax)
+    let bytesLeft = Math.min(this.pageBytes, this.bytesLeft)
     let to = end
-    for (const entry of sources.topics.entriesFrom(state, next)) {
-      if (entry.base >= end) break
-      page.push(entry)
-      bytes += sizeOf(entry)
-      if (page.length < entriesMax && bytes <= bytesMax) continue
+    sources.topics.scanEntries(state, next, entry => {
+      if (entry.base >= end) return false
+      read.addCandidate(entry)
+      bytesLeft -= sizeOf(entry.length)
+      if (--entriesLeft > 0 && bytesLeft >= 0) return true
       to = entry.base + entry.span
-      break
-    }
-    this.page = page
-    this.at = 0
+      return false
+    })
     this.isLastPage = to >= end
     this.pageEntries *= 2
     this.pageBytes *= 2
     // Look them up now: the cleaner forgets an abort once it has removed the batches.
-    if (!this.uncommitted) this.aborted = sources.history.abortedIn(state, next, to)
+    if (!this.uncommitted) read.setAborted(size, sources.history.abortedIn(state, next, to))
   }
 }
 
 function byHead(a: IndexScan, b: IndexScan): number {
-  return byLocation(a.head as PlannedBatch, b.head as PlannedBatch)
+  return a.lsn - b.lsn || a.start - b.start
 }
 
 /** Replaces the smallest element of a min-heap. */

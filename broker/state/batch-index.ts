@@ -9,19 +9,23 @@
 // `start`, and during a commit some of `recent`; readers ignore both.
 
 import { upperBound } from '../../loglets/upper-bound.ts'
-import { decodeIndexRow } from './index-block.ts'
+import { copyEntry, IndexRowReader } from './index-block.ts'
 import { baseOfKey, batchKey } from './keys.ts'
 import type { StateStore, StorePair } from './store.ts'
 import { endOf, type IndexEntry, type PartitionState } from './topics.ts'
 
 type Entries = readonly IndexEntry[]
 
-/** Entries of `recent` that an iteration takes at a time. */
-const recentPerPage = 128
+/** Gets an entry that is valid only during the call. @returns whether to continue */
+export type EntryVisitor = (entry: IndexEntry) => boolean
+
+/** Entries that an iteration takes at a time. The first page is small, because many callers need only a few. */
+const firstPageEntries = 4
+const pageEntries = 256
 
 export class BatchIndex {
   private readonly store: StateStore
-  /** The last block that was read, because consecutive lookups tend to be close together. */
+  /** The block of the last lookup, because the next one tends to be close. */
   private cached: { readonly partition: PartitionState; readonly entries: Entries } | undefined
 
   constructor(store: StateStore) {
@@ -59,34 +63,47 @@ export class BatchIndex {
 
   /** Entries in offset order, from the one that covers `from`. The partition may change between two of them. */
   *entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
-    for (let offset = from; ; ) {
-      const { changed, changes, start } = partition
-      const page = this.page(partition, Math.max(offset, start))
-      const last = page.at(-1)
-      if (last === undefined) return
-      offset = endOf(last)
-      for (const entry of withChanges(changed, page)) {
+    for (let offset = from, limit = firstPageEntries; ; limit = pageEntries) {
+      const { changes } = partition
+      const page: IndexEntry[] = []
+      this.scan(partition, offset, entry => page.push(copyEntry(entry)) < limit)
+      for (const entry of page) {
         yield entry
-        if (partition.changes === changes) continue
         offset = endOf(entry)
-        break
+        if (partition.changes !== changes) break
       }
+      if (page.length < limit && partition.changes === changes) return
     }
   }
 
-  /** The first few entries that end after `offset`, without their changes. */
-  private page(partition: PartitionState, offset: number): Entries {
-    const { next, recent } = partition
-    if (offset >= next) return []
+  /** Like {@link entriesFrom}, but without an object per entry. The partition must not change meanwhile. */
+  scan(partition: PartitionState, from: number, visit: EntryVisitor): void {
+    const { changed, next, recent, start } = partition
     const recentFrom = recent[0]?.base ?? next
-    if (offset < recentFrom) {
-      let block = this.blockAt(partition, offset)
-      if (endingAfter(block, offset) === block.length) block = this.blockAfter(partition, offset)
-      const stored = block.slice(endingAfter(block, offset), above(block, recentFrom - 1))
-      if (stored.length > 0) return stored
+    let offset = Math.max(from, start)
+    while (offset < recentFrom) {
+      const reader = this.seek(partition, offset)
+      // The offsets up to `recent` are a hole.
+      if (reader === undefined || reader.base >= recentFrom) break
+      do {
+        offset = endOf(reader)
+        const entry = current(changed, reader)
+        if (entry !== undefined && !visit(entry)) return
+      } while (reader.next() && reader.base < recentFrom)
     }
-    const first = endingAfter(recent, offset)
-    return recent.slice(first, first + recentPerPage)
+    for (let i = endingAfter(recent, offset); i < recent.length; i++) {
+      const entry = current(changed, recent[i] as IndexEntry)
+      if (entry !== undefined && !visit(entry)) return
+    }
+  }
+
+  /** A reader at the first stored entry that ends after `offset`. */
+  private seek(partition: PartitionState, offset: number): IndexRowReader | undefined {
+    const { topicId, partition: number, next } = partition
+    const found = seekIn(rowsUpTo(this.store, partition, offset, 1)[0], offset)
+    if (found !== undefined) return found
+    const [low, high] = [batchKey(topicId, number, offset + 1), batchKey(topicId, number, next)]
+    return seekIn(this.store.range({ low, high, limit: 1 })[0], offset)
   }
 
   /** The entries among which the last one at or before `offset` is. */
@@ -99,20 +116,18 @@ export class BatchIndex {
   private blockAt(partition: PartitionState, offset: number): Entries {
     const { cached } = this
     if (cached?.partition === partition && covers(cached.entries, offset)) return cached.entries
-    return this.decode(partition, rowsUpTo(this.store, partition, offset, 1)[0])
-  }
-
-  private blockAfter(partition: PartitionState, offset: number): Entries {
-    const { topicId, partition: number, next } = partition
-    const [low, high] = [batchKey(topicId, number, offset + 1), batchKey(topicId, number, next)]
-    return this.decode(partition, this.store.range({ low, high, limit: 1 })[0])
-  }
-
-  private decode(partition: PartitionState, row: StorePair | undefined): Entries {
+    const [row] = rowsUpTo(this.store, partition, offset, 1)
     if (row === undefined) return []
     this.cached = { partition, entries: entriesOf(row) }
     return this.cached.entries
   }
+}
+
+function seekIn(row: StorePair | undefined, offset: number): IndexRowReader | undefined {
+  if (row === undefined) return undefined
+  const reader = new IndexRowReader(baseOfKey(row[0]), row[1])
+  while (reader.next()) if (reader.base + reader.span > offset) return reader
+  return undefined
 }
 
 /** The last `limit` rows of a partition that start at or before `offset`, in reverse order. */
@@ -127,7 +142,10 @@ export function rowsUpTo(
 }
 
 export function entriesOf([key, value]: StorePair): IndexEntry[] {
-  return decodeIndexRow(baseOfKey(key), value)
+  const entries: IndexEntry[] = []
+  for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); )
+    entries.push(copyEntry(reader))
+  return entries
 }
 
 /** The current versions of the entries, without the removed ones. */

@@ -70,16 +70,62 @@ export function* encodeSingles(entries: readonly IndexEntry[]): Generator<IndexR
   }
 }
 
-/** Decodes a row of either kind. It has at least one entry. */
-export function decodeIndexRow(base: number, value: Uint8Array): IndexEntry[] {
-  if (!isBlock(value)) return [decodeSingle(base, value)]
-  const entries: IndexEntry[] = []
-  const reader = new VarintReader(value, blockMarker.length)
-  for (let entry = origin(base); !reader.isDone; ) {
-    entry = readEntry(reader, entry)
-    entries.push(entry)
+/** Decodes a row of either kind without allocating: after each `next`, the reader's own fields are an entry. */
+export class IndexRowReader implements IndexEntry {
+  base: number
+  span = 0
+  count = 0
+  lsn = 0
+  start = 0
+  length = 0
+  effectLsn = 0
+  timestamp = 0
+  maxTimestamp = 0
+  private readonly value: Uint8Array
+  private readonly reader: VarintReader
+
+  constructor(base: number, value: Uint8Array) {
+    this.base = base
+    this.value = value
+    this.reader = new VarintReader(value, isBlock(value) ? blockMarker.length : 0)
   }
-  return entries
+
+  /** @returns false at the end. A row has at least one entry. */
+  next(): boolean {
+    const { reader } = this
+    if (reader.isDone) return false
+    if (!isBlock(this.value)) {
+      this.readSingle(reader.raw(singleEntryBytes))
+      return true
+    }
+    const head = reader.unsigned()
+    this.count = Math.floor(head / flagValues)
+    this.base += this.span + (head & flags.hasHole ? reader.unsigned() : 0)
+    this.span = this.count + (head & flags.isSparse ? reader.signed() : 0)
+    this.lsn += reader.signed()
+    this.effectLsn = head & flags.isMoved ? this.effectLsn + reader.signed() : this.lsn
+    this.start = reader.unsigned()
+    this.length += reader.signed()
+    this.timestamp += reader.signed()
+    this.maxTimestamp += reader.signed()
+    return true
+  }
+
+  private readSingle(value: Uint8Array): void {
+    this.lsn = readU64(value, 0)
+    this.start = getU32(value, 8)
+    this.length = getU32(value, 12)
+    this.count = getU32(value, 16)
+    this.span = readU64(value, 20)
+    this.effectLsn = readU64(value, 28)
+    this.timestamp = readU64(value, 36)
+    this.maxTimestamp = readU64(value, 44)
+  }
+}
+
+export function copyEntry(entry: IndexEntry): IndexEntry {
+  const { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp } = entry
+  return { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp }
 }
 
 /** The predecessor of a block's first entry. */
@@ -107,41 +153,7 @@ function writeEntry(entry: IndexEntry, previous: IndexEntry): void {
   writer.signed(safeTime(entry.maxTimestamp) - safeTime(previous.maxTimestamp))
 }
 
-function readEntry(reader: VarintReader, previous: IndexEntry): IndexEntry {
-  const head = reader.unsigned()
-  const count = Math.floor(head / flagValues)
-  const base = endOf(previous) + (head & flags.hasHole ? reader.unsigned() : 0)
-  const span = count + (head & flags.isSparse ? reader.signed() : 0)
-  const lsn = previous.lsn + reader.signed()
-  const effectLsn = head & flags.isMoved ? previous.effectLsn + reader.signed() : lsn
-  return {
-    base,
-    span,
-    count,
-    lsn,
-    start: reader.unsigned(),
-    length: previous.length + reader.signed(),
-    effectLsn,
-    timestamp: previous.timestamp + reader.signed(),
-    maxTimestamp: previous.maxTimestamp + reader.signed(),
-  }
-}
-
 /** A Kafka producer can send any int64 as a timestamp. */
 function safeTime(ms: number): number {
   return Math.min(Math.floor(ms), Number.MAX_SAFE_INTEGER)
-}
-
-function decodeSingle(base: number, value: Uint8Array): IndexEntry {
-  return {
-    base,
-    span: readU64(value, 20),
-    count: getU32(value, 16),
-    lsn: readU64(value, 0),
-    start: getU32(value, 8),
-    length: getU32(value, 12),
-    effectLsn: readU64(value, 28),
-    timestamp: readU64(value, 36),
-    maxTimestamp: readU64(value, 44),
-  }
 }

@@ -1,7 +1,7 @@
 // Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
 // index is mostly in the store (batch-index.ts).
 
-import { BatchIndex, endingAfter } from './batch-index.ts'
+import { BatchIndex, type EntryVisitor, endingAfter } from './batch-index.ts'
 import { BatchLocations } from './batch-locations.ts'
 import { IndexCommit } from './index-commit.ts'
 import { isIndexMigrated } from './index-migration.ts'
@@ -308,6 +308,11 @@ export class TopicRegistry {
   /** Index entries in offset order, from the one that covers `from`. */
   entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
     return this.index.entriesFrom(partition, from)
+  }
+
+  /** See {@link BatchIndex.scan}. */
+  scanEntries(partition: PartitionState, from: number, visit: EntryVisitor): void {
+    this.index.scan(partition, from, visit)
   }
 
   /** Like {@link entriesFrom}, but stops at the last stable offset. */

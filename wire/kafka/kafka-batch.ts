@@ -10,7 +10,7 @@
 import type { BatchHeader } from '../batches/batch.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { crc32 } from '../bytes/crc32.ts'
-import { getU64 } from '../bytes/u64.ts'
+import { getU32, getU64 } from '../bytes/u64.ts'
 
 /** Indexed by Kafka's codec id. */
 export const kafkaCodecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
@@ -62,8 +62,8 @@ export interface StoredHeader
   }
 }
 
-export function isKafkaBatch(stored: Uint8Array): boolean {
-  return stored[0] === 0xb1 && stored[1] === kafkaVersion
+export function isKafkaBatch(stored: Uint8Array, from = 0): boolean {
+  return stored[from] === 0xb1 && stored[from + 1] === kafkaVersion
 }
 
 /** The codec of a stored Kafka batch whose header was already validated. */
@@ -113,19 +113,15 @@ export function verifyKafkaBatch(stored: Uint8Array): StoredHeader {
   return readKafkaHeader(stored)
 }
 
-/** Whether the bytes are a stored Kafka batch with a correct CRC. Does not parse the header. */
-export function isIntactKafkaBatch(stored: Uint8Array): boolean {
-  const hasHeader = isKafkaBatch(stored) && stored.length >= wrapperBytes + kafkaHeaderBytes
-  return hasHeader && matchesCrc(stored)
+/** Whether `bytes[from, to)` is a stored Kafka batch with a correct CRC. Does not parse the header. */
+export function isIntactKafkaBatch(bytes: Uint8Array, from = 0, to = bytes.length): boolean {
+  const hasHeader = isKafkaBatch(bytes, from) && to - from >= wrapperBytes + kafkaHeaderBytes
+  return hasHeader && matchesCrc(bytes, from, to)
 }
 
 /** Runs for each batch that is read from the log, so it allocates no DataView. */
-function matchesCrc(stored: Uint8Array): boolean {
-  const { buffer, byteOffset, length } = stored
-  const covered = new Uint8Array(buffer, byteOffset + wrapperBytes, length - wrapperBytes)
-  let expected = 0
-  for (let i = 4; i < wrapperBytes; i++) expected = (expected << 8) | (stored[i] as number)
-  return expected === (crc32(covered) | 0)
+function matchesCrc(bytes: Uint8Array, from = 0, to = bytes.length): boolean {
+  return getU32(bytes, from + 4) === crc32(bytes.subarray(from + wrapperBytes, to))
 }
 
 /** The records of a Kafka batch, still compressed. */

@@ -2,15 +2,14 @@
 // If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
-
-import { type PlannedRead, visibleEnd } from '../../engine/read-plan.ts'
-
+import type { PlannedRead } from '../../engine/planned-read.ts'
+import { visibleEnd } from '../../engine/read-plan.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { lastStableOffset, type PartitionState } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import type { ResponseOf } from '../codec/api.ts'
 import { kafkaCodeOf } from '../errors.ts'
-import { type FetchLimits, isPending } from '../fetch/fetch-reader.ts'
+import type { FetchLimits } from '../fetch/fetch-reader.ts'
 import { type PartitionRecords, ResponseRecords } from '../fetch/response-records.ts'
 import {
   type FetchPartition,
@@ -208,12 +207,12 @@ class Fetch {
 }
 
 /** True if the read depends on the log: it is being loaded, or it was not planned because another is. */
-function isUnread({ batches, from, next }: PlannedRead): boolean {
-  return next === from || batches.some(isPending)
+function isUnread({ from, isLoading, next }: PlannedRead): boolean {
+  return next === from || isLoading
 }
 
-function hasLoadedBatch({ batches: [first] }: PlannedRead): boolean {
-  return first !== undefined && !isPending(first)
+function hasLoadedBatch(read: PlannedRead): boolean {
+  return read.size > 0 && read.contentOf(0) !== 'pending'
 }
 
 const noRecords: readonly Uint8Array[] = []

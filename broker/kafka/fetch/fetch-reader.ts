@@ -6,13 +6,8 @@
 // fetch waits for the log, so that it progresses however short its wait time is.
 
 import { runSliced } from '../../../wire/async/time-slice.ts'
-import {
-  type PlannedBatch,
-  type PlannedRead,
-  type ReadPlan,
-  visibleEnd,
-  type WantedRead,
-} from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/planned-read.ts'
+import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { PartitionState } from '../../state/topics.ts'
@@ -76,12 +71,8 @@ export class FetchReader {
       return read
     })
     this.isSequential = continued > 0 && continued === this.expected.size
-    const { reads, uncached } = await this.plan(
-      wanted,
-      limits,
-      this.isLoading || this.held.size > 0,
-    )
-    if (uncached.length > 0) this.mustWait = this.isStalled
+    const { extents, reads } = await this.plan(wanted, limits, this.isLoading || this.held.size > 0)
+    if (extents.length > 0) this.mustWait = this.isStalled
     let planned = 0
     return kept.map(read => read ?? (reads[planned++] as PlannedRead))
   }
@@ -110,8 +101,8 @@ export class FetchReader {
       hasProgress ||= count > 0
       if (count > 0 && hasMore) this.expected.set(state, next)
       // A read that was loaded but did not fit is dropped, because it would keep the others from the log.
-      if (count < read.batches.length && (count > 0 || isWaiting))
-        this.held.set(state, { from: next, next: read.next, batches: read.batches.slice(count) })
+      if (count < read.size && (count > 0 || isWaiting))
+        this.held.set(state, read.after(count, next))
     })
     this.isStalled = !hasProgress && (this.isStalled || progress.some(each => each.isWaiting))
     if (this.isSequential && this.expected.size > 0 && !this.isLoading)
@@ -144,9 +135,9 @@ export class FetchReader {
     const { broker } = this.context
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
     const plan = await runSliced(broker.plannedReads.plan(wanted, { ...limits, isCachedOnly }))
-    if (plan.uncached.length === 0) return plan
+    if (plan.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {
-      if (read.batches.some(isPending)) this.held.set((wanted[i] as WantedRead).state, read)
+      if (read.isLoading) this.held.set((wanted[i] as WantedRead).state, read)
     })
     for (const chunk of broker.plannedReads.load(plan)) {
       this.chunksInFlight++
@@ -183,11 +174,7 @@ export class FetchReader {
 
   private heldBytes(): number {
     let bytes = 0
-    for (const { batches } of this.held.values()) for (const { length } of batches) bytes += length
+    for (const read of this.held.values()) bytes += read.bytes
     return bytes
   }
-}
-
-export function isPending({ content }: PlannedBatch): boolean {
-  return content === 'pending'
 }

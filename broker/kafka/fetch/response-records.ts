@@ -8,7 +8,8 @@ import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { fillerBatch, kafkaSpanMax } from '../../batches/convert.ts'
-import type { PlannedBatch, PlannedRead, WantedRead } from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/planned-read.ts'
+import type { WantedRead } from '../../engine/read-plan.ts'
 import { batchItem } from '../../engine/reader.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { Progress } from './fetch-reader.ts'
@@ -48,7 +49,6 @@ export class ResponseRecords {
   /** Adds the batches of a partition, up to the first one that is not loaded yet or does not fit. */
   async add({ from, maxBytes, state }: WantedRead, read: PlannedRead): Promise<PartitionRecords> {
     const { broker, converter } = this.context
-    const { batches } = read
     const before = this.bytes
     const limit = Math.min(this.maxBytes, before + maxBytes)
     let next = from
@@ -59,35 +59,38 @@ export class ResponseRecords {
     let isWaiting = false
     let error: unknown
     try {
-      for (; count < batches.length; count++) {
+      for (; count < read.size; count++) {
         const wait = count % batchesPerStep === 0 ? yieldIfNeeded() : undefined
         if (wait !== undefined) await wait
-        const planned = batches[count] as PlannedBatch
-        const { entry } = planned
-        const batch = broker.plannedReads.bytesOf(planned)
+        const batch = broker.plannedReads.bytesOf(read, count)
         isWaiting = batch === undefined
         if (batch === undefined) break
         if (batch !== 'gap') {
+          const base = read.baseOf(count)
           const isAdded = isKafkaBatch(batch)
-            ? this.write(batch, wrapperBytes, entry.base, limit, planned.content !== 'cached')
+            ? this.write(batch, wrapperBytes, base, limit, !read.isCached(count))
             : this.write(
-                await converter.asKafka(state.topicId, state.partition, batchItem(entry, batch)),
+                await converter.asKafka(
+                  state.topicId,
+                  state.partition,
+                  batchItem(read.entryOf(count), batch),
+                ),
                 0,
-                entry.base,
+                base,
                 limit,
                 true,
               )
           if (!isAdded) break
-          records += entry.count
-          next = entry.base + entry.span
+          records += read.countOf(count)
+          next = read.endOf(count)
         }
-        gapEnd = entry.base + entry.span
+        gapEnd = read.endOf(count)
       }
     } catch (cause) {
       // The next fetch starts at this batch, and then gets the error.
       if (count === 0) error = cause
     }
-    if (count === batches.length) gapEnd = read.next
+    if (count === read.size) gapEnd = read.next
     const topic = broker.topicById(state.topicId)
     // Filler batches advance the consumer's position past a trailing gap.
     while (next < gapEnd) {
@@ -120,7 +123,7 @@ export class ResponseRecords {
     const copied = isStable && length >= zeroCopyBytesMin ? at.magic : length
     if (this.used + copied > this.buffer.length) this.nextBuffer(copied)
     const { used, view } = this
-    this.buffer.set(new Uint8Array(source.buffer, source.byteOffset + skip, copied), used)
+    this.buffer.set(source.subarray(skip, skip + copied), used)
     view.setInt32(used + at.baseOffset, Math.floor(offset / 2 ** 32))
     view.setUint32(used + at.baseOffset + 4, offset >>> 0)
     // The log is never truncated, so there is only one leader epoch.

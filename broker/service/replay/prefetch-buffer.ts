@@ -2,7 +2,7 @@
 // its index cursor and as its cache. It is valid until the partition is trimmed, compacted or relocated.
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
-import type { PlannedBatch } from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/planned-read.ts'
 import type { TopicRegistry } from '../../state/topic-registry.ts'
 import type { IndexEntry, PartitionState } from '../../state/topics.ts'
 
@@ -43,12 +43,14 @@ export class PrefetchBuffer {
   }
 
   /** Appends the next batches. They are copied, because a view would retain the whole log read that it is part of. */
-  add(batches: readonly PlannedBatch[]): void {
+  add(read: PlannedRead): void {
+    const contents = Array.from({ length: read.size }, (_, i) => read.contentOf(i))
     let size = 0
-    for (const { content } of batches) if (content instanceof Uint8Array) size += content.length
+    for (const content of contents) if (content instanceof Uint8Array) size += content.length
     const block = Buffer.allocUnsafeSlow(size)
     let start = 0
-    for (const { content, entry } of batches) {
+    for (const [i, content] of contents.entries()) {
+      const entry = read.entryOf(i)
       const isRead = content instanceof Uint8Array && content.length === entry.length
       this.entries.push(entry)
       this.blocks.push(isRead ? block.buffer : undefined)

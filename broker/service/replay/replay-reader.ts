@@ -4,7 +4,8 @@
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
 import type { Broker } from '../../broker.ts'
-import type { PlannedBatch, WantedRead } from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/planned-read.ts'
+import type { WantedRead } from '../../engine/read-plan.ts'
 import type { ReadResult } from '../../engine/reader.ts'
 import type { PartitionState } from '../../state/topics.ts'
 import type { PartitionReader, SequenceOptions } from '../sequential-reader.ts'
@@ -29,8 +30,8 @@ export interface Scanner {
 
 /** A reader's part of a scan. */
 export interface ScanPart extends WantedRead {
-  /** Call this with the planned batches, once none is pending. */
-  readonly fill: (batches: readonly PlannedBatch[]) => void
+  /** Call this with the planned read, once it is loaded. */
+  readonly fill: (read: PlannedRead) => void
 }
 
 export class ReplayReader implements PartitionReader {
@@ -122,10 +123,10 @@ export class ReplayReader implements PartitionReader {
     const from = Math.max(this.next, buffer.end, state.start)
     const maxBytes = windowBytes - buffer.bytes
     if (from >= this.until || maxBytes <= 0) return undefined
-    const fill = (batches: readonly PlannedBatch[]): void => {
+    const fill = (read: PlannedRead): void => {
       if (this.buffer !== buffer) return
       const { memoryBytes } = buffer
-      buffer.add(batches)
+      buffer.add(read)
       buffer.dropBefore(this.next)
       this.scanner.onBuffered(buffer.memoryBytes - memoryBytes)
     }

@@ -13,7 +13,7 @@
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from 'node:timers/promises'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { Broker } from '../../broker.ts'
-import type { PlannedBatch } from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/planned-read.ts'
 import type { PartitionState } from '../../state/topics.ts'
 import type { GatewayContext } from '../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'
@@ -39,7 +39,7 @@ type Context = Pick<GatewayContext, 'readAhead' | 'onInternalError'> & {
 
 interface Loading {
   readonly part: ScanPart
-  readonly batches: readonly PlannedBatch[]
+  readonly read: PlannedRead
 }
 
 interface Waiter {
@@ -145,10 +145,10 @@ export class Replay implements Scanner {
       const plan = await runSliced(broker.plannedReads.plan(wanted, options))
       this.phase = 'loading'
       parts.forEach(({ reader, part }, i) => {
-        const batches = plan.reads[i]?.batches ?? []
+        const read = plan.reads[i] as PlannedRead
         // The plan gives some partitions one batch wherever it is.
-        reader.isPastScan = batches.length <= 1
-        if (batches.length > 0) this.loading.set(reader, { part, batches })
+        reader.isPastScan = read.size <= 1
+        if (read.size > 0) this.loading.set(reader, { part, read })
       })
       for (const reader of waiting) {
         if (reader.isPastScan) reader.isReleased = true
@@ -174,10 +174,10 @@ export class Replay implements Scanner {
 
   /** A reader waits only for its own batches, so slow storage under one partition does not delay the others. */
   private fillLoaded(): void {
-    for (const [reader, { batches, part }] of this.loading) {
-      if (batches.findLast(({ content }) => content === 'pending') !== undefined) continue
+    for (const [reader, { part, read }] of this.loading) {
+      if (read.isLoading) continue
       this.loading.delete(reader)
-      part.fill(batches)
+      part.fill(read)
       this.wake(reader)
     }
   }

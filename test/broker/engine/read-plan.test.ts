@@ -52,16 +52,19 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
       const plan = logOf(batches, cachedFrom)
       const seen: number[] = []
       for (let offsets: number[] = []; seen.length < batches.length; ) {
-        const { reads, uncached } = plan(offsets, maxBytes, partitionBytes)
-        const all = reads.flatMap(read => read.batches)
-        const sizes = reads
-          .filter(read => read.batches.length > 0)
-          .map(read => read.batches.reduce((sum, each) => sum + sizeOf(each), 0))
+        const { reads, extents } = plan(offsets, maxBytes, partitionBytes)
+        const planned = reads.map(read =>
+          Array.from({ length: read.size }, (_, i) => read.entryOf(i)),
+        )
+        const all = planned.flat()
+        const sizes = planned
+          .filter(entries => entries.length > 0)
+          .map(entries => entries.reduce((sum, { length }) => sum + sizeOf(length), 0))
         expect(all.length).toBeGreaterThan(0)
         expect(all.length === 1 || sizes.reduce((a, b) => a + b) <= maxBytes).toBe(true)
         expect(sizes.slice(1).filter(size => size > partitionBytes)).toEqual([])
         const lsns = all.map(({ lsn }) => lsn).sort((a, b) => a - b)
-        expect(uncached.map(({ lsn }) => lsn)).toEqual(lsns.filter(lsn => lsn < cachedFrom))
+        expect(extents.map(({ lsn }) => lsn)).toEqual(lsns.filter(lsn => lsn < cachedFrom))
         seen.push(...lsns)
         offsets = reads.map(({ next }) => next)
       }
@@ -72,7 +75,7 @@ it('consecutive plans cover each batch once, and only a lone batch exceeds a lim
 })
 
 it('a plan has a bounded number of batches, which are the oldest', () => {
-  const batches = Array.from({ length: 3000 }, (_, i) => [i % partitionCount, 70] as const)
-  const { uncached } = logOf(batches, Infinity)([], 4 << 20, 1 << 20)
-  expect([uncached.length, uncached.at(-1)?.lsn]).toEqual([2048, 2047])
+  const batches = Array.from({ length: 20_000 }, (_, i) => [i % partitionCount, 70] as const)
+  const { extents } = logOf(batches, Infinity)([], 4 << 20, 1 << 20)
+  expect([extents.length, extents.at(-1)?.lsn]).toEqual([16_384, 16_383])
 })
