@@ -40,11 +40,18 @@ afterAll(async () => {
   await running.close()
 })
 
-/** The batches read from the log, and how many times a read visited a log entry. */
+/** The bytes read from the log, in batches, and how many times a read visited a log entry. */
 function logReads(): { readonly batches: number; readonly visits: number } {
   const calls = readSlices.mock.calls.map(([slices]) => slices)
   const visits = calls.reduce((sum, slices) => sum + new Set(slices.map(s => s.lsn)).size, 0)
-  return { batches: calls.flat().length, visits }
+  const bytes = calls.flat().reduce((sum, { length }) => sum + length, 0)
+  return { batches: bytes / batch.length, visits }
+}
+
+/** Slices of several batches include the framing between them. */
+function expectReadOnce(): void {
+  expect(logReads().batches).toBeGreaterThanOrEqual(partitions * entries)
+  expect(logReads().batches).toBeLessThan(1.1 * partitions * entries)
 }
 
 /** A replay whose checks run only on `check()`. Each reader takes two batches at a time. */
@@ -93,7 +100,7 @@ describe('a replay', () => {
     const { readers, memory, readAhead, peakBytes } = setUp('t', 8 << 20)
     const all = await Promise.all(readers.map(({ readTo }) => readTo(entries)))
     expect(all).toEqual(readers.map(() => offsets))
-    expect(logReads().batches).toBe(partitions * entries)
+    expectReadOnce()
     expect(logReads().visits).toBeLessThan(1.5 * entries)
     expect(peakBytes()).toBeLessThanOrEqual(readAhead.bytesMax)
     await until(() => memory.heldOf('ahead') === 0)
@@ -159,7 +166,7 @@ describe('the log is read in order', () => {
       if (text.endsWith('\n\n') && text.includes(last)) break
     }
     expect(text.match(/\ndata: /g)).toHaveLength(partitions * entries)
-    expect(logReads().batches).toBe(partitions * entries)
+    expectReadOnce()
     expect(logReads().visits).toBeLessThan(visitsMax)
   })
 
