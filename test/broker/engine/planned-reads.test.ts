@@ -48,7 +48,7 @@ it('reads neighbors as one slice, but no batch of another partition', async () =
 it('recovers only the corrupt batch of a slice', async () => {
   const { fed, read, recover, expected } = setUp()
   const entry = fed.index(2)[0] as IndexEntry
-  ;(fed.entries[entry.lsn] as Uint8Array)[entry.start + entry.length - 1] = 0
+  ;(fed.entries[entry.lsn] as Uint8Array)[entry.start + entry.length - 10] = 0
   recover.mockResolvedValueOnce(expected[1]).mockResolvedValueOnce(undefined)
   expect(await read()).toEqual(expected)
   expect(recover.mock.calls).toEqual([[fed.partition(2), entry]])
