@@ -329,6 +329,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         throw cause
       })
     }
+    // The other topics may still be loading, and their feeds would replace this one's.
+    await this.#starting
     if (this.#closed) return
     this.#missing.delete(name)
     const { partition } = this.#settings

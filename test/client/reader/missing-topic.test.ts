@@ -1,7 +1,8 @@
 // Waiting for topics that do not exist yet or were deleted, and what is read once they appear.
 
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
+import { MetadataCache } from '../../../client/connection/metadata-cache.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
@@ -139,4 +140,29 @@ it('warns when a topic is still missing after a few seconds', async () => {
   )
   await hurried.close()
   await reading
+})
+
+it('reads a topic that is created while the metadata of another one is still loading', async () => {
+  const one = await client()
+  await one.admin().createTopic('slow')
+  const reported = waitedFor(one)
+  const { load } = MetadataCache.prototype as { load: MetadataCache['load'] }
+  let isFound = false
+  const spy = vi.spyOn(MetadataCache.prototype, 'load').mockImplementation(async function (
+    this: MetadataCache,
+    topic,
+    o,
+  ) {
+    if (topic === 'slow') await until(() => isFound)
+    const epochs = await load.call(this, topic, o)
+    isFound = true
+    return epochs
+  })
+  onTestFinished(() => spy.mockRestore())
+  const first = one.read(['slow', 'later'])[Symbol.asyncIterator]().next()
+  await until(() => reported.length > 0)
+  await produce('later', '1')
+  const { value } = await first
+  expect(value).toMatchObject({ topic: 'later', value: '1' })
+  expect(value.resumeToken).toContain('slow')
 })
