@@ -47,8 +47,9 @@ export class Retention {
   async run(signal: AbortSignal): Promise<void> {
     const { isJobLeader, reporter } = this.options
     while (!signal.aborted) {
-      this.wake = new AbortController()
       await this.untilDue(signal, this.wake.signal)
+      // A request during the pass triggers another one.
+      this.wake = new AbortController()
       try {
         if (!signal.aborted && isJobLeader()) await this.retainAll(signal)
         this.hasFailed = false

@@ -100,9 +100,10 @@ export class Cleaner {
   async run(signal: AbortSignal): Promise<void> {
     const { clock, intervalMs, isJobLeader, reporter } = this.options
     while (!signal.aborted) {
-      this.wake = new AbortController()
       const pauseMs = this.isFirstCheck ? intervalMs : Math.min(intervalMs, checkIntervalMsMax)
       await sleepUnless(clock, pauseMs, signal, this.wake.signal)
+      // A request during the check triggers another one.
+      this.wake = new AbortController()
       try {
         if (!signal.aborted && isJobLeader()) await this.check(signal)
         this.retriableErrors = 0

@@ -83,3 +83,26 @@ it('lists few partitions per command while older brokers apply it', async () => 
   expect(Math.max(...(await dropsOf(40, 300, 'unfinalized')))).toBeLessThan(retainSinglesMax + 300)
   expect(await dropsOf(1, 12_000, 'unfinalized')).toEqual([retainedBatchesMax, 2000])
 })
+
+it('runs again at once if a check is requested during a pass', async () => {
+  const log = new ManualMachine()
+  const stopping = new AbortController()
+  let passes = 0
+  const retention = new Retention({
+    machine: log.machine,
+    clock: nodeClock,
+    now: () => log.stamp,
+    defaults: { ms: 1, bytes: -1 },
+    isJobLeader: () => true,
+    intervalMs: 3_600_000,
+    growthBytes: Infinity,
+    propose: async command => log.propose(command),
+    reporter: {
+      succeeded: () => (++passes === 1 ? retention.scheduleCheck() : stopping.abort()),
+      failed: error => expect.unreachable(error.message),
+    },
+  })
+  retention.scheduleCheck()
+  await retention.run(stopping.signal)
+  expect(passes).toBe(2)
+})
