@@ -116,7 +116,7 @@ class Fetch {
       }
       caller.output.release(call)
       caller.fetchReader.drop()
-      if (!session.isStale) await this.wait(deadline, () => true)
+      await this.waitForNews(deadline)
       call.parkedMs += performance.now() - now
     }
   }
@@ -140,8 +140,13 @@ class Fetch {
       if (reader.mustWait) await this.wait(now + zeroWaitReadMsMax, () => !reader.isLoading)
       else if (now < heldBackUntil) await this.wait(heldBackUntil, () => !reader.isLoading)
       else if (hasErrors || now >= this.readDeadline || reads.some(hasLoadedBatch)) return result
-      else await this.wait(this.readDeadline, () => true)
+      else await this.waitForNews(this.readDeadline)
     }
+  }
+
+  /** Like {@link wait}, for the first change or load. A change since the last refresh began ends it immediately. */
+  private async waitForNews(time: number): Promise<void> {
+    if (!this.session.isStale) await this.wait(time, () => true)
   }
 
   /** Waits until `time`, or until `isDone` holds after a partition has changed or batches have been loaded. */
@@ -162,7 +167,10 @@ class Fetch {
     return large.withoutPermit(waiting)
   }
 
-  /** Lists all partitions, or for an incremental fetch those with news, and records what the client has been sent. */
+  /**
+   * Lists all partitions, or for an incremental fetch those with news, and records what the client has been sent. A
+   * partition that changes meanwhile is in `session.changed` until a later refresh, so the next fetch reports it.
+   */
   private async respond(
     readable: readonly ReadablePartition[],
     found: readonly PartitionRecords[],

@@ -24,7 +24,7 @@ export interface Progress {
   readonly count: number
   /** The consumer's next fetch offset. */
   readonly next: number
-  /** True if the next batch was still being read. */
+  /** True if the next batch was still being read, or had left the tail cache. */
   readonly isWaiting: boolean
 }
 
@@ -100,9 +100,10 @@ export class FetchReader {
       if (read === undefined) return
       hasProgress ||= count > 0
       if (count > 0 && hasMore) this.expected.set(state, next)
+      // Nothing loads a batch that was planned as cached. It may have left the cache since, so it is planned again.
+      if (count === read.size || read.isCached(count)) return
       // A read that was loaded but did not fit is dropped, because it would keep the others from the log.
-      if (count < read.size && (count > 0 || isWaiting))
-        this.held.set(state, read.after(count, next))
+      if (count > 0 || isWaiting) this.held.set(state, read.after(count, next))
     })
     this.isStalled = !hasProgress && (this.isStalled || progress.some(each => each.isWaiting))
     if (this.isSequential && this.expected.size > 0 && !this.isLoading)

@@ -1,7 +1,9 @@
 // Fetches of records that have left the tail cache: in log order, fair, and within the wait time on slow storage.
 
+import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { kafkaCodeOf } from '../../../broker/kafka/errors.ts'
+import { FetchReader } from '../../../broker/kafka/fetch/fetch-reader.ts'
 import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -157,6 +159,42 @@ describe('a fetch from slow storage', () => {
     const { partitions } = await fetchFrom(client, topic, { 0: 0, 1: 59 }, longWait)
     open()
     expect(partitions).toMatchObject({ 0: { offsets: [] }, 1: { offsets: [59] } })
+  })
+
+  it('reads batches from the log that left the tail cache while it waited', async () => {
+    const { append, block, client, topic } = await setUp(2, 4096)
+    const fillCache = range(60).map(() => 1)
+    await append([0, ...fillCache, 0])
+    const open = block()
+    const fetch = async (from: number) =>
+      (await fetchFrom(client, topic, { 0: from }, { maxWaitMs: 1 })).partitions[0]
+    await fetch(0)
+    await append(fillCache)
+    open()
+    const seen: number[] = []
+    await vi.waitFor(async () => {
+      seen.push(...((await fetch(seen.length))?.offsets ?? []))
+      expect(seen).toEqual([0, 1])
+    })
+  })
+
+  it('returns a record that is appended while it plans', async () => {
+    const { append, block, client, topic } = await setUp(3, 4096)
+    await append([0, ...range(60).map(() => 2)])
+    onTestFinished(block())
+    // oxlint-disable-next-line typescript/unbound-method
+    const { read } = FetchReader.prototype
+    vi.spyOn(FetchReader.prototype, 'read').mockImplementationOnce(async function (
+      this: FetchReader,
+      ...args
+    ) {
+      await append([1])
+      // Let the hold-back time pass, because the fetch would plan again at its end.
+      await sleep(110)
+      return read.apply(this, args)
+    })
+    const { partitions } = await fetchFrom(client.other(), topic, { 0: 0, 1: 0 }, longWait)
+    expect(partitions).toMatchObject({ 0: { offsets: [] }, 1: { offsets: [0] } })
   })
 
   it('reports a failed read, and then reads again', async () => {
