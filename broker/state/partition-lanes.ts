@@ -7,13 +7,20 @@ import { packFrame } from '../../wire/frames/frame.ts'
 import { laneKey } from './keys.ts'
 import { Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
-import type { Steps } from './steps.ts'
+import type { PendingCommit, Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
 
 /** A cached lane takes about 450 bytes. */
 export const cachedLanesMax = 100_000
 /** Lanes considered for eviction when one is added to a full cache. More than one, so that the cache can shrink. */
 const evictionChecks = 4
+
+/** A commit whose lanes are still being encoded. Those that may change first are encoded early, into `rows`. */
+interface Snapshot {
+  readonly commit: number
+  readonly encode: (lane: Lane) => Uint8Array
+  readonly rows: Map<Lane, Uint8Array>
+}
 
 export class PartitionLanes {
   private readonly store: StateStore
@@ -29,6 +36,7 @@ export class PartitionLanes {
   private readonly deleted = new Map<number, number>()
   private nextCommit = 1
   private finishedCommit = 0
+  private snapshot: Snapshot | undefined
 
   constructor(store: StateStore) {
     this.store = store
@@ -39,10 +47,16 @@ export class PartitionLanes {
     return this.cached.size
   }
 
-  /** A lane that does not exist yet starts empty at `epoch`. Call {@link markDirty} before the next lookup. */
+  /**
+   * A lane that does not exist yet starts empty at `epoch`. Change it and call {@link markDirty} before the next lookup
+   * or commit.
+   */
   get(producerId: number, epoch: number, topicId: number, partition: number): Lane {
     const known = this.index.get(producerId)?.get(topicId)?.get(partition)
-    if (known !== undefined) return known
+    if (known !== undefined) {
+      this.preserve(known)
+      return known
+    }
     const lane = new Lane(producerId, epoch, topicId, partition)
     const stored = this.deleted.has(producerId) ? undefined : this.store.get(keyOf(lane))
     if (stored !== undefined) loadLane(lane, stored)
@@ -62,6 +76,7 @@ export class PartitionLanes {
   delete(producerId: number): void {
     for (const lanes of this.index.get(producerId)?.values() ?? [])
       for (const lane of lanes.values()) {
+        this.preserve(lane)
         this.cached.delete(lane)
         lane.commit = 0
       }
@@ -69,25 +84,49 @@ export class PartitionLanes {
     this.deleted.set(producerId, this.nextCommit)
   }
 
-  /** @returns the function to call once the changes are stored */
-  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<() => void> {
+  /** Adds the deletions to `ops`, and takes a copy-on-write snapshot of the changed lanes. */
+  takeChanges(ops: StoreOp[], isCompact: boolean): PendingCommit {
     const commit = this.nextCommit++
     for (const [id, deletedIn] of this.deleted)
       if (deletedIn === commit) {
         const high = laneKey(id, 0xffff_ffff, 0xffff_ffff)
         ops.push({ type: 'deleteRange', low: laneKey(id, 0, 0), high })
       }
-    for (const lane of this.dirty) {
-      if (lane.commit !== commit) continue
-      const value = isCompact ? packLane(lane) : packFrame(legacyLane(lane))
-      ops.push({ type: 'put', key: keyOf(lane), value })
+    const snapshot: Snapshot = {
+      commit,
+      encode: isCompact ? packLane : packLegacy,
+      rows: new Map(),
+    }
+    const lanes = this.dirty
+    this.snapshot = snapshot
+    this.dirty = []
+    return {
+      encode: puts => this.encode(snapshot, lanes, puts),
+      done: () => {
+        this.finishedCommit = commit
+        for (const [id, deletedIn] of this.deleted) if (deletedIn <= commit) this.deleted.delete(id)
+      },
+    }
+  }
+
+  private *encode(
+    { commit, encode, rows }: Snapshot,
+    lanes: readonly Lane[],
+    ops: StoreOp[],
+  ): Steps {
+    for (const lane of lanes) {
+      const value = rows.get(lane) ?? (lane.commit === commit ? encode(lane) : undefined)
+      if (value !== undefined) ops.push({ type: 'put', key: keyOf(lane), value })
       yield
     }
-    this.dirty = []
-    return () => {
-      this.finishedCommit = commit
-      for (const [id, deletedIn] of this.deleted) if (deletedIn <= commit) this.deleted.delete(id)
-    }
+    this.snapshot = undefined
+  }
+
+  /** Call before a lane changes. */
+  private preserve(lane: Lane): void {
+    const { snapshot } = this
+    if (snapshot?.commit === lane.commit && !snapshot.rows.has(lane))
+      snapshot.rows.set(lane, snapshot.encode(lane))
   }
 
   private evictIfFull(): void {
@@ -109,6 +148,10 @@ export class PartitionLanes {
     if (partitions.size === 0) topics.delete(lane.topicId)
     if (topics.size === 0) this.index.delete(lane.producerId)
   }
+}
+
+function packLegacy(lane: Lane): Uint8Array {
+  return packFrame(legacyLane(lane))
 }
 
 function keyOf({ producerId, topicId, partition }: Lane): Uint8Array {

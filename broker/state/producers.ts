@@ -11,7 +11,7 @@ import { prefixRange, producerKey } from './keys.ts'
 import { Lane } from './lane.ts'
 import { legacyLane, loadLane, packLane } from './lane-rows.ts'
 import { PartitionLanes } from './partition-lanes.ts'
-import type { Steps } from './steps.ts'
+import type { PendingCommit, Steps } from './steps.ts'
 import type { StateStore, StoreOp } from './store.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
@@ -253,8 +253,8 @@ export class Producers {
     return decision
   }
 
-  /** `isCompact` selects the form of lanes: true from `compactStateLevel` on. */
-  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<() => void> {
+  /** `isCompact` selects the form of lanes: true from `compactStateLevel` on. The result encodes the produce lanes. */
+  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<PendingCommit> {
     for (const deletion of this.deletions) ops.push(deletion)
     this.deletions = []
     for (const producer of this.dirtyProducers) {
@@ -263,7 +263,7 @@ export class Producers {
       yield
     }
     this.dirtyProducers.clear()
-    return yield* this.lanes.takeChanges(ops, isCompact)
+    return this.lanes.takeChanges(ops, isCompact)
   }
 
   private insert(

@@ -246,14 +246,14 @@ export class StateMachine {
 
   /**
    * Like {@link takeChanges}, but one row at a time. Nothing may be applied between the first step and the last. The
-   * steps that it returns encode the batch index and the transaction history, which are most of a commit, and apply may
-   * continue during those.
+   * steps that it returns encode the batch index, the lanes and the transaction history, which are most of a commit.
+   * Apply may continue during those.
    */
   *gatherChanges(): Steps<Steps<MachineChanges>> {
     const ops: StoreOp[] = []
     const batches = yield* this.topics.takeChanges(ops)
-    const producersDone = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
-    const pending = [batches, ...(yield* this.transactions.takeChanges(ops))]
+    const lanes = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
+    const pending = [batches, lanes, ...(yield* this.transactions.takeChanges(ops))]
     yield* this.sessions.takeChanges(ops)
     yield* this.groups.registry.takeChanges(ops)
     yield* this.shares.registry.takeChanges(ops)
@@ -284,7 +284,6 @@ export class StateMachine {
     const applied = this.appliedLsn
     const done = (): void => {
       for (const commit of pending) commit.done()
-      producersDone()
     }
     return (function* () {
       for (const commit of pending) yield* commit.encode(ops)

@@ -118,7 +118,8 @@ it('the cache evicts only lanes whose changes are stored', () => {
     lanes.markDirty(lane)
   }
   const ops: StoreOp[] = []
-  const done = runSteps(lanes.takeChanges(ops, true))
+  const pending = lanes.takeChanges(ops, true)
+  runSteps(pending.encode(ops))
   expect(ops).toHaveLength(3)
   const fill = (producerId: number): void => {
     for (let i = 0; i < cachedLanesMax + 10; i++) lanes.get(producerId, 0, 1, i)
@@ -127,9 +128,46 @@ it('the cache evicts only lanes whose changes are stored', () => {
   expect(lanes.size).toBe(cachedLanesMax)
   expect(lanes.get(1, 0, 1, 0)).toBe(changed[0])
   for (const op of ops) if (op.type === 'put') rows.set(op.key.join(), op.value)
-  done()
+  pending.done()
   lanes.delete(2)
   fill(3)
   expect(lanes.get(1, 0, 1, 0)).not.toBe(changed[0])
   expect(lanes.get(1, 0, 1, 0).next).toBe(5)
 })
+
+it.each([true, false])(
+  'a commit stores lanes as they were when it began (compact: %s)',
+  isCompact => {
+    const lanes = new PartitionLanes({ get: () => undefined } as unknown as StateStore)
+    const set = (producerId: number, next: number): void => {
+      const lane = lanes.get(producerId, 0, 1, 0)
+      lane.next = next
+      lanes.markDirty(lane)
+    }
+    /** The `next` of each stored lane. */
+    const commit = (meanwhile = (): void => {}): readonly number[] => {
+      const ops: StoreOp[] = []
+      const pending = lanes.takeChanges(ops, isCompact)
+      meanwhile()
+      runSteps(pending.encode(ops))
+      pending.done()
+      return ops.flatMap(op => {
+        if (op.type !== 'put') return []
+        const lane = new Lane(0, 0)
+        loadLane(lane, op.value)
+        return lane.next
+      })
+    }
+    for (const id of [1, 2, 3, 4]) set(id, id)
+    lanes.delete(4)
+    const first = commit(() => {
+      set(1, 10)
+      set(1, 11)
+      lanes.delete(2)
+      set(2, 20)
+      set(5, 50)
+    })
+    expect(first).toEqual([1, 2, 3])
+    expect(commit()).toEqual([11, 20, 50])
+  },
+)
