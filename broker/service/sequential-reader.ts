@@ -1,5 +1,5 @@
-// Reads a partition sequentially with read-ahead, for a subscription, a Kafka consumer or an event stream. While one
-// result is sent to the client, the next is already being read from the log.
+// Reads a partition sequentially with read-ahead, for a subscription or an event stream. While one result is sent to
+// the client, the next is already being read from the log.
 //
 //   client  ├── read 1 ──┤├── read 2 ──┤├── read 3 ──┤
 //   log     read 1         read 2        read 3 … runs while read 2 is sent to the client
@@ -18,12 +18,10 @@ import { IndexCursor } from '../state/index-cursor.ts'
 import { lastStableOffset, type PartitionState } from '../state/topics.ts'
 import { batchBytesOf } from './items.ts'
 
-/** Changing `until` or `uncommitted` discards the prefetched data. */
+/** Changing `until` discards the prefetched data. */
 export interface SequenceOptions {
   /** The end offset of a point-in-time read. */
   readonly until?: number | undefined
-  /** Includes records of open and aborted transactions. */
-  readonly uncommitted?: boolean | undefined
   /** These three are as in {@link ReadOptions}, but prefetched data may exceed them. */
   readonly isStrict?: boolean | undefined
   readonly recordsMax?: number | undefined
@@ -103,7 +101,8 @@ export class SequentialReader {
     const { prefetch } = this
     this.prefetch = undefined
     if (prefetch !== undefined) {
-      if (matches(prefetch, from, options)) return this.consume(prefetch, maxBytes, prefetchBytes)
+      if (prefetch.from === from && prefetch.until === options.until)
+        return this.consume(prefetch, maxBytes, prefetchBytes)
       release(prefetch)
     }
     const found = this.readNow(from, maxBytes, options)
@@ -125,10 +124,10 @@ export class SequentialReader {
   private readNow(
     from: number,
     maxBytes: number,
-    { coldMax, isStrict, recordsMax, uncommitted, until }: SequenceOptions,
+    { coldMax, isStrict, recordsMax, until }: SequenceOptions,
   ): ReadResult | Promise<ReadResult> {
     const { broker, cursor, partition, topicId } = this
-    const options = { coldMax, cursor, isStrict, recordsMax, uncommitted }
+    const options = { coldMax, cursor, isStrict, recordsMax }
     return broker.read(topicId, partition, from, maxBytes, until, options)
   }
 
@@ -239,21 +238,13 @@ function concat(
   return { ...read, items: [...leftover.items, ...read.items], bytes: leftover.bytes + read.bytes }
 }
 
-function matches(
-  prefetch: Prefetch,
-  from: number,
-  { uncommitted, until }: SequenceOptions,
-): boolean {
-  return prefetch.from === from && prefetch.until === until && prefetch.uncommitted === uncommitted
-}
-
 /** Releases prefetched data. If the read is still in flight, its memory counts until it completes. */
 function release({ reservation, result }: Prefetch): void {
   void result.then(() => reservation.release())
 }
 
-function endOf(state: PartitionState, { uncommitted, until }: SequenceOptions): number {
-  return until ?? (uncommitted === true ? state.next : lastStableOffset(state))
+function endOf(state: PartitionState, { until }: SequenceOptions): number {
+  return until ?? lastStableOffset(state)
 }
 
 /** The number of items that fit in `maxBytes`; at least one. */
