@@ -4,6 +4,7 @@ import * as classicGroups from './cases/classic-groups.ts'
 import * as cluster from './cases/cluster.ts'
 import * as configs from './cases/configs.ts'
 import * as consumerGroups from './cases/consumer-groups.ts'
+import * as fetchSessions from './cases/fetch-sessions.ts'
 import * as groupProtocols from './cases/group-protocols.ts'
 import * as mixedGroups from './cases/mixed-groups.ts'
 import * as offsets from './cases/offsets.ts'
@@ -22,6 +23,7 @@ const files = [
   topics,
   placement,
   records,
+  fetchSessions,
   journeys,
   transactions,
   cluster,
