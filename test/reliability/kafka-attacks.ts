@@ -123,14 +123,14 @@ const lies: readonly Attack[] = [
   }),
 ]
 
-const manyPartitions = (count: number): unknown => ({
+const manyPartitions = (count: number, sessionEpoch = -1): unknown => ({
   maxWaitMs: 0,
   minBytes: 0,
   maxBytes: 1 << 20,
   isolationLevel: 0,
   replicaId: -1,
   sessionId: 0,
-  sessionEpoch: -1,
+  sessionEpoch,
   forgottenTopics: [],
   rackId: '',
   topics: [
@@ -174,6 +174,8 @@ const names = (count: number): string[] => times(count, i => `g${i}`)
 
 const lists: readonly Attack[] = [
   withTopic(answered('fetches of 10,000 partitions', () => times(10, () => kafkaRequest(fetch, 11, manyPartitions(10_000))), 4, 300_000)),
+  withTopic(answered('abandoned fetch sessions of 10,000 partitions', () => times(10, () => kafkaRequest(fetch, 11, manyPartitions(10_000, 0))), 4, 300_000)),
+  withTopic(answered('12,000 abandoned fetch sessions', () => [Buffer.concat(Array<Buffer>(3000).fill(kafkaRequest(fetch, 11, manyPartitions(1, 0))))], 4, 3000 * 60)),
   withTopic(answered('metadata of 10,000 partitions', () => times(10, () => kafkaRequest(metadata, 7, { topics: [{ name: 'many' }], allowAutoTopicCreation: false })), 4, 200_000)),
   answered('coordinators of 40,000 groups', () => [kafkaRequest(findCoordinator, 4, { keyType: 0, keys: names(40_000) })], 4, 40_000),
   answered('descriptions of 40,000 groups', () => [kafkaRequest(describeGroups, 4, { groupIds: names(40_000), includeAuthorizedOperations: false })], 4, 40_000),
