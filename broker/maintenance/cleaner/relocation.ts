@@ -35,6 +35,8 @@ const stopFraction = 3 / 4
 const trimFraction = 1 / 16
 /** The batches that are sorted together, and held in memory meanwhile. */
 const chunkLimits = { bytes: 8 << 20, moves: 32_768 }
+/** An upper bound on the log bytes that a move takes in addition to its batch. */
+const moveOverheadBytesMax = 64
 
 export class Relocation {
   private readonly options: RelocationOptions
@@ -71,6 +73,8 @@ export class Relocation {
     const { trimDeadPrefix, isJobLeader, log, machine, liveBatches, slackBytes } = this.options
     const { meter } = machine
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
+    const moved = { batches: 0, bytes: 0 }
+    const totalBefore = meter.total
     let reachedTarget = false
     const lowest = await liveBatches.lowest(signal)
     // The new copies will be above this position, and are not relocated again.
@@ -83,6 +87,8 @@ export class Relocation {
       const logBytes = this.logBytes + chunk.bytes
       reachedTarget = logBytes - free <= this.sizeLimit(stopFraction)
       if (reachedTarget) break
+      moved.batches++
+      moved.bytes += location.entry.length
       const isFull = chunk.add(location, location.entry.length)
       const isTrimDue = free >= Math.max(slackBytes / 2, logBytes * trimFraction)
       if (isFull || (isTrimDue && chunk.reaches(commandLimits))) {
@@ -92,7 +98,12 @@ export class Relocation {
     }
     await this.move(chunk.take(), signal)
     await trimDeadPrefix()
-    if (!reachedTarget && isJobLeader())
+    if (reachedTarget || !isJobLeader()) return
+    // Another run can free what was written or deleted during this one.
+    const copiedBytes = moved.bytes + moved.batches * moveOverheadBytesMax
+    const writtenBytes = Math.max(0, meter.total - totalBefore - copiedBytes)
+    const live = Math.max(moved.bytes, machine.topics.bytes)
+    if (this.logBytes - writtenBytes > this.sizeLimit(stopFraction, live))
       this.resumeAtBytes = meter.total + Math.max(slackBytes, this.logBytes / 2)
   }
 
@@ -108,9 +119,8 @@ export class Relocation {
   }
 
   /** The live bytes plus this fraction of the allowed excess. */
-  private sizeLimit(fraction: number): number {
-    const { machine, slackBytes, targetPercent } = this.options
-    const live = machine.topics.bytes
+  private sizeLimit(fraction: number, live = this.options.machine.topics.bytes): number {
+    const { slackBytes, targetPercent } = this.options
     return live + fraction * ((live * (targetPercent - 100)) / 100 + slackBytes)
   }
 

@@ -6,7 +6,10 @@ import { LiveBatches } from '../../../../broker/engine/live-batches.ts'
 import { Reader } from '../../../../broker/engine/reader.ts'
 import { TailCache } from '../../../../broker/engine/tail-cache.ts'
 import { IoThrottle } from '../../../../broker/maintenance/cleaner/io-throttle.ts'
-import { Relocation } from '../../../../broker/maintenance/cleaner/relocation.ts'
+import {
+  Relocation,
+  type RelocationOptions,
+} from '../../../../broker/maintenance/cleaner/relocation.ts'
 import type { Command, Move } from '../../../../broker/state/commands.ts'
 import { compactStateLevel } from '../../../../broker/state/feature-level.ts'
 import { metaKey, prefixRange } from '../../../../broker/state/keys.ts'
@@ -37,7 +40,7 @@ async function lowestOf(machine: StateMachine): Promise<number> {
   return new LiveBatches(machine, nodeClock).lowest()
 }
 
-function relocationOf(fed: ManualMachine) {
+function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = {}) {
   const counts = { moved: 0, trims: 0 }
   const relocation = new Relocation({
     machine: fed.machine,
@@ -58,6 +61,7 @@ function relocationOf(fed: ManualMachine) {
     onRelocated: batches => {
       counts.moved += batches
     },
+    ...options,
   })
   return { relocation, counts }
 }
@@ -150,6 +154,40 @@ describe('cleaning', () => {
     expect(relocation.isDue).toBe(true)
     await relocation.run(signal)
     expect(counts.moved).toBeGreaterThan(0)
+  })
+
+  /** A finalized log with `batches` live one-byte records, followed by what `writeDead` writes. */
+  function trimmable(batches: number) {
+    const fed = new ManualMachine()
+    fed.propose({ type: 'finalizeLevel', level: compactStateLevel })
+    const [kept, gone] = [fed.createTopic(), fed.createTopic()]
+    for (let i = 0; i < batches; i++) fed.produce(kept, [{ value: 'x' }])
+    const writeDead = (): void => {
+      const before = fed.produce(gone, [{ value: 'x'.repeat(500_000) }]) + 1
+      fed.propose({ type: 'deleteRecords', topicId: gone, partition: 0, before })
+    }
+    writeDead()
+    const trimDeadPrefix = async (): Promise<void> => {
+      fed.trimPoint = await lowestOf(fed.machine)
+    }
+    return { fed, writeDead, trimDeadPrefix }
+  }
+
+  it('runs again if writes during a run have left the log above its target', async () => {
+    const { fed, writeDead, trimDeadPrefix } = trimmable(10)
+    const { relocation } = relocationOf(fed, { trimDeadPrefix, onRelocated: writeDead })
+    await relocation.run(new AbortController().signal)
+    expect(relocation.isDue).toBe(true)
+  })
+
+  it('does not run again if the copies alone exceed the target', async () => {
+    const { fed, trimDeadPrefix } = trimmable(2000)
+    const options = { trimDeadPrefix, targetPercent: 101, slackBytes: 0 }
+    const { relocation, counts } = relocationOf(fed, options)
+    await relocation.run(new AbortController().signal)
+    expect(counts.moved).toBe(2000)
+    expect(relocation.logBytes).toBeGreaterThan(1.01 * fed.machine.topics.bytes)
+    expect(relocation.isDue).toBe(false)
   })
 
   it('writes the batches of one partition next to each other, in offset order', async () => {
