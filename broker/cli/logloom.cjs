@@ -19,6 +19,8 @@ exec node --initial-old-space-size=256 --max-semi-space-size=4 "$0" "$@"
 //   V8's default of 16 MB that paused all requests for 10 to 20 ms. More frequent, shorter GCs cost the same in total.
 // - --no-allocation-site-pretenuring: after state loading, V8 would allocate the state store's objects in old space.
 //   Those keep young objects alive, which made minor GCs take 10 to 20 ms instead of 1 ms.
+// - --no-parallel-scavenge: with so small a young generation, waking the GC's helper threads costs more than they save,
+//   about a tenth of the CPU time for small batches.
 
 'use strict'
 
@@ -31,7 +33,7 @@ if (process.argv[2] === 'start')
   process.on('SIGHUP', () => setTimeout(() => process.kill(process.pid, 'SIGHUP'), 100))
 
 process.env.UV_THREADPOOL_SIZE ||= '16'
-require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring')
+require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
 require('node:module').enableCompileCache?.()
 
 const main = path.join(__dirname, '../../dist/broker/cli/main.js')

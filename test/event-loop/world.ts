@@ -53,8 +53,8 @@ export class World {
   }
 
   static async make(sizes: Sizes): Promise<World> {
-    // The same flag as the CLI sets.
-    setFlagsFromString('--no-allocation-site-pretenuring')
+    // The same flags as the CLI sets.
+    setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
     const directory = await mkdtemp(join(tmpdir(), 'logloom-turns-'))
     const running = await startBroker({
       data: directory,
