@@ -38,7 +38,9 @@ export function workloadsOf({
     Math.ceil((records * scale) / stepRecords) * stepRecords
   return [
     manyProducers(producers, scaled(8000)),
-    ...partitions.map(count => keyed(count, scaled(80_000))),
+    // A round ends with a state commit. With many partitions that is a large part of its cost, so the round is as long
+    // as the interval between two commits under this load.
+    ...partitions.map(count => keyed(count, scaled(count > 100 ? 200_000 : 80_000))),
     ...partitions.map(count => tail(count, scaled(300))),
     ...partitions.map(count => replay(count, scaled(100_000))),
     catchUp(scaled(3000)),

@@ -24,12 +24,12 @@ export interface ReplayLength {
 }
 
 /** A commit starts when one of these is reached. Replaying that much takes about a second. */
-const commitLength: ReplayLength = { batches: 100_000, entries: 50_000, bytes: 128 << 20 }
+const commitLength: ReplayLength = { batches: 200_000, entries: 50_000, bytes: 128 << 20 }
 /** Below `compactStateLevel`, a commit has two rows per batch. */
 const singlesPerCommit = 1000
 /** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
-const throttleBacklog = 3
-const pauseBacklog = 6
+const throttleBacklog = 2
+const pauseBacklog = 4
 /** Minimum time between commits. */
 const commitGapMs = 10
 /** The longest interval after a failure, below `compactStateLevel`, and while the log cannot be replayed. */

@@ -1,8 +1,8 @@
-// One partition's part of a read plan (read-plan.ts). A plan has up to 16,384 batches and lives until its response is
-// sent. An object per batch would survive several minor GCs, which then took a third of a replay's CPU time. So the
-// batches are rows in an array of numbers, and neighbors in the log share one extent.
+// One partition's part of a read plan (read-plan.ts). A plan has many thousands of batches and lives until its response
+// is sent, so it has no object per batch: neighbors in the log share one extent.
 
-import type { IndexEntry, PartitionState } from '../state/topics.ts'
+import { IndexEntries } from '../state/index-entries.ts'
+import type { PartitionState } from '../state/topics.ts'
 import type { AbortedRange } from '../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
 
@@ -20,19 +20,6 @@ export interface Extent extends Location {
   recovered: Map<number, Uint8Array | 'gap'> | undefined
 }
 
-const column = {
-  base: 0,
-  span: 1,
-  count: 2,
-  lsn: 3,
-  start: 4,
-  length: 5,
-  effectLsn: 6,
-  timestamp: 7,
-  maxTimestamp: 8,
-} as const satisfies Record<keyof IndexEntry, number>
-const columns = 9
-
 const noAborts: readonly AbortedRange[] = []
 
 /** The offsets `[from, next)` of a partition. Offsets outside its batches are holes. */
@@ -41,12 +28,13 @@ export class PlannedRead {
   readonly from: number
   next: number
   /** The planned batches, followed by candidates that the planner has not taken. */
-  private rows: number[] = []
+  readonly entries: IndexEntries
   private sources: (Extent | 'cached' | 'gap')[] = []
   /** For each batch, the aborted transactions that it may belong to. Sparse. */
   private aborts: (readonly AbortedRange[] | undefined)[] = []
 
-  constructor(state: PartitionState, from: number) {
+  constructor(state: PartitionState, from: number, entries = new IndexEntries()) {
+    this.entries = entries
     this.state = state
     this.from = from
     this.next = from
@@ -57,14 +45,9 @@ export class PlannedRead {
     return this.sources.length
   }
 
-  /** The number of planned batches and candidates. */
-  get candidates(): number {
-    return this.rows.length / columns
-  }
-
   get bytes(): number {
     let bytes = 0
-    for (let i = 0; i < this.size; i++) bytes += this.lengthOf(i)
+    for (let i = 0; i < this.size; i++) bytes += this.entries.lengthOf(i)
     return bytes
   }
 
@@ -73,74 +56,30 @@ export class PlannedRead {
     return this.sources.findLastIndex(isPending) >= 0
   }
 
-  addCandidate(entry: IndexEntry): void {
-    const { base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp } = entry
-    this.rows.push(base, span, count, lsn, start, length, effectLsn, timestamp, maxTimestamp)
-  }
-
   /** Sets the aborted transactions of the candidates from index `from` on. */
   setAborted(from: number, aborted: readonly AbortedRange[]): void {
     if (aborted.length === 0) return
-    this.aborts.length = this.candidates
+    this.aborts.length = this.entries.size
     this.aborts.fill(aborted, from)
   }
 
   /** Plans the first candidate. */
   take(source: Extent | 'cached' | 'gap'): void {
-    this.next = this.endOf(this.size)
+    this.next = this.entries.endOf(this.size)
     this.sources.push(source)
   }
 
   /** The rest of this read after `count` batches, which starts at offset `from`. */
   after(count: number, from: number): PlannedRead {
-    const rest = new PlannedRead(this.state, from)
+    const rest = new PlannedRead(this.state, from, this.entries.slice(count, this.size))
     rest.next = this.next
-    rest.rows = this.rows.slice(count * columns, this.size * columns)
     rest.sources = this.sources.slice(count)
     rest.aborts = this.aborts.slice(count)
     return rest
   }
 
-  baseOf(i: number): number {
-    return this.field(i, column.base)
-  }
-
-  endOf(i: number): number {
-    return this.field(i, column.base) + this.field(i, column.span)
-  }
-
-  countOf(i: number): number {
-    return this.field(i, column.count)
-  }
-
-  lsnOf(i: number): number {
-    return this.field(i, column.lsn)
-  }
-
-  startOf(i: number): number {
-    return this.field(i, column.start)
-  }
-
-  lengthOf(i: number): number {
-    return this.field(i, column.length)
-  }
-
   abortedOf(i: number): readonly AbortedRange[] {
     return (i < this.aborts.length ? this.aborts[i] : undefined) ?? noAborts
-  }
-
-  entryOf(i: number): IndexEntry {
-    return {
-      base: this.baseOf(i),
-      span: this.field(i, column.span),
-      count: this.countOf(i),
-      lsn: this.lsnOf(i),
-      start: this.startOf(i),
-      length: this.lengthOf(i),
-      effectLsn: this.field(i, column.effectLsn),
-      timestamp: this.field(i, column.timestamp),
-      maxTimestamp: this.field(i, column.maxTimestamp),
-    }
   }
 
   isCached(i: number): boolean {
@@ -152,13 +91,9 @@ export class PlannedRead {
     if (typeof source === 'string') return source
     const { content, recovered } = source
     if (!(content instanceof Uint8Array)) return content
-    const start = this.startOf(i)
+    const start = this.entries.startOf(i)
     const at = start - source.start
-    return recovered?.get(start) ?? content.subarray(at, at + this.lengthOf(i))
-  }
-
-  private field(i: number, at: number): number {
-    return this.rows[i * columns + at] as number
+    return recovered?.get(start) ?? content.subarray(at, at + this.entries.lengthOf(i))
   }
 }
 

@@ -51,10 +51,14 @@ export class PlannedReads {
    */
   bytesOf(read: PlannedRead, i: number): Uint8Array | 'gap' | undefined {
     const bytes = read.isCached(i)
-      ? this.options.cache.slice(read.lsnOf(i), read.startOf(i), read.lengthOf(i))
+      ? this.options.cache.slice(
+          read.entries.lsnOf(i),
+          read.entries.startOf(i),
+          read.entries.lengthOf(i),
+        )
       : read.contentOf(i)
     if (bytes instanceof Uint8Array)
-      return isAborted(bytes, read.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
+      return isAborted(bytes, read.entries.baseOf(i), read.abortedOf(i)) ? 'gap' : bytes
     if (bytes instanceof Error) throw bytes
     return bytes === 'gap' ? bytes : undefined
   }
@@ -94,8 +98,9 @@ function missingBatches({ uncached }: ReadPlan, extent: Extent, bytes: Uint8Arra
   for (let n = extent.from; n < extent.to; n++) {
     const read = uncached.reads[n] as PlannedRead
     const i = uncached.indexes[n] as number
-    const at = read.startOf(i) - extent.start
-    if (!isIntact(bytes, at, at + read.lengthOf(i))) missing.push([read.state, read.entryOf(i)])
+    const at = read.entries.startOf(i) - extent.start
+    if (!isIntact(bytes, at, at + read.entries.lengthOf(i)))
+      missing.push([read.state, read.entries.entryOf(i)])
   }
   return missing
 }

@@ -213,16 +213,16 @@ class IndexScan {
   advance(): void {
     const { read } = this
     const i = read.size
-    if (i === read.candidates && !this.isLastPage) this.loadPage()
-    if (i === read.candidates) {
+    if (i === read.entries.size && !this.isLastPage) this.loadPage()
+    if (i === read.entries.size) {
       this.head = 'none'
       // The partition may end with a hole.
       read.next = Math.max(read.next, this.end)
       return
     }
-    this.lsn = read.lsnOf(i)
-    this.start = read.startOf(i)
-    this.length = read.lengthOf(i)
+    this.lsn = read.entries.lsnOf(i)
+    this.start = read.entries.startOf(i)
+    this.length = read.entries.lengthOf(i)
     if (this.length === 0) this.head = 'gap'
     else this.head = this.sources.cache.has(this.lsn) ? 'cached' : 'uncached'
   }
@@ -235,7 +235,7 @@ class IndexScan {
     let to = end
     sources.topics.scanEntries(state, next, entry => {
       if (entry.base >= end) return false
-      read.addCandidate(entry)
+      read.entries.push(entry)
       bytesLeft -= sizeOf(entry.length)
       if (--entriesLeft > 0 && bytesLeft >= 0) return true
       to = entry.base + entry.span

@@ -8,13 +8,11 @@
 // Compaction leaves holes between entries: offsets whose records are gone. The store may also have entries below
 // `start`, and during a commit some of `recent`; readers ignore both.
 
-import { upperBound } from '../../loglets/upper-bound.ts'
 import { copyEntry, IndexRowReader } from './index-block.ts'
+import { IndexEntries } from './index-entries.ts'
 import { baseOfKey, batchKey } from './keys.ts'
 import type { StateStore, StorePair } from './store.ts'
 import { endOf, type IndexEntry, type PartitionState } from './topics.ts'
-
-type Entries = readonly IndexEntry[]
 
 /** Gets an entry that is valid only during the call. @returns whether to continue */
 export type EntryVisitor = (entry: IndexEntry) => boolean
@@ -26,7 +24,7 @@ const pageEntries = 256
 export class BatchIndex {
   private readonly store: StateStore
   /** The block of the last lookup, because the next one tends to be close. */
-  private cached: { readonly partition: PartitionState; readonly entries: Entries } | undefined
+  private cached: { readonly partition: PartitionState; readonly entries: IndexEntries } | undefined
 
   constructor(store: StateStore) {
     this.store = store
@@ -40,23 +38,21 @@ export class BatchIndex {
   /** The entry that starts at `base`, if it still exists. */
   at(partition: PartitionState, base: number): IndexEntry | undefined {
     const entries = this.around(partition, base)
-    const found = entries[above(entries, base) - 1]
-    return found?.base === base && endOf(found) > partition.start
-      ? current(partition.changed, found)
-      : undefined
+    const i = entries.floor(base)
+    const isLive = i >= 0 && entries.baseOf(i) === base && entries.endOf(i) > partition.start
+    return isLive ? current(partition.changed, entries.entryOf(i)) : undefined
   }
 
   /** The entry that covers `offset`, or the last one before it if `offset` is in a hole. */
   floor(partition: PartitionState, offset: number): IndexEntry | undefined {
     for (let high = offset; high >= 0; ) {
       const entries = this.around(partition, high)
-      for (let i = above(entries, high) - 1; i >= 0; i--) {
-        const found = entries[i] as IndexEntry
-        if (endOf(found) <= partition.start) return undefined
-        const entry = current(partition.changed, found)
+      for (let i = entries.floor(high); i >= 0; i--) {
+        if (entries.endOf(i) <= partition.start) return undefined
+        const entry = current(partition.changed, entries.entryOf(i))
         if (entry !== undefined) return entry
       }
-      high = (entries[0]?.base ?? 0) - 1
+      high = (entries.first ?? 0) - 1
     }
     return undefined
   }
@@ -79,7 +75,7 @@ export class BatchIndex {
   /** Like {@link entriesFrom}, but without an object per entry. The partition must not change meanwhile. */
   scan(partition: PartitionState, from: number, visit: EntryVisitor): void {
     const { changed, next, recent, start } = partition
-    const recentFrom = recent[0]?.base ?? next
+    const recentFrom = recent.first ?? next
     let offset = Math.max(from, start)
     while (offset < recentFrom) {
       const reader = this.seek(partition, offset)
@@ -91,8 +87,8 @@ export class BatchIndex {
         if (entry !== undefined && !visit(entry)) return
       } while (reader.next() && reader.base < recentFrom)
     }
-    for (let i = endingAfter(recent, offset); i < recent.length; i++) {
-      const entry = current(changed, recent[i] as IndexEntry)
+    for (let i = recent.endingAfter(offset); i < recent.size; i++) {
+      const entry = current(changed, recent.entryOf(i))
       if (entry !== undefined && !visit(entry)) return
     }
   }
@@ -107,18 +103,18 @@ export class BatchIndex {
   }
 
   /** The entries among which the last one at or before `offset` is. */
-  private around(partition: PartitionState, offset: number): Entries {
+  private around(partition: PartitionState, offset: number): IndexEntries {
     const { recent } = partition
-    return offset >= (recent[0]?.base ?? Infinity) ? recent : this.blockAt(partition, offset)
+    return offset >= (recent.first ?? Infinity) ? recent : this.blockAt(partition, offset)
   }
 
   /** The last block that starts at or before `offset`. */
-  private blockAt(partition: PartitionState, offset: number): Entries {
+  private blockAt(partition: PartitionState, offset: number): IndexEntries {
     const { cached } = this
     if (cached?.partition === partition && covers(cached.entries, offset)) return cached.entries
     const [row] = rowsUpTo(this.store, partition, offset, 1)
-    if (row === undefined) return []
-    this.cached = { partition, entries: entriesOf(row) }
+    if (row === undefined) return new IndexEntries()
+    this.cached = { partition, entries: entriesOf([row]) }
     return this.cached.entries
   }
 }
@@ -141,33 +137,29 @@ export function rowsUpTo(
   return store.range({ low, high, reverse: true, limit })
 }
 
-export function entriesOf([key, value]: StorePair): IndexEntry[] {
-  const entries: IndexEntry[] = []
-  for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); )
-    entries.push(copyEntry(reader))
+/** Decodes adjacent rows of one partition. */
+export function entriesOf(rows: readonly StorePair[]): IndexEntries {
+  const entries = new IndexEntries()
+  for (const [key, value] of rows)
+    for (const reader = new IndexRowReader(baseOfKey(key), value); reader.next(); )
+      entries.push(reader)
   return entries
 }
 
-/** The current versions of the entries, without the removed ones. */
-export function withChanges(changed: PartitionState['changed'], entries: Entries): Entries {
-  if (changed.size === 0) return entries
-  return entries.map(entry => current(changed, entry)).filter(entry => entry !== undefined)
+/** Removes the entries of `recent` that end at or before `offset`. The list is replaced, since a commit may hold it. */
+export function dropRecent(partition: PartitionState, offset: number): void {
+  const count = partition.recent.endingAfter(offset)
+  if (count > 0) partition.recent = partition.recent.slice(count)
 }
 
-/** Index of the first entry whose base is above `offset`. */
-export function above(entries: Entries, offset: number): number {
-  return upperBound(entries, offset, entry => entry.base)
-}
-
-/** Index of the first entry that ends after `offset`. */
-export function endingAfter(entries: Entries, offset: number): number {
-  return upperBound(entries, offset, endOf)
-}
-
-function current(changed: PartitionState['changed'], found: IndexEntry): IndexEntry | undefined {
+/** The current version of an entry; undefined if it was removed. */
+export function current(
+  changed: PartitionState['changed'],
+  found: IndexEntry,
+): IndexEntry | undefined {
   return changed.size > 0 && changed.has(found.base) ? changed.get(found.base) : found
 }
 
-function covers(block: Entries, offset: number): boolean {
-  return (block[0] as IndexEntry).base <= offset && offset < endOf(block.at(-1) as IndexEntry)
+function covers(block: IndexEntries, offset: number): boolean {
+  return block.baseOf(0) <= offset && offset < block.endOf(block.size - 1)
 }

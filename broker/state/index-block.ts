@@ -31,22 +31,22 @@ export function isBlock(value: Uint8Array): boolean {
 }
 
 /** Packs entries, which must be in offset order, into full blocks. */
-export function* encodeBlocks(entries: readonly IndexEntry[]): Generator<IndexRow> {
-  for (let i = 0; i < entries.length; ) {
-    const { base } = entries[i] as IndexEntry
-    writer.truncate()
-    writer.raw(blockMarker)
-    for (let previous = origin(base); i < entries.length; i++) {
-      const entry = entries[i] as IndexEntry
-      const { length } = writer
-      writeEntry(entry, previous)
-      previous = entry
-      if (writer.length <= blockBytesMax) continue
-      writer.truncate(length)
-      break
+export function* encodeBlocks(entries: Iterable<IndexEntry>): Generator<IndexRow> {
+  let base = 0
+  let previous: IndexEntry | undefined
+  for (const entry of entries) {
+    const { length } = writer
+    if (previous !== undefined) writeEntry(entry, previous)
+    if (previous === undefined || writer.length > blockBytesMax) {
+      if (previous !== undefined) yield [base, rowCopy(writer.bytes.subarray(0, length))]
+      base = entry.base
+      writer.truncate()
+      writer.raw(blockMarker)
+      writeEntry(entry, origin(base))
     }
-    yield [base, rowCopy(writer.bytes)]
+    previous = entry
   }
+  if (previous !== undefined) yield [base, rowCopy(writer.bytes)]
 }
 
 /**
@@ -55,7 +55,7 @@ export function* encodeBlocks(entries: readonly IndexEntry[]): Generator<IndexRo
  *   0 u64 lsn  8 u32 start  12 u32 length  16 u32 count  20 u64 span
  *   28 u64 effect LSN  36 u64 timestamp  44 u64 max timestamp
  */
-export function* encodeSingles(entries: readonly IndexEntry[]): Generator<IndexRow> {
+export function* encodeSingles(entries: Iterable<IndexEntry>): Generator<IndexRow> {
   for (const entry of entries) {
     const bytes = rowBytes(singleEntryBytes)
     putU64(bytes, 0, entry.lsn)
@@ -130,8 +130,17 @@ export function copyEntry(entry: IndexEntry): IndexEntry {
 
 /** The predecessor of a block's first entry. */
 function origin(base: number): IndexEntry {
-  const zeros = { lsn: 0, start: 0, length: 0, effectLsn: 0, timestamp: 0, maxTimestamp: 0 }
-  return { base, span: 0, count: 0, ...zeros }
+  return {
+    base,
+    span: 0,
+    count: 0,
+    lsn: 0,
+    start: 0,
+    length: 0,
+    effectLsn: 0,
+    timestamp: 0,
+    maxTimestamp: 0,
+  }
 }
 
 function writeEntry(entry: IndexEntry, previous: IndexEntry): void {

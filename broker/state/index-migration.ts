@@ -56,7 +56,7 @@ function* packBlocks(rows: readonly StorePair[], ops: StoreOp[]): Steps {
   for (const run of runsOfSingles(rows, isBlock, isSamePartition)) {
     const bases = run.map(([key]) => baseOfKey(key))
     const partition = partitionOfKey((run[0] as StorePair)[0])
-    yield* replaceRows(partition, bases, encodeBlocks(run.flatMap(entriesOf)), ops)
+    yield* replaceRows(partition, bases, encodeBlocks(entriesOf(run).entries()), ops)
   }
 }
 

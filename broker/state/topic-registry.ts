@@ -1,7 +1,7 @@
 // Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
 // index is mostly in the store (batch-index.ts).
 
-import { BatchIndex, type EntryVisitor, endingAfter } from './batch-index.ts'
+import { BatchIndex, dropRecent, type EntryVisitor } from './batch-index.ts'
 import { BatchLocations } from './batch-locations.ts'
 import { IndexCommit } from './index-commit.ts'
 import { isIndexMigrated } from './index-migration.ts'
@@ -237,7 +237,7 @@ export class TopicRegistry {
       bytes: offset < compaction.to ? Math.max(0, compactedBytes) : 0,
     }
     this.subtractBytes(partition, dropped)
-    partition.recent = partition.recent.slice(endingAfter(partition.recent, offset))
+    dropRecent(partition, offset)
     this.trimmedPartitions.add(partition)
   }
 

@@ -1,22 +1,8 @@
 // The state of topics and partitions. topic-registry.ts maintains it.
 
-/** A batch's log location and when it took effect. A `length` of 0 marks a range of lost offsets. */
-export interface IndexEntry {
-  readonly base: number
-  /** Offsets `[base, base + span)`. */
-  readonly span: number
-  readonly count: number
-  /** The position of the log entry that holds the bytes, and their byte offset in it. */
-  readonly lsn: number
-  readonly start: number
-  readonly length: number
-  /** The position at which it took effect; later than `lsn` when the entry was held back. */
-  readonly effectLsn: number
-  /** Log time of the effect, ms. */
-  readonly timestamp: number
-  /** The largest record timestamp in this and all earlier batches. It is monotonic, which allows a binary search. */
-  readonly maxTimestamp: number
-}
+import { IndexEntries, type IndexEntry } from './index-entries.ts'
+
+export type { IndexEntry }
 
 /** The progress of key compaction in a partition. */
 export interface CompactionState {
@@ -73,7 +59,7 @@ export interface PartitionState {
   /** Increases whenever an index entry is removed or changed. Not part of the replicated state. */
   changes: number
   /** Index entries that the store does not have yet. */
-  recent: IndexEntry[]
+  recent: IndexEntries
   /** Replacements for entries in `recent` or the store, by base offset; undefined if the entry is gone. */
   changed: ReadonlyMap<number, IndexEntry | undefined>
 }
@@ -160,7 +146,7 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     compaction: uncompacted,
     compacting: undefined,
     historyFrom: 0,
-    recent: [],
+    recent: new IndexEntries(),
     changed: unchanged,
   }))
 }

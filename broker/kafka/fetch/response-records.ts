@@ -66,14 +66,14 @@ export class ResponseRecords {
         isWaiting = batch === undefined
         if (batch === undefined) break
         if (batch !== 'gap') {
-          const base = read.baseOf(count)
+          const base = read.entries.baseOf(count)
           const isAdded = isKafkaBatch(batch)
             ? this.write(batch, wrapperBytes, base, limit, !read.isCached(count))
             : this.write(
                 await converter.asKafka(
                   state.topicId,
                   state.partition,
-                  batchItem(read.entryOf(count), batch),
+                  batchItem(read.entries.entryOf(count), batch),
                 ),
                 0,
                 base,
@@ -81,10 +81,10 @@ export class ResponseRecords {
                 true,
               )
           if (!isAdded) break
-          records += read.countOf(count)
-          next = read.endOf(count)
+          records += read.entries.countOf(count)
+          next = read.entries.endOf(count)
         }
-        gapEnd = read.endOf(count)
+        gapEnd = read.entries.endOf(count)
       }
     } catch (cause) {
       // The next fetch starts at this batch, and then gets the error.

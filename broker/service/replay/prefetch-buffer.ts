@@ -50,7 +50,7 @@ export class PrefetchBuffer {
     const block = Buffer.allocUnsafeSlow(size)
     let start = 0
     for (const [i, content] of contents.entries()) {
-      const entry = read.entryOf(i)
+      const entry = read.entries.entryOf(i)
       const isRead = content instanceof Uint8Array && content.length === entry.length
       this.entries.push(entry)
       this.blocks.push(isRead ? block.buffer : undefined)

@@ -183,16 +183,16 @@ describe('the state', () => {
     store.ready = new Promise(resolve => {
       finish = resolve
     })
-    produce(299)
+    produce(199)
     await clock.pass(20)
     expect([store.commits, persister.isBehind]).toEqual([1, false])
     produce(1)
     expect(persister.isBehind).toBe(true)
-    produce(400)
-    expect([machine.topics.indexChanges, late.length]).toEqual([600, 100])
+    produce(300)
+    expect([machine.topics.indexChanges, late.length]).toEqual([400, 100])
     finish()
     await clock.pass(50)
-    expect([machine.topics.indexChanges, persister.isBehind]).toEqual([700, false])
+    expect([machine.topics.indexChanges, persister.isBehind]).toEqual([500, false])
     expect(persister.persisted).toBe(machine.applied)
   })
 

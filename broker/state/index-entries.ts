@@ -1,0 +1,133 @@
+// A list of index entries, kept as rows in one array of numbers. Uncommitted entries and read plans hold many thousands
+// for seconds. As objects, minor GCs would copy each of them twice, which took up to a third of the CPU time.
+
+/** A batch's log location and when it took effect. A `length` of 0 marks a range of lost offsets. */
+export interface IndexEntry {
+  readonly base: number
+  /** Offsets `[base, base + span)`. */
+  readonly span: number
+  readonly count: number
+  /** The position of the log entry that holds the bytes, and their byte offset in it. */
+  readonly lsn: number
+  readonly start: number
+  readonly length: number
+  /** The position at which it took effect; later than `lsn` when the entry was held back. */
+  readonly effectLsn: number
+  /** Log time of the effect, ms. */
+  readonly timestamp: number
+  /** The largest record timestamp in this and all earlier batches. It is monotonic, which allows a binary search. */
+  readonly maxTimestamp: number
+}
+
+const column = {
+  base: 0,
+  span: 1,
+  count: 2,
+  lsn: 3,
+  start: 4,
+  length: 5,
+  effectLsn: 6,
+  timestamp: 7,
+  maxTimestamp: 8,
+} as const satisfies Record<keyof IndexEntry, number>
+const columns = 9
+
+/** Entries of one partition, in offset order. */
+export class IndexEntries {
+  private readonly rows: number[]
+
+  constructor(rows: number[] = []) {
+    this.rows = rows
+  }
+
+  get size(): number {
+    return this.rows.length / columns
+  }
+
+  /** The base offset of the first entry. */
+  get first(): number | undefined {
+    return this.rows.length === 0 ? undefined : this.baseOf(0)
+  }
+
+  push(entry: IndexEntry): void {
+    const { rows } = this
+    // V8 inlines a push of one value, but boxes the arguments of a longer one.
+    rows.push(entry.base)
+    rows.push(entry.span)
+    rows.push(entry.count)
+    rows.push(entry.lsn)
+    rows.push(entry.start)
+    rows.push(entry.length)
+    rows.push(entry.effectLsn)
+    rows.push(entry.timestamp)
+    rows.push(entry.maxTimestamp)
+  }
+
+  slice(from: number, to = this.size): IndexEntries {
+    return new IndexEntries(this.rows.slice(from * columns, to * columns))
+  }
+
+  /** Index of the last entry that starts at or before `offset`; -1 if there is none. */
+  floor(offset: number): number {
+    let [low, high] = [0, this.size]
+    while (low < high) {
+      const mid = (low + high) >>> 1
+      if (this.baseOf(mid) <= offset) low = mid + 1
+      else high = mid
+    }
+    return low - 1
+  }
+
+  /** Index of the first entry that ends after `offset`. */
+  endingAfter(offset: number): number {
+    const i = this.floor(offset)
+    return i >= 0 && this.endOf(i) > offset ? i : i + 1
+  }
+
+  baseOf(i: number): number {
+    return this.field(i, column.base)
+  }
+
+  endOf(i: number): number {
+    return this.field(i, column.base) + this.field(i, column.span)
+  }
+
+  countOf(i: number): number {
+    return this.field(i, column.count)
+  }
+
+  lsnOf(i: number): number {
+    return this.field(i, column.lsn)
+  }
+
+  startOf(i: number): number {
+    return this.field(i, column.start)
+  }
+
+  lengthOf(i: number): number {
+    return this.field(i, column.length)
+  }
+
+  entryOf(i: number): IndexEntry {
+    return {
+      base: this.baseOf(i),
+      span: this.field(i, column.span),
+      count: this.countOf(i),
+      lsn: this.lsnOf(i),
+      start: this.startOf(i),
+      length: this.lengthOf(i),
+      effectLsn: this.field(i, column.effectLsn),
+      timestamp: this.field(i, column.timestamp),
+      maxTimestamp: this.field(i, column.maxTimestamp),
+    }
+  }
+
+  /** The entries `[from, to)`. */
+  *entries(from = 0, to = this.size): Generator<IndexEntry> {
+    for (let i = from; i < to; i++) yield this.entryOf(i)
+  }
+
+  private field(i: number, at: number): number {
+    return this.rows[i * columns + at] as number
+  }
+}
