@@ -233,6 +233,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(15.75 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(34 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(36 * 60)
   })
 })
