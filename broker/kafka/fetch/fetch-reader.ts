@@ -1,9 +1,9 @@
 // The log reads of one connection's fetches. A read outlives a fetch that cannot wait for it, and serves the next one.
 // While a consumer reads old records sequentially, the next read starts as soon as a response is sent.
 //
-// Guarantees: one plan is read from the log at a time, and cached batches never wait for it. Between fetches, the
-// batches count toward the read-ahead budget and expire. If that happens before the client got any of them, its next
-// fetch waits for the log, so that it progresses however short its wait time is.
+// Guarantees: one plan is read from the log at a time, and cached batches are planned meanwhile. Between fetches, the
+// batches count toward the read-ahead budget and expire. If that happens before the client got any of them, one fetch
+// waits for the log, so that the client progresses however short its wait time is.
 
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
@@ -39,8 +39,10 @@ export class FetchReader {
   private uncommitted = false
   private reservation: ReadAheadReservation | undefined
   private chunksInFlight = 0
-  /** True if a response could not wait for the log, and none has had batches from the log since. */
+  /** True if the last response could not wait for the log, and had no batches from it. */
   private isStalled = false
+  /** True if the reads that such a response waited for were dropped, and have not been planned again. */
+  private wasDropped = false
   /** Where the last response ended, for partitions that it read from the log. */
   private expected = new Map<PartitionState, number>()
   private isSequential = false
@@ -71,8 +73,10 @@ export class FetchReader {
       return read
     })
     this.isSequential = continued > 0 && continued === this.expected.size
-    const { extents, reads } = await this.plan(wanted, limits, this.isLoading || this.held.size > 0)
-    if (extents.length > 0) this.mustWait = this.isStalled
+    const isCachedOnly = this.isLoading || this.held.size > 0
+    const { extents, reads } = await this.plan(wanted, limits, isCachedOnly)
+    this.mustWait ||= this.wasDropped && extents.length > 0
+    this.wasDropped &&= isCachedOnly
     let planned = 0
     return kept.map(read => read ?? (reads[planned++] as PlannedRead))
   }
@@ -105,7 +109,7 @@ export class FetchReader {
       // A read that was loaded but did not fit is dropped, because it would keep the others from the log.
       if (count > 0 || isWaiting) this.held.set(state, read.after(count, next))
     })
-    this.isStalled = !hasProgress && (this.isStalled || progress.some(each => each.isWaiting))
+    this.isStalled = !hasProgress && progress.some(each => each.isWaiting)
     if (this.isSequential && this.expected.size > 0 && !this.isLoading)
       this.readingAhead = this.readAhead([...skipped, ...served], limits)
         .catch(error => this.context.onInternalError(error, 'kafka read-ahead'))
@@ -163,13 +167,17 @@ export class FetchReader {
   /** Replaces the reservation. Drops the held reads now if there is no memory, or else when it expires. */
   private reserve(bytes: number): boolean {
     this.reservation?.release()
+    const drop = (): void => {
+      this.wasDropped ||= this.isStalled && this.held.size > 0
+      this.drop()
+    }
     const expire = (): void => {
       if (this.isLoading) this.reserve(bytes)
-      else this.drop()
+      else drop()
     }
     const isWanted = bytes > 0 && !this.isEnded
     this.reservation = isWanted ? this.context.readAhead.reserve(bytes, expire) : undefined
-    if (this.reservation === undefined) this.drop()
+    if (this.reservation === undefined) drop()
     return this.reservation !== undefined
   }
 

@@ -197,6 +197,28 @@ describe('a fetch from slow storage', () => {
     expect(partitions).toMatchObject({ 0: { offsets: [] }, 1: { offsets: [0] } })
   })
 
+  it('still returns the cached partitions after a slow read has failed', async () => {
+    const { append, block, client, log, topic } = await setUp(2, 4096)
+    await append([0, ...range(60).map(() => 1)])
+    const fetch = async (from: number) =>
+      (await fetchFrom(client, topic, { 0: 0, 1: from }, { maxWaitMs: 1 })).partitions
+    const failure = new LogloomError('INTERNAL', 'the storage has timed out')
+    const open = block()
+    log.gate = log.gate.then(() => Promise.reject(failure))
+    expect(await fetch(59)).toMatchObject({
+      0: { errorCode: 0, offsets: [] },
+      1: { offsets: [59] },
+    })
+    open()
+    expect(await fetch(60)).toMatchObject({ 0: { errorCode: kafkaCodeOf(failure) } })
+    onTestFinished(block())
+    await append([1])
+    expect(await fetch(60)).toMatchObject({
+      0: { errorCode: 0, offsets: [] },
+      1: { offsets: [60] },
+    })
+  })
+
   it('reports a failed read, and then reads again', async () => {
     const { append, client, topic } = await setUp(1)
     await append([0])
