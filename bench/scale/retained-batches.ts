@@ -307,15 +307,21 @@ function section({ rows }: Result, p: Params): Section {
     ['state store, B per batch', r => number(r.storeBytes / r.batches)],
     ['two checkpoints, B per batch', r => number(r.checkpointBytes / r.batches)],
     ['anonymous RSS / heap after writing, MB', r => memory(r.memoryAfterFill)],
-    ['the same after a restart', r => memory(r.memoryAfterRestart)],
+    ['anonymous RSS / heap after a restart, MB', r => memory(r.memoryAfterRestart)],
     ['first checkpoint, MB written / ms', r => cost(r.firstCheckpoint)],
     [`next checkpoint, ${count(p.changeBatches)} batches later`, r => cost(r.nextCheckpoint)],
     ['restart after SIGTERM, ms', r => spread(r.afterStop)],
-    [`after SIGKILL, ${count(p.crashBatches)} batches past a commit`, r => spread(r.afterKill)],
+    [
+      `restart after SIGKILL, ${count(p.crashBatches)} batches past a commit, ms`,
+      r => spread(r.afterKill),
+    ],
     ['batches expired', r => number(r.expiry.expiredBatches)],
     ['expiry, seconds', r => number(r.expiry.seconds)],
     ['produce p50 / p99 / max ms, before', r => latency(r.expiry.before)],
-    ['during the expiry and the log trim', r => latency(r.expiry.during)],
+    [
+      'produce p50 / p99 / max ms, during the expiry and the log trim',
+      r => latency(r.expiry.during),
+    ],
   ]
   return {
     body: blocks(

@@ -72,7 +72,7 @@ export function workloadsSection(result: WorkloadsResult, p: WorkloadsParams): S
       synced === undefined ? '' : syncedText(synced),
     ),
     plots: workloads.length === 0 ? [] : [cpuPlot(workloads)],
-    headlines: [...workloads.map(cpuHeadline), ...(synced?.loads.map(syncedHeadline) ?? [])],
+    headlines: [...workloads.map(cpuHeadline), ...(synced?.loads.flatMap(syncedHeadlines) ?? [])],
   }
 }
 
@@ -164,13 +164,14 @@ function syncedText({ partitions, loads, fsync }: SyncedResult): string {
     after each ${stepRecords} records; *unbounded* waits only when its buffer is full, so a slower broker gets larger
     batches. Synced Kafka (\`flush.messages=1\`) syncs once per batch, and Logloom once for many batches. A 4 KiB append
     with \`fdatasync\` took ${median(fsync.p50)} ms at p50 and ${median(fsync.p99)} ms at p99; the ratio depends on
-    this latency. Several producers, whose syncs Kafka could overlap, were not measured.`,
+    this latency. Several producers, whose syncs Kafka could overlap, were not measured. Under the unbounded load,
+    synced Kafka's batch size varies tenfold between runs, and so does its throughput.`,
     table(
       [
         'load',
         'broker',
         'records/s',
-        'batch records / B',
+        'records / bytes per batch',
         'ack p50 / p99 ms',
         'cores, client / broker',
       ],
@@ -201,11 +202,14 @@ function isClientBound(rounds: readonly Throughput[]): boolean {
   return client >= 0.5 && client > broker
 }
 
-function syncedHeadline({ name, rounds }: SyncedLoad): Headline {
-  return {
-    label: `Keyed throughput versus Kafka, both synced: ${name} producer`,
-    value: cell(figureRatioOf(rounds.default, rounds.flush, 'recordsPerSecond'), timesSpread),
-  }
+/** Only for the stepped load, because the ratio of the unbounded one is not reproducible. */
+function syncedHeadlines({ name, rounds }: SyncedLoad): readonly Headline[] {
+  if (name !== 'stepped') return []
+  const versus = (label: string, kafka: typeof rounds.flush): Headline => ({
+    label: `Keyed throughput, stepped producer: Logloom synced versus Kafka ${label}`,
+    value: cell(figureRatioOf(rounds.default, kafka, 'recordsPerSecond'), timesSpread),
+  })
+  return [versus('synced', rounds.flush), versus('with its defaults (unsynced)', rounds.kafka)]
 }
 
 const median = (value: Spread): string => number(value.median)

@@ -23,7 +23,7 @@ export interface ReplayLength {
   readonly bytes: number
 }
 
-/** A commit starts when one of these is reached. Replaying that much takes about a second. */
+/** A commit starts when one of these is reached, which bounds the recovery after a crash. */
 const commitLength: ReplayLength = { batches: 200_000, entries: 50_000, bytes: 128 << 20 }
 /** Below `compactStateLevel`, a commit has two rows per batch. */
 const singlesPerCommit = 1000

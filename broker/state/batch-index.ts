@@ -30,7 +30,7 @@ export class BatchIndex {
     this.store = store
   }
 
-  /** Must be called when a commit has finished. */
+  /** Must be called after a commit that changes entries. */
   invalidate(): void {
     this.cached = undefined
   }

@@ -1,0 +1,13 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { expect, it } from 'vitest'
+import { packageVersion } from '../../broker/host/package-version.ts'
+import { rootDirectory } from '../repo/sources.ts'
+
+it.each(['README.md', 'docs/operations.md'])(
+  '%s installs the file that `npm pack` writes',
+  page => {
+    const names = readFileSync(join(rootDirectory, page), 'utf8').match(/logloom-[\d.]+\.tgz/g)
+    expect([...new Set(names)]).toEqual([`logloom-${packageVersion()}.tgz`])
+  },
+)
