@@ -12,7 +12,11 @@ const opcodePing = 9
 const opcodePong = 10
 
 /** Encodes one message, masked as usual so that the server does the same work as for other clients. */
-export function clientFrame(payload: Uint8Array, opcode = opcodeBinary): Uint8Array {
+export function clientFrame(payload: Uint8Array): Uint8Array {
+  return maskedFrame(opcodeBinary, payload)
+}
+
+function maskedFrame(opcode: number, payload: Uint8Array): Uint8Array {
   const first = final | opcode
   const { length } = payload
   const header =
@@ -54,7 +58,7 @@ export function rawLink(url: string, onMessage: (payload: Buffer) => void): Prom
     upgradeRequest.once('upgrade', (_response, socket, head) => {
       const frames = new FrameReader((opcode, payload) => {
         if (opcode === opcodeBinary) onMessage(payload)
-        else if (opcode === opcodePing) socket.write(clientFrame(payload, opcodePong))
+        else if (opcode === opcodePing) socket.write(maskedFrame(opcodePong, payload))
       })
       let isClosed = false
       const lost = new Promise<never>((_, fail) => {
