@@ -89,6 +89,11 @@ export const overview: Dashboard = {
         graph('Kafka requests', 'Completed requests, by Kafka API.', 'reqps', [
           rateBy('logloom_kafka_request_duration_seconds_count', 'api'),
         ]),
+        graph('Kafka fetch sessions', 'Evictions mean that the session cache is full.', 'short', [
+          perInstance('logloom_kafka_fetch_sessions', 'sessions'),
+          perInstance('logloom_kafka_fetch_session_partitions', 'partitions'),
+          { expr: rate('logloom_kafka_fetch_session_evictions_total'), legend: 'evictions/s' },
+        ]),
         graph('Request errors', 'By error code; see docs/errors.md.', 'reqps', [
           rateBy('logloom_requests_total', 'code', ', code!="ok"'),
         ]),
