@@ -72,7 +72,7 @@ describe('the workloads section', () => {
     expect(page).toContain(
       '| written per record | `keyed:1000` | 250 | 300 (1.20×) | 500 (2.00×) |',
     )
-    expect(page).toContain('stepped producer | 15.0× (15.0–15.0) |')
+    expect(page).toContain('versus Kafka synced | 15.0× (15.0–15.0) |')
     expect(page).not.toMatch(/goal|MISSED/)
   })
 
