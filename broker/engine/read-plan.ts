@@ -9,7 +9,7 @@
 import { wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import type { Steps } from '../state/steps.ts'
 import type { TopicRegistry } from '../state/topic-registry.ts'
-import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import { endOf, lastStableOffset, type PartitionState } from '../state/topics.ts'
 import type { TransactionHistory } from '../state/transactions/history.ts'
 import { byLocation } from './batch-reads.ts'
 import { type Extent, PlannedRead } from './planned-read.ts'
@@ -238,7 +238,7 @@ class IndexScan {
       read.entries.push(entry)
       bytesLeft -= sizeOf(entry.length)
       if (--entriesLeft > 0 && bytesLeft >= 0) return true
-      to = entry.base + entry.span
+      to = endOf(entry)
       return false
     })
     this.isLastPage = to >= end

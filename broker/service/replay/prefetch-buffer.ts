@@ -4,7 +4,7 @@
 import { upperBound } from '../../../loglets/upper-bound.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
 import type { TopicRegistry } from '../../state/topic-registry.ts'
-import type { IndexEntry, PartitionState } from '../../state/topics.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../../state/topics.ts'
 
 /** From this size on, a batch is worth a log read of its own. */
 export const largeBatchBytes = 16 << 10
@@ -56,7 +56,7 @@ export class PrefetchBuffer {
       this.blocks.push(isRead ? block.buffer : undefined)
       this.starts.push(start)
       this.bytes += entry.length
-      this.end = entry.base + entry.span
+      this.end = endOf(entry)
       this.endsScan = content === 'cached' || entry.length >= largeBatchBytes
       if (!isRead) continue
       block.set(content, start)
@@ -66,7 +66,7 @@ export class PrefetchBuffer {
 
   /** Like {@link IndexCursor.from}. */
   *from(topics: TopicRegistry, state: PartitionState, offset: number): Generator<IndexEntry> {
-    for (const entry of this.entries) if (entry.base + entry.span > offset) yield entry
+    for (const entry of this.entries) if (endOf(entry) > offset) yield entry
     yield* topics.entriesFrom(state, Math.max(offset, this.end))
   }
 
@@ -87,4 +87,3 @@ export class PrefetchBuffer {
 }
 
 const baseOf = ({ base }: IndexEntry): number => base
-const endOf = ({ base, span }: IndexEntry): number => base + span
