@@ -5,6 +5,7 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Lsn } from '../loglets/contract.ts'
+import { isAuto, parseSpec } from '../loglets/spec.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
@@ -73,6 +74,7 @@ import {
   featureLevel,
   lowestLevel,
   requireSpecLevel,
+  scaleOutLevel,
 } from './state/feature-level.ts'
 import type { Claim } from './state/groups/claim.ts'
 import type { Group } from './state/groups/group.ts'
@@ -261,6 +263,7 @@ export class Broker {
       log,
       clock,
       checkSpec: async spec => {
+        if (isAuto(parseSpec(spec))) this.levels.require(`the loglet ${spec}`, scaleOutLevel)
         requireSpecLevel(spec, this.peers())
         await options.prove?.(spec)
       },

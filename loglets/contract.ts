@@ -109,6 +109,18 @@ export interface Loglet {
   ): Promise<readonly LogItem[]>
 
   /**
+   * Like `readNext`, but an entry with a head (`entry-head.ts`) at byte `offset` MAY be cut at the end of that head.
+   * Other entries are returned whole. Optional: it saves bandwidth if the entries are on other machines.
+   */
+  readHeads?(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]>
+
+  /**
    * Reads parts of entries; results are in the order of `slices`, and may be views of one buffer. A slice outside its
    * entry is a RangeError. A call may have tens of thousands of small slices, in any order, so a loglet SHOULD coalesce
    * neighbors and read each stored value once.
@@ -150,11 +162,14 @@ export interface LogletParams {
   readonly placement?: string
 }
 
-/** Which leaf of a spec to place, out of how many; `servers` is the option of that name on `striped`. */
+/**
+ * Which leaf of a spec to place, out of how many. `servers` is the option of that name on `striped`, or `rotating` for
+ * `striped:auto`, where leaf `i` starts at the provider's `i`-th disk or server.
+ */
 export interface PlaceRequest {
   readonly leaf: number
   readonly leaves: number
-  readonly servers: 'shared' | 'disjoint'
+  readonly servers: 'shared' | 'disjoint' | 'rotating'
 }
 
 /** Creates and opens the loglets of one kind. Constructors do no I/O. */
@@ -185,6 +200,11 @@ export interface LogletProvider {
    * @throws {LogletError} when too few nodes are available
    */
   place?(params: LogletParams, request: PlaceRequest): string
+  /**
+   * How many disks or servers are usable now, which is the stripe count of a new `striped:auto` loglet. Needs `place`.
+   * Absent for kinds that do not support `striped:auto`.
+   */
+  width?(params: LogletParams): number
   /** Durably creates the store of a new loglet and opens it. Fails with LOGLET_EXISTS if the id already exists. */
   create(id: string, params: LogletParams): Promise<Loglet>
   /** Opens an existing loglet. **Missing storage never opens as empty**: @throws {LogletLostError} */

@@ -51,6 +51,7 @@ export {
   type SliceResult,
   type TailState,
 } from './contract.ts'
+export { headOf, headPrefixBytes, writeHeadPrefix } from './entry-head.ts'
 export { FileLogletProvider, type FileLogletProviderOptions } from './file/file-provider.ts'
 export { type MemoryLogletOptions, MemoryLogletProvider } from './memory/memory-provider.ts'
 export { FileMetaStore, type FileMetaStoreOptions } from './metastore/file.ts'

@@ -10,9 +10,12 @@ import {
   type LogletParams,
   type LogletProvider,
   LogletSpecError,
+  type PlaceRequest,
   type Scope,
 } from './contract.ts'
 import {
+  formatSpec,
+  isAuto,
   isStriped,
   type LeafSpec,
   type LogletSpec,
@@ -21,6 +24,8 @@ import {
   leavesOf,
   parseSpec,
   type StripedSpec,
+  stripesMax,
+  withLeaves,
 } from './spec.ts'
 import { StripedLoglet, type StripedPorts } from './striped/striped-loglet.ts'
 
@@ -88,13 +93,23 @@ export class LogletRegistry {
     const leaf = leafOf(spec)
     const provider = this.providerOf(leaf)
     if (provider.place === undefined) return undefined
-    const leaves = leavesOf(spec)
+    const leaves = this.leaves(specText)
     const servers = serversOf(spec)
     const params = paramsOf(leaf, undefined)
     return Array.from(
       { length: leaves },
       (_, i) => provider.place?.(params, { leaf: i, leaves, servers }) ?? '',
     )
+  }
+
+  /** How many leaves a loglet would have if it were created now. */
+  leaves(specText: string): number {
+    const spec = this.validated(specText)
+    if (!isAuto(spec)) return leavesOf(spec)
+    const leaf = leafOf(spec)
+    const width = this.providerOf(leaf).width?.(paramsOf(leaf, undefined)) ?? 1
+    // With a width of 0, `place` reports what is missing.
+    return Math.min(Math.max(width, 1), stripesMax)
   }
 
   /** Checks that this process can use the spec's storage backend; see {@link LogletProvider.prove}. */
@@ -116,17 +131,19 @@ export class LogletRegistry {
     ports?: StripedPorts,
     placement?: Placement,
   ): Promise<Loglet> {
-    return this.createTree(id, this.validated(specText), ports, placement)
+    const spec = withLeaves(this.validated(specText), placement?.length)
+    return this.createTree(id, spec, ports, placement)
   }
 
   /** @throws {LogletLostError} when a leaf is absent */
   open(id: string, specText: string, ports?: StripedPorts, placement?: Placement): Promise<Loglet> {
-    return this.openTree(id, this.validated(specText), ports, placement)
+    const spec = withLeaves(this.validated(specText), placement?.length)
+    return this.openTree(id, spec, ports, placement)
   }
 
   /** Deletes every leaf. Idempotent; the loglet must be closed. */
   async remove(id: string, specText: string, placement?: Placement): Promise<void> {
-    await this.removeTree(id, parseSpec(specText), placement)
+    await this.removeTree(id, withLeaves(parseSpec(specText), placement?.length), placement)
   }
 
   private validated(specText: string): LogletSpec {
@@ -140,7 +157,13 @@ export class LogletRegistry {
       this.providerOf(spec).validate(paramsOf(spec, undefined))
       return
     }
-    const placed = this.providerOf(leafOf(spec)).place !== undefined
+    const provider = this.providerOf(leafOf(spec))
+    if (isAuto(spec) && provider.width === undefined)
+      throw new LogletSpecError(
+        `striped:auto has no disks or nodes to count for ${provider.kind}: ` +
+          `write striped:N:${formatSpec(spec.inner)} with a number`,
+      )
+    const placed = provider.place !== undefined
     for (const [key, value] of Object.entries(spec.options)) {
       if (key !== 'servers' || !placed)
         throw new LogletSpecError(
@@ -267,7 +290,8 @@ function stripePlacement(
 }
 
 /** The outermost `servers` option applies; by default stripes share their servers. */
-function serversOf(spec: LogletSpec): 'shared' | 'disjoint' {
+function serversOf(spec: LogletSpec): PlaceRequest['servers'] {
+  if (isAuto(spec)) return 'rotating'
   if (!isStriped(spec)) return 'shared'
   const { servers } = spec.options
   return servers === 'shared' || servers === 'disjoint' ? servers : serversOf(spec.inner)

@@ -1,6 +1,7 @@
 // Loglet specs (architecture.md 4.4), as the operator types them and the chain stores them.
 //
-//   SPEC := striped:N[,key=value]*:SPEC  |  NAME[,key=value]*  |  SCHEME://REST
+//   SPEC := striped:auto:LEAF  |  striped:N[,key=value]*:SPEC  |  LEAF
+//   LEAF := NAME[,key=value]*  |  SCHEME://REST
 //
 // The parser is pure and checks only the grammar and its limits; the registry knows which kinds exist. Every error
 // quotes the invalid text and says what to write instead.
@@ -13,6 +14,8 @@ export type LogletSpec = StripedSpec | LeafSpec
 export interface StripedSpec {
   readonly kind: 'striped'
   readonly stripes: number
+  /** `striped:auto`: the stripe count is chosen for each segment, and `stripes` is 1 until {@link withLeaves}. */
+  readonly isAuto?: true
   readonly options: Readonly<Record<string, string>>
   readonly inner: LogletSpec
 }
@@ -35,6 +38,9 @@ const namePattern = /^[a-z][a-z0-9-]{0,31}$/
 const keyPattern = /^[a-z][a-z0-9.-]{0,63}$/
 
 export const isStriped = (spec: LogletSpec): spec is StripedSpec => 'inner' in spec
+
+export const isAuto = (spec: LogletSpec): spec is StripedSpec & { readonly isAuto: true } =>
+  isStriped(spec) && spec.isAuto === true
 
 /** @throws {LogletSpecError} */
 export function parseSpec(text: string): LogletSpec {
@@ -59,6 +65,7 @@ export function parseSpec(text: string): LogletSpec {
 
 /** The canonical text; `parseSpec(formatSpec(s))` equals `s`. */
 export function formatSpec(spec: LogletSpec): string {
+  if (isAuto(spec)) return `striped:auto:${formatSpec(spec.inner)}`
   if (isStriped(spec))
     return `striped:${spec.stripes}${formatOptions(spec.options)}:${formatSpec(spec.inner)}`
   if (spec.address !== undefined) return `${spec.kind}://${spec.address}`
@@ -68,6 +75,12 @@ export function formatSpec(spec: LogletSpec): string {
 /** Number of leaf loglets. */
 export function leavesOf(spec: LogletSpec): number {
   return isStriped(spec) ? spec.stripes * leavesOf(spec.inner) : 1
+}
+
+/** The layout of a loglet that was placed on `leaves` leaves. A single stripe of `striped:auto` is not striped. */
+export function withLeaves(spec: LogletSpec, leaves = 1): LogletSpec {
+  if (!isAuto(spec)) return spec
+  return leaves === 1 ? spec.inner : { ...spec, stripes: leaves }
 }
 
 /** The spec without its `striped` levels: all its leaves are identical. */
@@ -107,9 +120,18 @@ function parseStriped(text: string, fullText: string): StripedSpec {
       `${quote(fullText)} does not say what to stripe: write striped:N:SPEC, ${stripedExample}`,
     )
   const [count, ...options] = (match[1] as string).split(',')
+  if (count === 'auto') {
+    const inner = parseLevel(match[2] as string, fullText)
+    if (text !== fullText || options.length > 0 || isStriped(inner))
+      throw new LogletSpecError(
+        `striped:auto in ${quote(fullText)} has no options and cannot be nested: ` +
+          `write striped:auto:file, or striped:auto:native in a cluster`,
+      )
+    return { kind: 'striped', stripes: 1, isAuto: true, options: {}, inner }
+  }
   if (!/^[0-9]{1,4}$/.test(count as string))
     throw new LogletSpecError(
-      `"${count}" in ${quote(fullText)} is not a valid stripe count: use 1 to ${stripesMax}, ${stripedExample}`,
+      `"${count}" in ${quote(fullText)} is not a valid stripe count: use 1 to ${stripesMax} or auto, ${stripedExample}`,
     )
   const stripes = Number(count)
   if (stripes < 1 || stripes > stripesMax)

@@ -53,6 +53,8 @@ export const integrityLevel = 12
 export const errorDetailsLevel = 13
 /** Compact stored formats: index blocks, binary producer state and incremental checkpoints. */
 export const compactStateLevel = 14
+/** Entries with heads, `striped:auto`, and log directories in the chain. */
+export const scaleOutLevel = 15
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -28,8 +28,9 @@ import {
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { readEntries } from '../read-entries.ts'
 import { TailWatch } from '../tail-watch.ts'
-import { dataFrame, fillerFrame } from './frame.ts'
+import { dataFrame, fillerFrame, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { PendingAcks } from './pending-acks.ts'
 import { readStripedSlices } from './read-slices.ts'
@@ -134,10 +135,30 @@ export class StripedLoglet implements Loglet {
     return this.watch.state
   }
 
-  async readNext(
+  readNext(
     from: Position,
     to: Position,
     maxBytes: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]> {
+    return this.read(from, to, maxBytes, undefined, signal)
+  }
+
+  readHeads(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]> {
+    return this.read(from, to, maxBytes, offset + prefixBytes, signal)
+  }
+
+  private async read(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    headOffset: number | undefined,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
     const { stripes } = this
@@ -148,7 +169,8 @@ export class StripedLoglet implements Loglet {
       stripes.map(async (loglet, i) => {
         const first = localBelow(i, from, count)
         const end = localBelow(i, limit, count)
-        return first < end ? loglet.readNext(position(first), position(end), bytes, signal) : []
+        if (first >= end) return []
+        return readEntries(loglet, position(first), position(end), bytes, headOffset, signal)
       }),
     )
     const items = interleave(read, from, limit)

@@ -12,6 +12,7 @@ import {
   type SliceResult,
   type TailState,
 } from '../contract.ts'
+import { readEntries } from '../read-entries.ts'
 
 /** Most sealed remote loglets that are open at the same time. */
 const sealedOpenMax = 256
@@ -83,6 +84,19 @@ export class SealedLoglet implements Loglet {
   ): Promise<readonly LogItem[]> {
     return this.use(
       loglet => loglet.readNext(from, to, maxBytes, signal),
+      () => [{ kind: 'gap', gap: 'lost', from, to }],
+    )
+  }
+
+  readHeads(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]> {
+    return this.use(
+      loglet => readEntries(loglet, from, to, maxBytes, offset, signal),
       () => [{ kind: 'gap', gap: 'lost', from, to }],
     )
   }

@@ -17,6 +17,7 @@ import {
   position,
   type SliceResult,
 } from '../contract.ts'
+import { readEntries } from '../read-entries.ts'
 
 /** An entry or a gap, in LSN space. */
 export type LsnItem =
@@ -82,13 +83,14 @@ export class SegmentReader {
 
   /**
    * Items of `[from, min(to, end))`; `from` must be in the segment. A lost range is returned as one gap, even past
-   * `to`, so that all readers see the same gap.
+   * `to`, so that all readers see the same gap. With a `headOffset`, entries may be cut after their heads.
    */
   async readNext(
     from: Lsn,
     to: Lsn,
     maxBytes: number,
     signal?: AbortSignal,
+    headOffset?: number,
   ): Promise<readonly LsnItem[]> {
     const { loglet, segment } = this
     const limit = lsn(Math.min(to, segment.end ?? to))
@@ -101,11 +103,13 @@ export class SegmentReader {
     if (lost !== undefined && from >= lost.from)
       return [{ kind: 'gap', gap: 'lost', from, to: lost.to, isAgreed: true }]
     if (lost !== undefined && limit > lost.from)
-      return this.readNext(from, lost.from, maxBytes, signal)
-    const items = await loglet.readNext(
+      return this.readNext(from, lost.from, maxBytes, signal, headOffset)
+    const items = await readEntries(
+      loglet,
       this.toPosition(from),
       this.toPosition(limit),
       maxBytes,
+      headOffset,
       signal,
     )
     const converted = items.map(item => this.convert(item))

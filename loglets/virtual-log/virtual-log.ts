@@ -170,10 +170,30 @@ export class VirtualLog {
    * Reads `[from, to)` in order; `to` must not exceed a tail that the caller has observed. Returns at least one item
    * when `from < to`. Items are contiguous and stop at the end of the segment; unreadable positions are gaps.
    */
-  async readNext(
+  readNext(
     from: Lsn,
     to: Lsn,
     maxBytes: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LsnItem[]> {
+    return this.readItems(from, to, maxBytes, undefined, signal)
+  }
+
+  /** Like {@link readNext}, but an entry that has a head may be cut after it; see `entry-head.ts`. */
+  readHeads(
+    from: Lsn,
+    to: Lsn,
+    maxBytes: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LsnItem[]> {
+    return this.readItems(from, to, maxBytes, 0, signal)
+  }
+
+  private async readItems(
+    from: Lsn,
+    to: Lsn,
+    maxBytes: number,
+    headOffset: number | undefined,
     signal?: AbortSignal,
   ): Promise<readonly LsnItem[]> {
     if (to <= from) return []
@@ -182,7 +202,9 @@ export class VirtualLog {
       if (from < trimPoint)
         return [{ kind: 'gap', gap: 'trimmed', from, to: lsn(Math.min(to, trimPoint)) }]
       const reader = this.view.readerAt(from) as SegmentReader
-      const items = await this.read(reader, from, () => reader.readNext(from, to, maxBytes, signal))
+      const items = await this.read(reader, from, () =>
+        reader.readNext(from, to, maxBytes, signal, headOffset),
+      )
       if (items === undefined) continue
       // Gaps are final only after re-reading the chain: the segment may have been copied or dropped.
       const suspect = items.some(item => item.kind === 'gap' && item.gap !== 'filler')

@@ -11,7 +11,7 @@ import { cliPath, runCli, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { connected, dump } from '../broker/snapshot/dump.ts'
 import { until } from '../until.ts'
-import { withLastRelease } from './releases.ts'
+import { withRelease } from './releases.ts'
 
 const partitions = 16
 /** Their offset metadata makes the state 2 MB. A state below 1 MiB is always checkpointed in full. */
@@ -20,7 +20,7 @@ const groups = 32
 it(
   'nodes start from the checkpoints of either release, and from incremental ones after the upgrade',
   () =>
-    withLastRelease(({ cli: oldCli }) =>
+    withRelease('0.3.0', ({ cli: oldCli }) =>
       withDirectory(async directory => {
         const cluster = await ClusterOfProcesses.start(directory, 3, { cli: oldCli })
         const client = await connect(cluster.urls)

@@ -9,7 +9,7 @@ import { openLmdbStore } from '../../broker/state/lmdb-store.ts'
 import { connect } from '../../client/index.ts'
 import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import type { Release } from './release.ts'
-import { withLastRelease } from './releases.ts'
+import { withRelease } from './releases.ts'
 
 const partitions = 500
 const rounds = 200
@@ -59,7 +59,7 @@ async function inspect(data: string) {
 it(
   'migrates the batch index across kills, and keeps each record',
   () =>
-    withLastRelease(release =>
+    withRelease('0.3.0', release =>
       withDirectory(async data => {
         const old = await startBrokerProcess({ data, cli: release.cli })
         await writeRounds(release.client, old.url, 0, rounds)

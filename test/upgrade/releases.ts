@@ -10,6 +10,7 @@ import { type Release, releaseIn } from './release.ts'
 const commits = {
   '0.2.0': '21dd0156efc7f4094bd7aea635af26ce5c57e193',
   '0.3.0': '140e49c96c61532bd95785e78fae4f79ca48d4b3',
+  '0.4.0': '41db4e1795aa3e8f9a52492f9fe8338560370d07',
 } as const
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
@@ -27,7 +28,7 @@ export async function withRelease<T>(
 }
 
 export function withLastRelease<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.3.0', work)
+  return withRelease('0.4.0', work)
 }
 
 function build(commit: string, folder: string): void {

@@ -1,0 +1,38 @@
+// An entry may begin with a head: the part that its readers need in order to follow the log. `readHeads` can then omit
+// the rest, the body. All big-endian.
+//
+//   0 u32 marker   4 u32 length of the head, from byte 0   8 u32 CRC-32 of the content   12 content …   body …
+//
+// A head has its own CRC because a loglet's checksum covers only the whole entry.
+
+import { crc32 } from '../wire/bytes/crc32.ts'
+import { viewOf } from '../wire/bytes/view.ts'
+
+const marker = 0xe2_48_44_01
+export const headPrefixBytes = 12
+
+/** Fills in the first `headPrefixBytes` of a head whose content is complete. */
+export function writeHeadPrefix(head: Uint8Array): void {
+  const view = viewOf(head)
+  view.setUint32(0, marker)
+  view.setUint32(4, head.length)
+  view.setUint32(8, crc32(head.subarray(headPrefixBytes)))
+}
+
+/** The length that the head at byte `offset` declares, or undefined if there is no head. Reads only the prefix. */
+export function headLength(entry: Uint8Array, offset = 0): number | undefined {
+  if (entry.length < offset + headPrefixBytes) return undefined
+  const view = viewOf(entry)
+  return view.getUint32(offset) === marker ? view.getUint32(offset + 4) : undefined
+}
+
+/** A view of the entry up to the end of its head, or undefined if it has no intact head at byte `offset`. */
+export function headOf(entry: Uint8Array, offset = 0): Uint8Array | undefined {
+  const length = headLength(entry, offset)
+  if (length === undefined || length < headPrefixBytes || offset + length > entry.length)
+    return undefined
+  const crc = crc32(entry.subarray(offset + headPrefixBytes, offset + length))
+  return crc === viewOf(entry).getUint32(offset + 8)
+    ? entry.subarray(0, offset + length)
+    : undefined
+}
