@@ -5,7 +5,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
-import { nodeFlags } from '../broker/cli/start/node-flags.ts'
+import { nodeEnv, nodeFlags } from '../broker/cli/start/node-flags.ts'
 import { type Admin, connect } from '../client/index.ts'
 import type { BenchContext } from './context.ts'
 import { type BenchProcess, scriptOf, startProcess } from './processes.ts'
@@ -16,6 +16,7 @@ const cli =
 /** Nodes require a secret, even though only loopback is used. */
 const secret = 'bench-bench-bench-bench'
 const machineUrl = new URL('emulate/machine.js', import.meta.url).href
+const disksUrl = new URL('emulate/disks.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
 
 export interface Server {
@@ -40,7 +41,7 @@ export interface BrokerOptions {
   /** False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. */
   readonly gauges?: boolean
   readonly args?: readonly string[]
-  /** Emulation; see emulate/machine.ts. */
+  /** Emulation; see emulate/machine.ts and emulate/disks.ts. */
   readonly env?: Readonly<Record<string, string>>
   /** Data directory of an earlier start. */
   readonly data?: string
@@ -68,7 +69,7 @@ export async function startLoop(context: BenchContext): Promise<Server> {
   const directory = context.directory('loop')
   const gauges = join(directory, 'gauges.json')
   const process = startProcess(scriptOf('speed/loop-server.js'), [directory], {
-    env: { BENCH_GAUGES_FILE: gauges },
+    env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges },
     preload: [gaugesUrl],
     flags: nodeFlags,
   })
@@ -94,10 +95,11 @@ async function serve(
 ): Promise<Server> {
   const gauges = `${data}-gauges.json`
   const process = startProcess(program, args, {
-    env: { BENCH_GAUGES_FILE: gauges, ...env },
+    env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges, ...env },
     preload: [
       ...(hasGauges ? [gaugesUrl] : []),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
+      ...('BENCH_DISKS' in env ? [disksUrl] : []),
     ],
     flags: nodeFlags,
   })

@@ -6,13 +6,16 @@
 trap '_LOGLOOM_PARENT=$PPID; export _LOGLOOM_PARENT' INT
 kill -INT $$
 trap - INT
+export UV_THREADPOOL_SIZE="${UV_THREADPOOL_SIZE:-64}"
 exec node --initial-old-space-size=256 --max-semi-space-size=4 "$0" "$@"
 */
 // The `logloom` launcher. It is CommonJS and imports only built-ins, so it runs before libuv's thread pool is first
 // used.
 //
-// - UV_THREADPOOL_SIZE: four slow fsyncs would fill the default pool and stall all other file I/O. libuv reads the size
-//   when the first job is queued, so it must be set here.
+// - UV_THREADPOOL_SIZE: four slow fsyncs would fill the default pool and stall all other file I/O. A log directory can
+//   block three threads (a write, its fsync, and the fsync of a full file), so 64 serve 16 directories and the readers.
+//   The pool cannot grow when a directory is added: libuv reads the size when the first job is queued. A module that
+//   NODE_OPTIONS preloads queues one before this file runs, so the shell sets the size too.
 // - --initial-old-space-size: batches count as external memory, and with V8's small initial heap every 30 MB of them
 //   triggered a major GC.
 // - --max-semi-space-size: a minor GC copies all live young objects, such as those a large command just created. With
@@ -32,7 +35,7 @@ const url = require('node:url')
 if (process.argv[2] === 'start')
   process.on('SIGHUP', () => setTimeout(() => process.kill(process.pid, 'SIGHUP'), 100))
 
-process.env.UV_THREADPOOL_SIZE ||= '16'
+process.env.UV_THREADPOOL_SIZE ||= '64'
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
 require('node:module').enableCompileCache?.()
 
