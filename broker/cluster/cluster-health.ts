@@ -9,9 +9,11 @@ import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
 import type { NodeStatus } from '../service/context.ts'
 import type { NodeDescription } from './roster.ts'
 import {
-  initialReplicaCount,
+  hasFewerReplicas,
+  lacksQuorum,
   leafReplicas,
   type MembershipView,
+  possibleAt,
   type UnderReplicatedSegment,
   underReplicatedSegments,
 } from './segment-replicas.ts'
@@ -218,17 +220,15 @@ function voteFindings({ members, voters = [] }: ClusterView): readonly Finding[]
 
 /** Sealed segments that were created while log servers were unreachable. */
 function underReplicatedFindings(
-  { possible: leaves, segments }: ClusterView,
+  { possible, segments }: ClusterView,
   lost: readonly UnderReplicatedSegment[],
 ): readonly Finding[] {
-  const possible = leaves.reduce((sum, n) => sum + n, 0)
   const spec = segments.at(-1)?.spec
   const isLost = new Set(lost.map(({ index }) => index))
   const underReplicated = segments.slice(0, -1).filter(segment => {
     // The possible replica count is known only for the open segment's spec.
     if (segment.spec !== spec || isLost.has(segment.index)) return false
-    const replicas = initialReplicaCount(segment)
-    return replicas > 0 && replicas < possible
+    return hasFewerReplicas(segment, possible)
   })
   if (underReplicated.length === 0) return []
   return [
@@ -253,7 +253,7 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
       `nothing can be appended`
     return [{ ...unavailable(manualRecovery(replaced, lost)), alone: true }]
   }
-  const withoutQuorum = leaves.find(({ servers, up }) => up.length < majority(servers.length))
+  const withoutQuorum = leaves.find(lacksQuorum)
   if (withoutQuorum !== undefined)
     return [
       unavailable(
@@ -275,12 +275,12 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
           `was on node ${withoutSequencer.sequencer.node} and too few nodes are up to move it`,
       ),
     ]
-  const at = leaves.findIndex(({ up }, i) => (view.possible[i] ?? 0) > up.length)
+  const at = leaves.findIndex(({ up }, i) => possibleAt(view.possible, i) > up.length)
   if (at < 0) return []
   return [
     degraded(
       `do not stop another node yet: the open segment ${last.index} has ` +
-        `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${view.possible[at]}; ` +
+        `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${possibleAt(view.possible, at)}; ` +
         `it gets a new placement within seconds`,
     ),
   ]

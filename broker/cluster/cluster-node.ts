@@ -39,6 +39,7 @@ import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { PeerNet } from './rpc/peer-net.ts'
 import {
+  lacksQuorum,
   leafReplicas,
   type MembershipView,
   type ReplicaCount,
@@ -314,7 +315,7 @@ export class ClusterNode {
     if (isVoted && votes.up.length < votes.needed) return false
     const open = this.log?.chain.segments.at(-1)
     const leaves = open === undefined ? [] : leafReplicas(this.membershipView(), open)
-    return leaves.every(leaf => leaf.up.length >= majority(leaf.servers.length))
+    return !leaves.some(lacksQuorum)
   }
 
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */

@@ -1,6 +1,6 @@
 // Keeps the log fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was removed or
 // was lost, the log continues in a loglet with a new placement. Sealed segments that permanently lost a replica, or
-// were created while a node was down, are relocated.
+// were created while a node was down, are relocated. A sealed segment keeps its stripe count when nodes join.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. It never acts on a loss that the loglet tolerates while no
@@ -14,7 +14,13 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { initialReplicaCount, leafReplicas, type MembershipView } from './segment-replicas.ts'
+import {
+  hasFewerReplicas,
+  lacksQuorum,
+  leafReplicas,
+  type MembershipView,
+  possibleAt,
+} from './segment-replicas.ts'
 
 export interface PlacementMonitorOptions extends MembershipView {
   readonly log: VirtualLog
@@ -90,8 +96,10 @@ function findProblem(
   if (brokers.map(({ node }) => node).sort()[0] !== self) return undefined
   const { segments } = log.chain
   const last = segments.at(-1)
-  if (last === undefined) return undefined
-  const reason = missingServers(options, last) ?? lostReplicas(options, last)
+  // A segment that cannot be sealed cannot be replaced either.
+  if (last === undefined || leafReplicas(options, last).some(lacksQuorum)) return undefined
+  const reason =
+    missingServers(options, last) ?? lostReplicas(options, last) ?? changedWidth(options, last)
   if (reason !== undefined) return { segment: last, reason }
   for (const segment of segments.slice(0, -1)) {
     if (isBackingOff(segment)) continue
@@ -105,7 +113,7 @@ function findProblem(
 function missingServers(options: PlacementMonitorOptions, segment: Segment): string | undefined {
   const possible = possibleServers(options.place, segment)
   for (const [leaf, { servers, up }] of leafReplicas(options, segment).entries()) {
-    const possibleHere = possible[leaf] ?? 0
+    const possibleHere = possibleAt(possible, leaf)
     if (possibleHere > up.length)
       return (
         `${up.length} of ${servers.length} log servers of segment ${segment.index} are up, ` +
@@ -115,18 +123,27 @@ function missingServers(options: PlacementMonitorOptions, segment: Segment): str
   return undefined
 }
 
+/** Reports a `striped:auto` segment that does not have one stripe per live log server. */
+function changedWidth(options: PlacementMonitorOptions, segment: Segment): string | undefined {
+  const stripes = leafReplicas(options, segment).length
+  const possible = possibleServers(options.place, segment).length
+  if (stripes === 0 || possible === 0 || possible === stripes) return undefined
+  return `segment ${segment.index} has ${pluralize(stripes, 'stripe')}, and should have ${possible}`
+}
+
 /** Reports a permanently lost replica: its node was removed, or is up with a different disk. */
 function lostReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
   const clusterNodes = options.nodes()
   const possible = possibleServers(options.place, segment)
   for (const [leaf, { servers, gone }] of leafReplicas(options, segment).entries()) {
     // Relocate it if that gives more replicas than it has left.
-    if (gone.length > 0 && (possible[leaf] ?? 0) > servers.length - gone.length)
+    if (gone.length > 0 && possibleAt(possible, leaf) > servers.length - gone.length)
       return (
         `${gone.map(({ node, store }) => `${node}@${store}`).join(', ')} ` +
         `of segment ${segment.index} will not come back`
       )
-    const isShrunk = gone.some(({ node }) => !clusterNodes.has(node)) && (possible[leaf] ?? 0) > 0
+    const isShrunk =
+      gone.some(({ node }) => !clusterNodes.has(node)) && possibleAt(possible, leaf) > 0
     if (isShrunk)
       return `${gone.map(({ node }) => node).join(', ')} of segment ${segment.index} was removed`
   }
@@ -135,10 +152,8 @@ function lostReplicas(options: PlacementMonitorOptions, segment: Segment): strin
 
 /** Reports a segment that was created while log servers were unreachable, and so has fewer replicas than possible. */
 function tooFewReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
-  const possible = possibleServers(options.place, segment).reduce((sum, n) => sum + n, 0)
-  const replicas = initialReplicaCount(segment)
-  return replicas > 0 && possible > replicas
-    ? `segment ${segment.index} has ${pluralize(replicas, 'replica')}, and could have ${possible}`
+  return hasFewerReplicas(segment, possibleServers(options.place, segment))
+    ? `segment ${segment.index} has fewer replicas than it could have`
     : undefined
 }
 

@@ -6,6 +6,7 @@
 
 import type { Segment } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
+import { majority } from '../../loglets/majority.ts'
 import { decodePlacement, type LogServerId } from '../../loglets/native/placement.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { NodeDescription } from './roster.ts'
@@ -62,12 +63,25 @@ export function leafReplicas(
 }
 
 /**
- * Number of replicas that the segment was created with, summed over its leaves: with disjoint servers, one leaf may
- * have more replicas than another.
+ * Whether the segment was created with fewer replicas than a new one would get, given the replica count of each new
+ * leaf. It compares averages: leaves on disjoint servers differ in size, and `striped:auto` changes their number.
  */
-export function initialReplicaCount(segment: Segment): number {
-  return placementsOf(segment).reduce((sum, text) => sum + decodePlacement(text).servers.length, 0)
+export function hasFewerReplicas(segment: Segment, possible: readonly number[]): boolean {
+  const counts = placementsOf(segment).map(text => decodePlacement(text).servers.length)
+  return sum(counts) * possible.length < sum(possible) * counts.length
 }
+
+/** The replica count that a leaf could have. `possible` may be for another number of stripes. */
+export function possibleAt(possible: readonly number[], leaf: number): number {
+  return possible[leaf] ?? possible[0] ?? 0
+}
+
+/** Whether too few servers of the leaf are up to append to it or to seal it. */
+export function lacksQuorum({ servers, up }: LeafReplicas): boolean {
+  return up.length < majority(servers.length)
+}
+
+const sum = (counts: readonly number[]): number => counts.reduce((total, n) => total + n, 0)
 
 /** The segments that permanently lost replicas, in chain order. */
 export function underReplicatedSegments(

@@ -4,6 +4,7 @@
 // suite needs no timers and asserts with node:assert. Modeled on abstract-level's exported test suite.
 
 import { appendRules } from './appends.ts'
+import { headRules } from './heads.ts'
 import { lifetimeRules } from './lifetime.ts'
 import { readRules } from './reads.ts'
 import { sealRules } from './seals.ts'
@@ -20,7 +21,15 @@ export function runLogletConformance(
   api: ConformanceApi,
 ): void {
   api.describe(`${name} conforms to the Loglet contract`, () => {
-    for (const rules of [appendRules, tailRules, readRules, sealRules, trimRules, lifetimeRules])
+    for (const rules of [
+      appendRules,
+      tailRules,
+      readRules,
+      headRules,
+      sealRules,
+      trimRules,
+      lifetimeRules,
+    ])
       rules(ruleFor(api, fixture))
   })
 }

@@ -173,7 +173,11 @@ export class LogServer {
     const replica = await this.replica(request)
     const which = request.known === undefined ? 'local' : 'known'
     const beyond = countField(request, which)
-    return this.withTimeout(request, signal => replica.wait(which, beyond, signal))
+    const state = await this.withTimeout(request, signal => replica.wait(which, beyond, signal))
+    if (request.headOffset === undefined) return state
+    const committed = countField(state, 'knownTail')
+    const heads = replica.cachedHeads(beyond, committed, countField(request, 'headOffset'))
+    return { ...state, heads: itemsMessage(heads) }
   }
 
   private async sync(request: Message): Promise<Message> {
@@ -202,11 +206,12 @@ export class LogServer {
 
   private async read(request: Message): Promise<Message> {
     const replica = await this.replica(request)
-    const items = await replica.read(
-      countField(request, 'from'),
-      countField(request, 'to'),
-      countField(request, 'maxBytes'),
-    )
+    const from = countField(request, 'from')
+    const to = countField(request, 'to')
+    const maxBytes = countField(request, 'maxBytes')
+    const items = await (request.headOffset === undefined
+      ? replica.read(from, to, maxBytes)
+      : replica.readHeads(from, to, maxBytes, countField(request, 'headOffset')))
     return { items: itemsMessage(items), ...stateMessage(replica.state) }
   }
 

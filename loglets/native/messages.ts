@@ -7,7 +7,8 @@
 //   log.seal       store                                             state
 //   log.tail       store                                             state
 //   log.wait       store, known | local (a position), timeoutMs      state, once the tail is past it or on timeout
-//   log.read       store, from, to, maxBytes                         items
+//                  headOffset?                                       and the cached heads from `known` on
+//   log.read       store, from, to, maxBytes, headOffset?            items; with `headOffset`, cut after their heads
 //   log.slices     store, slices                                     slices
 //   log.sync       store, upTo                                       state, once everything below is synced
 //   log.trim       store, before                                     state
@@ -17,10 +18,11 @@
 //
 // Every message carries `knownTail`, a lower bound on the global tail; receivers keep the maximum. `store` must be the
 // id of the server's data directory, or it responds with UNKNOWN_LOGLET, which does not count toward any quorum.
+// Releases up to 0.4.0 ignore `headOffset`: they send no heads with a wait, and whole entries for a read.
 
 import type { Entry, GapKind, LogItem, Slice, SliceResult } from '../contract.ts'
 import { position } from '../contract.ts'
-import type { Message, MessageValue } from '../ports/net.ts'
+import { type Message, type MessageValue, RemoteError } from '../ports/net.ts'
 
 export const verbs = {
   create: 'log.create',
@@ -59,6 +61,11 @@ export class NativeError extends Error {
     super(message)
     this.code = code
   }
+}
+
+/** The server has no replica at all: it was never created there, is lost, or was removed with its segment. */
+export function isUnknownLoglet(error: unknown): boolean {
+  return error instanceof RemoteError && error.code === nativeErrors.unknownLoglet
 }
 
 /** The state of one log server's replica. */

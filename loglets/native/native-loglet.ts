@@ -23,10 +23,11 @@ import { majority } from '../majority.ts'
 import { type Message, NetError, RemoteError } from '../ports/net.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { findTail } from './find-tail.ts'
-import { countField, parseState, verbs } from './messages.ts'
-import { type LogServerId } from './placement.ts'
+import { HeadCache } from './head-cache.ts'
+import { countField, listField, parseItems, parseState, verbs } from './messages.ts'
+import type { LogServerId } from './placement.ts'
 import { callQuorum, callServer, type LogletContext } from './quorum.ts'
-import { readNext, readSlices } from './read.ts'
+import { type ReadRequest, readItems, readSlices } from './read.ts'
 import { seal } from './seal.ts'
 import type { Sequencer } from './sequencer.ts'
 import { decodeAppendError } from './sequencers.ts'
@@ -66,6 +67,8 @@ export class NativeLoglet implements Loglet {
   private nextRequest = 0
   private following: Promise<void> | undefined
   private watching: Promise<void> | undefined
+  /** Heads that came with a wait, or from this client's appends. Set by `readHeads` while the loglet is open. */
+  private heads: HeadCache | undefined
   private trimmed = 0
   /** A quorum has reported its trim point. */
   private trimKnown = false
@@ -73,11 +76,11 @@ export class NativeLoglet implements Loglet {
 
   constructor(options: NativeLogletOptions) {
     this.options = options
-    const { id, placement, net, clock, random } = options
+    const { id, placement, net, clock, random, readOrder } = options
     const knownTail = (): number => this.committed
     const closing = this.closer.signal
     const undecided = { since: undefined }
-    this.context = { id, placement, net, clock, random, knownTail, closing, undecided }
+    this.context = { id, placement, net, clock, random, readOrder, knownTail, closing, undecided }
     // One listener per request.
     setMaxListeners(0, closing)
   }
@@ -94,6 +97,7 @@ export class NativeLoglet implements Loglet {
       this.send(request, entry).then(
         at => {
           this.inFlight.delete(request)
+          this.heads?.add(at, entry)
           this.commit(at + 1)
           resolve(at)
         },
@@ -138,16 +142,23 @@ export class NativeLoglet implements Loglet {
     )
   }
 
-  async readNext(
+  readNext(
     from: Position,
     to: Position,
     maxBytes: number,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
-    signal?.throwIfAborted()
-    if (this.closed !== undefined) throw this.closedError('unknown')
-    if (from >= to) return []
-    return this.rethrowClosed(readNext(this.context, from, to, maxBytes, signal))
+    return this.read({ from, to, maxBytes }, signal)
+  }
+
+  readHeads(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    headOffset: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]> {
+    return this.read({ from, to, maxBytes, headOffset }, signal)
   }
 
   async readSlices(
@@ -180,6 +191,7 @@ export class NativeLoglet implements Loglet {
       )
       // Entries that one server of a quorum has trimmed may be gone on all of them.
       this.trimmed = Math.max(this.trimmed, target, ...responses.map(({ value }) => value.trimmed))
+      this.heads?.dropBelow(this.trimmed)
       this.trimKnown ||= responses.length >= majority(this.context.placement.servers.length)
     }
     return position(this.trimmed)
@@ -211,7 +223,22 @@ export class NativeLoglet implements Loglet {
    */
   private learnSeal(tail: number): void {
     this.watch.merge(tail, true)
+    this.heads = undefined
     this.options.sequencer?.onSealed()
+  }
+
+  private async read(request: ReadRequest, signal?: AbortSignal): Promise<readonly LogItem[]> {
+    signal?.throwIfAborted()
+    if (this.closed !== undefined) throw this.closedError('unknown')
+    const { from, to, maxBytes, headOffset } = request
+    if (from >= to) return []
+    if (headOffset !== undefined && !this.watch.sealed) {
+      if (this.heads?.offset !== headOffset) this.heads = new HeadCache(headOffset)
+      this.heads.dropBelow(from)
+      const cached = this.heads.read(from, to, maxBytes)
+      if (cached.length > 0) return cached
+    }
+    return this.rethrowClosed(readItems(this.context, request, signal))
   }
 
   private commit(tail: number): void {
@@ -267,25 +294,39 @@ export class NativeLoglet implements Loglet {
 
   /** Follows the tail on the log servers while there are waiters. */
   private async follow(): Promise<void> {
-    const { placement, net, clock } = this.context
-    const localIndex = placement.servers.findIndex(server => server.node === net.self)
-    let serverIndex = Math.max(0, localIndex)
+    const { clock, net, readOrder } = this.context
+    let attempt = 0
     while (this.watch.watched && !this.closer.signal.aborted) {
-      const server = placement.servers[serverIndex % placement.servers.length] as LogServerId
+      const { servers } = readOrder
+      const server = servers[attempt % servers.length] as LogServerId
       try {
-        const fields = { known: this.watch.tail, timeoutMs: waitTimeoutMs }
-        const options = { timeoutMs: waitTimeoutMs * 2 }
-        const reply = await callServer(this.context, server, verbs.wait, fields, options)
-        const { knownTail, sealed } = parseState(reply)
-        this.commit(knownTail)
-        if (sealed) this.learnSeal(knownTail)
-      } catch {
-        serverIndex++
+        // A remote server without news may be cut off from the sequencer, so the next wait goes to another one.
+        attempt = (await this.poll(server)) || server.node === net.self ? 0 : attempt + 1
+      } catch (error) {
         if (this.closer.signal.aborted) break
+        readOrder.onFailure(server, error)
+        // If all servers are suspected, their order does not change.
+        attempt = readOrder.servers[0] === servers[0] ? attempt + 1 : 0
         await clock.sleep(watchRetryMs, this.closer.signal).catch(() => {})
       }
     }
     this.following = undefined
+  }
+
+  /** One long poll. Returns false if it timed out. */
+  private async poll(server: LogServerId): Promise<boolean> {
+    const { heads, watch } = this
+    const known = watch.tail
+    const fields = { known, timeoutMs: waitTimeoutMs, headOffset: heads?.offset }
+    const options = { timeoutMs: waitTimeoutMs * 2 }
+    const reply = await callServer(this.context, server, verbs.wait, fields, options)
+    const { knownTail, sealed } = parseState(reply)
+    if (reply.heads !== undefined)
+      for (const item of parseItems(listField(reply, 'heads'), known, knownTail))
+        if (item.kind === 'entry') heads?.add(item.position, [item.bytes])
+    this.commit(knownTail)
+    if (sealed) this.learnSeal(knownTail)
+    return knownTail > known
   }
 
   /** Reports a step that close() aborted as LOGLET_CLOSED, and a network error as LOGLET_UNAVAILABLE. */

@@ -20,7 +20,7 @@ import { majority } from '../majority.ts'
 import type { Message, MessageValue, Net, NodeId } from '../ports/net.ts'
 import { RemoteError } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
-import { nativeErrors, parseState, verbs } from './messages.ts'
+import { isUnknownLoglet, parseState, verbs } from './messages.ts'
 import { NativeLoglet } from './native-loglet.ts'
 import {
   decodePlacement,
@@ -30,6 +30,7 @@ import {
   replicasMax,
 } from './placement.ts'
 import { callQuorum, callServer, type LogletContext } from './quorum.ts'
+import { ReadOrder, SuspectedNodes } from './read-order.ts'
 import type { Sequencers } from './sequencers.ts'
 
 /** A cluster node that the membership view reports as up. */
@@ -54,6 +55,8 @@ export interface NativeProviderOptions {
   readonly serversTotal: () => number
 }
 
+/** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
+const rotatingReplicas = 3
 const createTimeoutMs = 3000
 const createGraceMs = 500
 const removeTimeoutMs = 2000
@@ -65,9 +68,12 @@ export class NativeLogletProvider implements LogletProvider {
   readonly scope = 'cluster'
   readonly volatile = false
   private readonly options: NativeProviderOptions
+  private readonly suspected: SuspectedNodes
 
   constructor(options: NativeProviderOptions) {
     this.options = options
+    const isUp = (node: NodeId): boolean => options.members().some(member => member.node === node)
+    this.suspected = new SuspectedNodes(options.clock, isUp)
   }
 
   validate(params: LogletParams): void {
@@ -78,9 +84,14 @@ export class NativeLogletProvider implements LogletProvider {
         throw new LogletSpecError(`native has no option ${key}: use ${optionNames.join(', ')}`)
   }
 
+  width(): number {
+    return this.options.members().filter(isServer).length
+  }
+
   /**
    * With shared servers, all leaves use the same servers and sequencers are assigned round-robin. With disjoint
-   * servers, each leaf has its own group, which includes its sequencer.
+   * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has its sequencer
+   * on server `i` and its replicas on the servers from there on, so that all servers have the same load.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
     const { members, serversTotal, net } = this.options
@@ -91,6 +102,11 @@ export class NativeLogletProvider implements LogletProvider {
       throw new LogletUnavailableError(
         `${hosts.length} of ${serversTotal()} log servers are up, a new native loglet needs ${needed}`,
       )
+    if (servers === 'rotating') {
+      const first = hosts[leaf % hosts.length] as ClusterMember
+      const replicas = parseReplicas(params) ?? rotatingReplicas
+      return placementOf(first, sortedFrom(hosts, first.node).slice(0, replicas))
+    }
     const groups = servers === 'disjoint' ? leaves : 1
     const group = hosts.filter((_, i) => i % groups === leaf % groups)
     if (group.length === 0)
@@ -99,13 +115,8 @@ export class NativeLogletProvider implements LogletProvider {
       )
     const chosen = group.slice(0, parseReplicas(params) ?? defaultReplicas(serversTotal()))
     const sequencers = groups > 1 ? chosen : live
-    const { node, incarnation } = sequencers[
-      Math.floor(leaf / groups) % sequencers.length
-    ] as ClusterMember
-    return encodePlacement({
-      sequencer: { node, incarnation },
-      servers: chosen.map(host => ({ node: host.node, store: host.store })),
-    })
+    const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
+    return placementOf(sequencer, chosen)
   }
 
   async create(id: string, params: LogletParams): Promise<Loglet> {
@@ -133,7 +144,7 @@ export class NativeLogletProvider implements LogletProvider {
       context.placement.servers.map(server =>
         callServer(context, server, verbs.tail, {}, { timeoutMs: openTimeoutMs }).then(
           () => true,
-          error => !(error instanceof RemoteError && error.code === nativeErrors.unknownLoglet),
+          error => !isUnknownLoglet(error),
         ),
       ),
     )
@@ -151,6 +162,7 @@ export class NativeLogletProvider implements LogletProvider {
       net,
       clock,
       random,
+      readOrder: new ReadOrder(placement, net.self, this.suspected),
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       client: `${net.self}.${random.hex(6)}`,
       acksEarly: syncIntervalOf(params) !== undefined,
@@ -172,7 +184,8 @@ export class NativeLogletProvider implements LogletProvider {
     const placement = decodePlacement(params.placement)
     const { signal: closing } = new AbortController()
     const undecided = { since: undefined }
-    return { id, placement, net, clock, random, knownTail: () => 0, closing, undecided }
+    const readOrder = new ReadOrder(placement, net.self, this.suspected)
+    return { id, placement, net, clock, random, readOrder, knownTail: () => 0, closing, undecided }
   }
 
   private async startSequencer(
@@ -192,6 +205,13 @@ export class NativeLogletProvider implements LogletProvider {
   }
 }
 
+function placementOf(
+  { node, incarnation }: ClusterMember,
+  servers: readonly LogServerId[],
+): string {
+  return encodePlacement({ sequencer: { node, incarnation }, servers })
+}
+
 /** Three replicas survive the loss of one node and five the loss of two, as expected of clusters of these sizes. */
 function defaultReplicas(serversTotal: number): number {
   return serversTotal < 5 ? 3 : 5
@@ -208,7 +228,7 @@ function parseReplicas({ options }: LogletParams): number | undefined {
 }
 
 /** Sorted by name, starting with `self`, so that all nodes choose the same order apart from its start. */
-function sortedFrom(members: readonly ClusterMember[], self: NodeId): readonly ClusterMember[] {
+function sortedFrom<T extends ClusterMember>(members: readonly T[], self: NodeId): readonly T[] {
   const sorted = [...members].sort((a, b) => (a.node < b.node ? -1 : 1))
   const at = Math.max(
     0,

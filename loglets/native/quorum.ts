@@ -5,6 +5,7 @@ import { majority } from '../majority.ts'
 import type { Message, Net } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
+import type { ReadOrder } from './read-order.ts'
 
 /** One client's state for one loglet, shared by the steps of the protocol. */
 export interface LogletContext {
@@ -13,6 +14,7 @@ export interface LogletContext {
   readonly net: Net
   readonly clock: Clock
   readonly random: Random
+  readonly readOrder: ReadOrder
   /** Lower bound on the global tail that this client knows. */
   readonly knownTail: () => number
   /** Aborted when the loglet is closed. */

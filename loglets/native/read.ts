@@ -1,4 +1,4 @@
-// Reads need only one replica, because they are always below the global tail. The local node is tried first.
+// Reads need only one replica, because they are always below the global tail. read-order.ts chooses it.
 //
 // A position that one server lacks (skipped or corrupt) may exist on another, so `lost` is returned only if every
 // server of the loglet reports it.
@@ -10,42 +10,65 @@ import {
   type Slice,
   type SliceResult,
 } from '../contract.ts'
+import { headLength, headOf } from '../entry-head.ts'
 import { RemoteError } from '../ports/net.ts'
 import { positionOfSlice, readRuns, readSorted } from '../slices.ts'
-import { listField, nativeErrors, parseItems, parseSlices, verbs } from './messages.ts'
-import type { LogServerId } from './placement.ts'
+import {
+  isUnknownLoglet,
+  listField,
+  nativeErrors,
+  parseItems,
+  parseSlices,
+  verbs,
+} from './messages.ts'
 import { callServer, type LogletContext, noQuorumError } from './quorum.ts'
 import { planRequests, splitRanges } from './slice-requests.ts'
+
+export type ReadRequest = {
+  readonly from: number
+  readonly to: number
+  readonly maxBytes: number
+  /** Asks for heads, which start at this byte of their entries. */
+  readonly headOffset?: number
+}
 
 const readTimeoutMs = 5000
 /** For one call of `readSlices`. */
 const requestsInFlightMax = 4
 
-/** See the contract's `readNext`. @throws {LogletUnavailableError} if no server that has the position responds */
-export async function readNext(
+/**
+ * See the contract's `readNext` and `readHeads`.
+ * @throws {LogletUnavailableError} if no server that has the position responds
+ */
+export async function readItems(
   context: LogletContext,
-  from: number,
-  to: number,
-  maxBytes: number,
+  request: ReadRequest,
   signal?: AbortSignal,
 ): Promise<readonly LogItem[]> {
+  const { from, to, maxBytes, headOffset } = request
   const failures: string[] = []
   let lostUpTo = to
-  for (const server of localFirst(context)) {
+  let sawCorruptHead = false
+  for (const server of context.readOrder.servers) {
     try {
-      const fields = { from, to, maxBytes }
       const options = { timeoutMs: readTimeoutMs, signal }
-      const reply = await callServer(context, server, verbs.read, fields, options)
+      const reply = await callServer(context, server, verbs.read, request, options)
       const items = parseItems(listField(reply, 'items'), from, to)
-      const hole = items.findIndex(item => item.kind === 'gap' && item.gap === 'lost')
+      const hole = items.findIndex(item =>
+        item.kind === 'gap' ? item.gap === 'lost' : hasCorruptHead(item.bytes, headOffset),
+      )
       if (hole !== 0 && items.length > 0) return hole < 0 ? items : items.slice(0, hole)
       const [first] = items
       if (first?.kind === 'gap') lostUpTo = Math.min(lostUpTo, first.to)
+      sawCorruptHead ||= first?.kind === 'entry'
     } catch (error) {
       throwIfAborted(context, signal)
+      context.readOrder.onFailure(server, error)
       if (!isUnknownLoglet(error)) failures.push(`${server.node}: ${(error as Error).message}`)
     }
   }
+  // The whole entry has its own checksum, and may only look as if it had a head.
+  if (sawCorruptHead) return readItems(context, { from, to, maxBytes }, signal)
   if (failures.length > 0) throw unreadableError(context, from, failures)
   return [{ kind: 'gap', gap: 'lost', from: position(from), to: position(lostUpTo) }]
 }
@@ -56,25 +79,22 @@ export function readSlices(
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
-  return readSorted(slices, positionOfSlice, sorted => {
-    const servers = [...localFirst(context)]
-    return readRuns(planRequests(sorted), requestsInFlightMax, async ranges =>
-      splitRanges(ranges, await requestSlices(context, servers, ranges, signal)),
-    )
-  })
+  return readSorted(slices, positionOfSlice, sorted =>
+    readRuns(planRequests(sorted), requestsInFlightMax, async ranges =>
+      splitRanges(ranges, await requestSlices(context, ranges, signal)),
+    ),
+  )
 }
 
-/** Tries the servers in order. One that fails moves to the end, so that later requests do not wait for it again. */
 async function requestSlices(
   context: LogletContext,
-  servers: LogServerId[],
   slices: readonly Slice[],
   signal?: AbortSignal,
 ): Promise<readonly SliceResult[]> {
   const results: SliceResult[] = slices.map(() => ({ gap: 'lost' }))
   let missing = slices.map((_, i) => i)
   const failures: string[] = []
-  for (const server of servers.slice()) {
+  for (const server of context.readOrder.servers) {
     if (missing.length === 0) break
     try {
       const requested = missing.map(i => slices[i] as Slice)
@@ -90,7 +110,7 @@ async function requestSlices(
       throwIfAborted(context, signal)
       if (error instanceof RemoteError && error.code === nativeErrors.outOfRange)
         throw new RangeError(error.message)
-      servers.push(...servers.splice(servers.indexOf(server), 1))
+      context.readOrder.onFailure(server, error)
       if (!isUnknownLoglet(error)) failures.push(`${server.node}: ${(error as Error).message}`)
     }
   }
@@ -99,17 +119,9 @@ async function requestSlices(
   return results
 }
 
-/** The server has no replica at all: it was never created there, is lost, or was removed with its segment. */
-function isUnknownLoglet(error: unknown): boolean {
-  return error instanceof RemoteError && error.code === nativeErrors.unknownLoglet
-}
-
-function localFirst({ placement, net }: LogletContext): readonly LogServerId[] {
-  const { servers } = placement
-  return [
-    ...servers.filter(server => server.node === net.self),
-    ...servers.filter(server => server.node !== net.self),
-  ]
+function hasCorruptHead(bytes: Uint8Array, offset: number | undefined): boolean {
+  if (offset === undefined) return false
+  return headLength(bytes, offset) !== undefined && headOf(bytes, offset) === undefined
 }
 
 function isLost(result: SliceResult): boolean {

@@ -9,6 +9,7 @@
 
 import {
   type Entry,
+  type EntryItem,
   type LogItem,
   LogletRefusedError,
   LogletSealedError,
@@ -17,8 +18,10 @@ import {
   type SliceResult,
   type TailState,
 } from '../contract.ts'
+import { headOf } from '../entry-head.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
 import { TailWatch } from '../tail-watch.ts'
+import { HeadCache } from './head-cache.ts'
 import type { ReplicaState, StoreStatus } from './messages.ts'
 
 export interface StoreRequest {
@@ -48,6 +51,8 @@ export class Replica {
   /** The disk was full: the staged range has holes until all running writes have ended. */
   private full = false
   private sealing = false
+  /** Set once a reader has said where the heads start, and until the seal. */
+  private heads: HeadCache | undefined
   private waiters: (() => void)[] = []
 
   private readonly options: ReplicaOptions
@@ -61,7 +66,7 @@ export class Replica {
     this.options = options
     this.loglet = loglet
     this.incarnation = incarnation
-    this.known = new TailWatch(loglet.trimPoint)
+    this.known = new TailWatch(loglet.trimPoint, sealed)
     this.local = new TailWatch(tail, sealed)
     this.staged = tail
     this.sealing = sealed
@@ -145,20 +150,19 @@ export class Replica {
     }
     const { tail } = await this.loglet.checkTail()
     this.local.merge(tail, true)
+    // Ends the waits for the global tail too.
+    this.known.merge(0, true)
+    this.heads = undefined
     return this.state
   }
 
   /**
-   * Resolves when the tail is past `beyond`, on a seal, or when the signal is aborted. The caller must always abort it
-   * in the end. `known` waits for the global tail, `local` for this replica's tail.
+   * Resolves when the tail is past `beyond`, on a seal, or when the signal is aborted. `known` waits for the global
+   * tail, `local` for this replica's tail.
    */
   async wait(which: 'known' | 'local', beyond: number, signal: AbortSignal): Promise<ReplicaState> {
     try {
-      // A seal ends both kinds of waits: the waiter must check again.
-      await Promise.race([
-        this[which].wait(position(beyond), signal),
-        this.local.wait(position(Number.MAX_SAFE_INTEGER), signal),
-      ])
+      await this[which].wait(position(beyond), signal)
     } catch (error) {
       if (!signal.aborted) throw error
     }
@@ -170,6 +174,31 @@ export class Replica {
     const limit = Math.min(to, this.local.tail)
     if (from >= limit) return [{ kind: 'gap', gap: 'lost', from: position(from), to: position(to) }]
     return this.loglet.readNext(position(from), position(limit), maxBytes)
+  }
+
+  /** Like `read`, but cuts entries after their heads. Heads that are not cached come from verified whole entries. */
+  async readHeads(
+    from: number,
+    to: number,
+    maxBytes: number,
+    offset: number,
+  ): Promise<readonly LogItem[]> {
+    const cached = this.cachedHeads(from, to, offset, maxBytes)
+    if (cached.length > 0) return cached
+    return (await this.read(from, to, maxBytes)).map(item =>
+      item.kind === 'entry' ? { ...item, bytes: headOf(item.bytes, offset) ?? item.bytes } : item,
+    )
+  }
+
+  /**
+   * The consecutive cached heads of `[from, to)`, which must be committed. They may not be durable on this replica yet,
+   * but a position never holds two different entries. The first call starts the caching.
+   */
+  cachedHeads(from: number, to: number, offset: number, maxBytes?: number): readonly EntryItem[] {
+    if (this.local.sealed) return []
+    if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
+    this.heads.dropBelow(this.loglet.trimPoint)
+    return this.heads.read(from, to, maxBytes)
   }
 
   async readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
@@ -208,6 +237,7 @@ export class Replica {
       const entryAt = at + i
       if (entryAt < this.staged) return
       this.staged = entryAt + 1
+      this.heads?.add(entryAt, entry)
       writes.push(
         this.trackWrite(this.loglet.appendAt(entry, { at: entryAt, repair }), entryAt + 1),
       )

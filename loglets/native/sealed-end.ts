@@ -13,8 +13,7 @@
 import { LogletUnavailableError, position, type TailState } from '../contract.ts'
 import { unsyncedPositionsMax } from '../file/sync-interval.ts'
 import { majority } from '../majority.ts'
-import { RemoteError } from '../ports/net.ts'
-import { nativeErrors, parseState, type ReplicaState, verbs } from './messages.ts'
+import { isUnknownLoglet, parseState, type ReplicaState, verbs } from './messages.ts'
 import { encodePlacement, type LogServerId } from './placement.ts'
 import { callServer, type LogletContext, type ServerResponse } from './quorum.ts'
 import { repair } from './repair.ts'
@@ -63,7 +62,6 @@ async function sealOne(
     const value = parseState(await callServer(context, server, verbs.seal, fields, options))
     return { server, value }
   } catch (error) {
-    const isGone = error instanceof RemoteError && error.code === nativeErrors.unknownLoglet
-    return isGone ? 'gone' : 'silent'
+    return isUnknownLoglet(error) ? 'gone' : 'silent'
   }
 }

@@ -9,9 +9,9 @@
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { Entry } from '../contract.ts'
-import { type Message, type Net, RemoteError } from '../ports/net.ts'
+import type { Message, Net } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
-import { countField, nativeErrors, type StoreStatus, verbs } from './messages.ts'
+import { countField, isUnknownLoglet, type StoreStatus, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
 
 /** What a stream needs from its sequencer. */
@@ -96,8 +96,7 @@ export class ServerStream {
       // Durable entries there that are not below the global tail came from this sequencer.
       if (outcome === 'stored') this.acked = Math.max(this.acked, countField(reply, 'tail'))
     } catch (error) {
-      const gone = error instanceof RemoteError && error.code === nativeErrors.unknownLoglet
-      outcome = gone ? 'gone' : 'failed'
+      outcome = isUnknownLoglet(error) ? 'gone' : 'failed'
     }
     this.inFlight--
     if (this.stopping.signal.aborted) return
@@ -129,7 +128,7 @@ export class ServerStream {
     } catch (error) {
       if (this.stopping.signal.aborted) return
       // The server has permanently lost or removed its replica.
-      if (error instanceof RemoteError && error.code === nativeErrors.unknownLoglet) this.stop()
+      if (isUnknownLoglet(error)) this.stop()
       else void this.retry()
       return
     }

@@ -59,6 +59,7 @@ const cases = [
     nodes: 6,
     user: 5,
   },
+  { name: 'stripes on rotating servers', spec: 'striped:auto:native', nodes: 4, user: 2 },
 ]
 
 for (const { name, spec, nodes, user } of cases)

@@ -70,5 +70,5 @@ it('does not retry a failed server for each request of a call', async () => {
   await log.cluster.at(0).server.close()
   await log.read(slicesOf(5, 200, 10))
   expect(log.requests.filter(({ to }) => to === 'n1')).toHaveLength(4)
-  expect(log.requests.filter(({ to }) => to === 'n2')).toHaveLength(7)
+  expect(log.requests.filter(({ to }) => to !== 'n1')).toHaveLength(7)
 })

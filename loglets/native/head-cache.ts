@@ -1,0 +1,79 @@
+// The heads (entry-head.ts) of a native loglet's most recent entries. A log server keeps them so that following the log
+// needs no disk read, and a client so that it needs no request besides `log.wait`.
+//
+// It stores and returns copies: a view would keep a whole socket buffer alive. A small entry without a head is stored
+// whole. It does not know which positions are committed, so callers must limit their reads.
+
+import { type Entry, type EntryItem, position } from '../contract.ts'
+import { headLength, headOf, headPrefixBytes } from '../entry-head.ts'
+import { entryBytes } from '../entry-size.ts'
+
+const cacheBytesMax = 2 << 20
+const positionsMax = 8192
+/** Longer heads are read from disk. */
+const headBytesMax = 256 << 10
+
+export class HeadCache {
+  /** The byte of each entry at which its head starts. */
+  readonly offset: number
+  /** Its keys are in `[first, first + positionsMax)`. */
+  private readonly heads = new Map<number, Uint8Array>()
+  private first = 0
+  private bytes = 0
+
+  constructor(offset: number) {
+    this.offset = offset
+  }
+
+  /** Ignores a head that is too long or fails its CRC. Evicts the lowest positions. */
+  add(at: number, entry: Entry): void {
+    if (at < this.first || this.heads.has(at)) return
+    const head = copyHead(entry, this.offset)
+    if (head === undefined) return
+    this.dropBelow(at + 1 - positionsMax)
+    this.heads.set(at, head)
+    this.bytes += head.length
+    while (this.bytes > cacheBytesMax) this.dropBelow(this.first + 1)
+  }
+
+  /** The consecutive heads from `from` on, below `to` and up to about `maxBytes`. Empty if `from` is not cached. */
+  read(from: number, to: number, maxBytes = cacheBytesMax): EntryItem[] {
+    const items: EntryItem[] = []
+    let bytes = 0
+    for (let at = from; at < to && (at === from || bytes < maxBytes); at++) {
+      const head = this.heads.get(at)
+      if (head === undefined) break
+      items.push({ kind: 'entry', position: position(at), bytes: head.slice() })
+      bytes += head.length
+    }
+    return items
+  }
+
+  /** Evicts the positions below `before`, and never accepts them again. */
+  dropBelow(before: number): void {
+    for (; this.first < before && this.heads.size > 0; this.first++) {
+      this.bytes -= this.heads.get(this.first)?.length ?? 0
+      this.heads.delete(this.first)
+    }
+    this.first = Math.max(this.first, before)
+  }
+}
+
+function copyHead(entry: Entry, offset: number): Uint8Array | undefined {
+  const total = entryBytes(entry)
+  const declared = headLength(copyPrefix(entry, Math.min(total, offset + headPrefixBytes)), offset)
+  const length = declared === undefined ? total : offset + declared
+  if (length > Math.min(total, headBytesMax)) return undefined
+  const copy = copyPrefix(entry, length)
+  return declared === undefined || headOf(copy, offset) !== undefined ? copy : undefined
+}
+
+function copyPrefix(entry: Entry, length: number): Uint8Array {
+  const prefix = new Uint8Array(length)
+  for (let i = 0, at = 0; at < length; i++) {
+    const part = (entry[i] as Uint8Array).subarray(0, length - at)
+    prefix.set(part, at)
+    at += part.length
+  }
+  return prefix
+}
