@@ -196,7 +196,8 @@ export interface LogletProvider {
   list?(params: LogletParams): Promise<readonly string[]>
   /**
    * Chooses the nodes for a new loglet among those that are up. The chain stores the result as an opaque string, which
-   * is later passed to `create`, `open` and `remove`. Absent for kinds without placement.
+   * is later passed to `create`, `open` and `remove`; if it is empty for all leaves, nothing is stored. Absent for
+   * kinds without placement.
    * @throws {LogletError} when too few nodes are available
    */
   place?(params: LogletParams, request: PlaceRequest): string
@@ -250,11 +251,11 @@ export class LogletFailedError extends LogletError {
   readonly code = 'LOGLET_FAILED'
 }
 
-/** Too few of the loglet's members respond, so the outcome is `unknown`. A retry or a reconfiguration may help. */
+/** Too few of the loglet's members respond, or its disk cannot be used. A retry or a reconfiguration may help. */
 export class LogletUnavailableError extends LogletError {
   readonly code = 'LOGLET_UNAVAILABLE'
-  constructor(message: string, cause?: unknown) {
-    super(message, 'unknown', cause)
+  constructor(message: string, cause?: unknown, outcome: AppendOutcome = 'unknown') {
+    super(message, outcome, cause)
   }
 }
 

@@ -96,10 +96,11 @@ export class LogletRegistry {
     const leaves = this.leaves(specText)
     const servers = serversOf(spec)
     const params = paramsOf(leaf, undefined)
-    return Array.from(
+    const placement = Array.from(
       { length: leaves },
       (_, i) => provider.place?.(params, { leaf: i, leaves, servers }) ?? '',
     )
+    return placement.every(text => text === '') ? undefined : placement
   }
 
   /** How many leaves a loglet would have if it were created now. */
@@ -163,7 +164,7 @@ export class LogletRegistry {
         `striped:auto has no disks or nodes to count for ${provider.kind}: ` +
           `write striped:N:${formatSpec(spec.inner)} with a number`,
       )
-    const placed = provider.place !== undefined
+    const placed = provider.place !== undefined && provider.scope === 'cluster'
     for (const [key, value] of Object.entries(spec.options)) {
       if (key !== 'servers' || !placed)
         throw new LogletSpecError(

@@ -3,6 +3,7 @@
 
 import type { SyncReport } from '../../loglets/file/appender.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
+import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
@@ -54,6 +55,8 @@ export interface ClusterNodeOptions {
   readonly metaStoreKind: MetaStoreKind
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store' | 'level' | 'raiseLevel'>
+  /** Where the log server keeps its replicas. */
+  readonly logDirs: LogDirs
   /** The log of a standalone broker, to be imported into the cluster. */
   readonly standaloneLog?: StandaloneLog | undefined
   /** The admin token, if all nodes should have the same one. */

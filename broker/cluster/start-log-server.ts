@@ -7,11 +7,13 @@ import { LogloomError } from '../../wire/errors.ts'
 import { openBackends } from '../backends/open-backends.ts'
 import type { Settings } from '../config/settings.ts'
 import { openDataDirectory } from '../host/data-directory.ts'
+import type { LogDirManager, LogDirSettings } from '../host/log-dir-manager.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { clusterConfigOf } from './cluster-settings.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from './metastore-kind.ts'
+import { openLogDirs } from './open-log-dirs.ts'
 
 export interface RunningLogServer {
   /** URL of the peer listener. */
@@ -20,6 +22,8 @@ export interface RunningLogServer {
   readonly data: string
   /** Reloads the certificate now; errors are logged. */
   reloadCertificates(): void
+  /** Adds and removes log directories while the server runs. Pass the same settings at the next start. */
+  reloadLogDirs(settings: LogDirSettings): Promise<void>
   /** Idempotent. */
   close(): Promise<void>
 }
@@ -50,14 +54,18 @@ export async function startLogServer({
     membership: { clusterId, nodeId },
     onLost: onFatal,
   })
+  let opened: LogDirManager | undefined
   try {
     rejectCopyWithMetaStore(directory, config)
     directory.origin.updateRecord(config.metastore !== 'paxos')
+    const logDirs = await openLogDirs(settings, directory, { logger, onFatal })
+    opened = logDirs
     const node = await ClusterNode.start({
       config,
       metaStoreKind: metaStoreKindOf(config.metastore, engines),
       disk: nodeDisk(directory.path),
       directory,
+      logDirs: logDirs.dirs,
       version: packageVersion(),
       logger,
       onFatal,
@@ -70,14 +78,17 @@ export async function startLogServer({
       node: nodeId,
       data: directory.path,
       reloadCertificates: () => node.certificate?.reload(),
+      reloadLogDirs: next => logDirs.configure(next),
       close: async () => {
         await node.close()
+        await logDirs.close()
         await engines.close()
         directory.release()
         logger.info({}, 'the log server has stopped')
       },
     }
   } catch (error) {
+    await opened?.close()
     directory.release()
     throw error
   }

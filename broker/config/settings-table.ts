@@ -92,6 +92,10 @@ const cluster = {
 
 const storage = {
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
+  logDirs: list(
+    'directories for `file` loglets and replicas, one per disk; by default the data directory',
+  ),
+  lostLogDirs: list('ids of log directories that are lost for good, with the records in them'),
   loglet: text(
     'striped:2:file',
     'loglet spec for a new log; change an existing log with `logloom log switch`',

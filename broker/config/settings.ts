@@ -47,6 +47,12 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
             : ['default', setting.default]
     resolved[name] = parseSettingValue(found[0], found[1], setting)
   }
+  // A flag cannot be changed while the broker runs, so the file adds to these lists instead of being overridden.
+  for (const name of ['logDirs', 'lostLogDirs'] as const) {
+    const given = resolved[name] as readonly string[]
+    const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], settingsTable[name])
+    resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
+  }
   if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (!/^(file|paxos|[a-z0-9-]+:\/\/.+)$/.test(String(resolved.metastore)))
     throw invalidConfig(

@@ -38,6 +38,11 @@ export class DirectoryOrigin {
       this.recorded === undefined ? isNewerThanLastStart(path) : !isSame(this.recorded, path)
   }
 
+  /** Differs between a directory and each of its copies, and survives a rename. */
+  get fingerprint(): string {
+    return `${originOf(this.path)?.file ?? ''}${this.isCopy ? ' copy' : ''}`
+  }
+
   get isTakeoverPending(): boolean {
     return !this.isCopy && this.recorded?.takeover === true
   }

@@ -4,7 +4,9 @@
 import { StoreError } from '../../loglets/block/block-store.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
 import { backendOf } from '../../loglets/durability.ts'
-import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
+import { logletsRoot } from '../../loglets/file/log-dir.ts'
+import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
+import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
@@ -23,10 +25,12 @@ import type { Settings } from '../config/settings.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
+import type { LogDirManager } from '../host/log-dir-manager.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
 import { checkTierTarget } from '../maintenance/tiering/tier-target.ts'
+import { monitorLogDirs } from './log-dir-monitor.ts'
 import { type LogObserver, reportEvent } from './log-observer.ts'
 import { ownershipOf } from './remote-ownership.ts'
 
@@ -34,6 +38,7 @@ export interface OpenLogOptions {
   readonly settings: Settings
   /** Undefined for a broker that keeps nothing on disk. */
   readonly directory: DataDirectory | undefined
+  readonly logDirs: LogDirManager | undefined
   readonly disk: Disk
   /** Undefined for a standalone broker. */
   readonly cluster: ClusterNode | undefined
@@ -48,6 +53,8 @@ export interface OpenLog {
   readonly log: VirtualLog
   /** Checks that a loglet spec is usable; see the same option of `BrokerOptions`. */
   readonly probe: (spec: string) => Promise<void>
+  /** Keeps a standalone log on the right log directories until the signal is aborted. Never rejects. */
+  readonly monitor?: (signal: AbortSignal) => Promise<void>
 }
 
 const openRetryMs = 100
@@ -59,26 +66,27 @@ export function openLog(options: OpenLogOptions): Promise<OpenLog> {
 }
 
 async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
-  const { settings, directory, disk, backendLoglets, observer, onFatal, logger } = options
+  const { settings, directory, logDirs, disk, backendLoglets, observer, onFatal, logger } = options
   const memory = new MemoryLogletProvider({ bytesMax: settings.memoryLogletBytesMax })
-  const file = new FileLogletProvider({
-    disk,
-    root: 'loglets',
-    clock: nodeClock,
-    boot: currentBootId(),
-    openFiles: openSegmentFiles(),
-    onFatal,
-    observe: report => observer.synced('file', report.ms),
-  })
+  const file =
+    logDirs &&
+    new LogDirsProvider({
+      dirs: logDirs.dirs,
+      clock: nodeClock,
+      boot: currentBootId(),
+      openFiles: openSegmentFiles(),
+      onFatal,
+      observe: report => observer.synced('file', report.ms),
+    })
   if (directory !== undefined) {
-    await disk.mkdir('loglets')
+    await disk.mkdir(logletsRoot)
     await disk.mkdir('metastore')
     await disk.syncDir('.')
   }
   const metaStore =
     directory === undefined ? new MemoryMetaStore() : new FileMetaStore({ disk, dir: 'metastore' })
-  if (directory !== undefined) await checkChainExists(disk, metaStore)
-  const local = directory === undefined ? [memory] : [file, memory]
+  if (file !== undefined) await checkChainExists(file.dirs, metaStore)
+  const local = file === undefined ? [memory] : [file, memory]
   const registry = new LogletRegistry([...local, ...backendLoglets], {
     native: 'it needs a cluster (--node, --peers)',
     ...(directory === undefined ? { file: 'it needs a data directory (--data)' } : {}),
@@ -95,6 +103,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       registry,
       ...commonOptions(options),
       isAlone: true,
+      isDeclaredLost: segment => dirIdsOf(segment).some(id => logDirs?.isLost(id)),
       onEvent: event => reportEvent(event, observer, logger),
     },
     logger,
@@ -105,7 +114,9 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
     log.requireOwnership(spec)
     await registry.prove(spec)
   }
-  return { log, probe }
+  if (file === undefined) return { log, probe }
+  const monitored = { log, registry, dirs: file.dirs, clock: nodeClock, logger }
+  return { log, probe, monitor: signal => monitorLogDirs(monitored, signal) }
 }
 
 async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Promise<OpenLog> {
@@ -197,13 +208,14 @@ function openWithRetry(
 }
 
 /** A directory that has loglets but no chain is corrupt rather than new. @throws LOG_LOST */
-async function checkChainExists(disk: Disk, metaStore: MetaStore): Promise<void> {
+async function checkChainExists(dirs: LogDirs, metaStore: MetaStore): Promise<void> {
   if ((await metaStore.read()).value !== undefined) return
   // An interrupted first start leaves loglets that are recorded as pending.
   const pendingIds = ((await metaStore.notes?.list()) ?? []).map(pending => pending.id)
-  const orphans = (await disk.list('loglets')).filter(
-    id => !pendingIds.some(pending => id === pending || id.startsWith(`${pending}.`)),
-  )
+  const ids = await Promise.all(dirs.all.map(({ disk }) => disk.list(logletsRoot)))
+  const orphans = ids
+    .flat()
+    .filter(id => !pendingIds.some(pending => id === pending || id.startsWith(`${pending}.`)))
   if (orphans.length === 0) return
   throw new LogloomError(
     'LOG_LOST',

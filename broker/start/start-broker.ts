@@ -16,7 +16,9 @@ import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
 import { findStandaloneLog } from '../cluster/import-log.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from '../cluster/metastore-kind.ts'
+import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { quorumLossSignal } from '../cluster/quorum-loss.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { Gateway } from '../gateway/gateway.ts'
@@ -24,8 +26,9 @@ import { checkAddress } from '../gateway/listen-on.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import { noCluster } from '../host/cluster-file.ts'
 import { type DataDirectory, openDataDirectory } from '../host/data-directory.ts'
-import { diskFindings, diskSpace } from '../host/disk-space.ts'
+import { diskFindings } from '../host/disk-space.ts'
 import { ephemeralDisk } from '../host/ephemeral-disk.ts'
+import type { LogDirManager, LogDirSettings } from '../host/log-dir-manager.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { makeDirectory } from '../host/make-directory.ts'
@@ -67,6 +70,11 @@ export interface RunningBroker {
   readonly broker: Broker
   /** Reloads the certificates now; problems are reported in the log and in `health`. */
   reloadCertificates(): void
+  /**
+   * Adds and removes log directories while the broker runs. Pass the same settings at the next start.
+   * @throws LogloomError: INVALID_CONFIG, DATA_DIR_*, LOG_LOST, UNSUPPORTED_VERSION
+   */
+  reloadLogDirs(settings: LogDirSettings): Promise<void>
   /** Drains and stops. Idempotent. */
   close(): Promise<void>
   [Symbol.asyncDispose](): Promise<void>
@@ -96,6 +104,7 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Run
   const settings = resolveSettings({ flags })
   checkBind(settings)
   const inMemory = options.data === undefined && settings.loglet.split(',')[0] === 'memory'
+  if (inMemory) rejectLogDirs(settings)
   const config = clusterConfigOf(settings)
   const owner =
     config === undefined ? noCluster : { clusterId: config.clusterId, nodeId: config.self }
@@ -147,11 +156,13 @@ async function start(
   })
   // The admin token, if all nodes are expected to share it.
   const sharedToken = config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined
+  const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
+  cleanups.push(async () => logDirs?.close())
   // Check the port first; otherwise the node would join the cluster, fail and leave on every restart.
   if (config !== undefined) await checkAddress(settings.port, settings.host)
   const cluster =
     config &&
-    (await joinCluster(config, directory, backends, {
+    (await joinCluster(config, directory, logDirs, backends, {
       adminToken: sharedToken,
       version,
       logger,
@@ -168,9 +179,10 @@ async function start(
   onCertificates(reloadCertificates)
   const nodeId = cluster?.self ?? directory?.nodeId ?? 'memory'
   const disk = directory === undefined ? ephemeralDisk() : nodeDisk(directory.path)
-  const { log, probe } = await openLog({
+  const { log, probe, monitor } = await openLog({
     settings,
     directory,
+    logDirs,
     disk,
     cluster,
     backendLoglets: backends.createLogletProviders(
@@ -220,9 +232,9 @@ async function start(
       produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
     },
     // In a cluster, a full disk on this node does not mean a full log.
-    ...(directory === undefined || cluster !== undefined
+    ...(logDirs === undefined || cluster !== undefined
       ? {}
-      : { freeBytes: () => diskSpace(directory.path)?.free }),
+      : { freeBytes: () => logDirs.dirs.targets()[0]?.space?.free }),
     prove: probe,
     findings: () => [
       ...backends.findings(),
@@ -291,6 +303,7 @@ async function start(
   const { canaryIntervalMs: intervalMs } = settings
   if (intervalMs > 0)
     void runCanary({ broker, clock: nodeClock, nodeId, intervalMs, stats: canary }, stopping.signal)
+  const monitoring = monitor?.(stopping.signal)
   let closing: Promise<void> | undefined
   const close = (): Promise<void> => {
     closing ??= (async () => {
@@ -304,7 +317,9 @@ async function start(
         cluster && quorumLossSignal(() => cluster.canWrite(), nodeClock, closed.signal)
       await broker.close({ drainMs: settings.drainMs, ...(hopeless && { hopeless }) })
       closed.abort()
+      await monitoring
       await cluster?.close()
+      await logDirs?.close()
       await backends.close()
       certificate?.close()
       directory?.release()
@@ -328,9 +343,21 @@ async function start(
     loglet,
     broker,
     reloadCertificates,
+    reloadLogDirs: async next =>
+      logDirs === undefined ? rejectLogDirs(next) : logDirs.configure(next),
     close,
     [Symbol.asyncDispose]: close,
   }
+}
+
+/** For a broker that keeps nothing on disk. @throws INVALID_CONFIG */
+function rejectLogDirs({ logDirs }: LogDirSettings): void {
+  if (logDirs.length > 0)
+    throw invalidConfig(
+      'logDirs needs a data directory',
+      'logDirs',
+      'pass --data, or remove logDirs',
+    )
 }
 
 /** The brokers that can act as sequencer on a backend where concurrent writers conflict. */
@@ -358,13 +385,14 @@ function nodesWithOtherToken(
 async function joinCluster(
   config: ClusterConfig,
   directory: DataDirectory | undefined,
+  manager: LogDirManager | undefined,
   backends: OpenBackends,
   options: Omit<
     ClusterNodeOptions,
-    'config' | 'directory' | 'disk' | 'metaStoreKind' | 'standaloneLog'
+    'config' | 'directory' | 'logDirs' | 'disk' | 'metaStoreKind' | 'standaloneLog'
   >,
 ): Promise<ClusterNode> {
-  if (directory === undefined)
+  if (directory === undefined || manager === undefined)
     throw new LogloomError('INVALID_CONFIG', 'a cluster node needs a data directory', {
       key: 'data',
     })
@@ -372,7 +400,15 @@ async function joinCluster(
   const disk = nodeDisk(directory.path)
   const metaStoreKind = metaStoreKindOf(config.metastore, backends)
   const standaloneLog = await findStandaloneLog(directory, disk, config)
-  return ClusterNode.start({ ...options, config, directory, disk, metaStoreKind, standaloneLog })
+  return ClusterNode.start({
+    ...options,
+    config,
+    directory,
+    logDirs: manager.dirs,
+    disk,
+    metaStoreKind,
+    standaloneLog,
+  })
 }
 
 /** A node that was down during a trim must copy the state from another node, so it waits until one is up. */

@@ -6,6 +6,7 @@ import {
   type LogItem,
   type Loglet,
   LogletClosedError,
+  LogletRefusedError,
   type Position,
   type Slice,
   type SliceResult,
@@ -25,7 +26,18 @@ import { writeTrimPoint } from './trim-point.ts'
 /** Most corrupt ranges that are remembered from reads. */
 const corruptRangesMax = 1000
 
+/** Moves the log off a full disk, if there is another one (log-dirs.ts). */
+export interface SpaceGuard {
+  /** Called before an append. Returns an error to refuse it. */
+  admit(bytes: number): Error | undefined
+  /** Called when the disk has refused a write. Returns an error to report instead. */
+  onNoSpace(): Error | undefined
+  /** Frees the space that was reserved for the seal and for repairs. */
+  releaseReserve(): Promise<void>
+}
+
 export interface FileLogletParts {
+  readonly guard: SpaceGuard | undefined
   readonly disk: Disk
   readonly directory: string
   readonly id: string
@@ -93,7 +105,28 @@ export class FileLoglet implements Loglet {
     const bytes = entryBytes(entry)
     const sizeError = entrySizeError(bytes)
     if (sizeError !== undefined) return Promise.reject(sizeError)
-    return this.parts.appender.append(entry, bytes, target)
+    const { appender, guard } = this.parts
+    const append = (): Promise<Position> => appender.append(entry, bytes, target)
+    if (guard === undefined) return append()
+    if (target?.repair === true) return this.withReserve(append)
+    const refusal = guard.admit(bytes)
+    if (refusal !== undefined) return Promise.reject(refusal)
+    return append().catch((error: unknown) => {
+      throw (isFull(error) ? guard.onNoSpace() : undefined) ?? error
+    })
+  }
+
+  /** Runs a write that is needed to end the segment. On a full disk, retries it with the reserved space. */
+  private async withReserve<T>(write: () => Promise<T>): Promise<T> {
+    const { guard } = this.parts
+    try {
+      return await write()
+    } catch (error) {
+      if (guard === undefined || !isFull(error)) throw error
+      guard.onNoSpace()
+      await guard.releaseReserve()
+      return write()
+    }
   }
 
   async checkTail(signal?: AbortSignal): Promise<TailState> {
@@ -160,8 +193,7 @@ export class FileLoglet implements Loglet {
   seal(): Promise<void> {
     if (this.closing !== undefined) return Promise.reject(this.closedError())
     if (this.parts.watch.sealed) return Promise.resolve()
-    this.sealing ??= this.parts.appender
-      .seal()
+    this.sealing ??= this.withReserve(() => this.parts.appender.seal())
       .then(() => this.releaseIfSealed())
       .finally(() => {
         this.sealing = undefined
@@ -321,4 +353,8 @@ interface FileLocation {
 
 function isMissing(error: unknown): boolean {
   return (error as { code?: unknown } | null)?.code === 'ENOENT'
+}
+
+function isFull(error: unknown): boolean {
+  return error instanceof LogletRefusedError && error.reason === 'no-space'
 }

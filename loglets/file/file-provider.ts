@@ -21,7 +21,7 @@ import {
   removeIncompleteFile,
   removeTemporaryFiles,
 } from './directory.ts'
-import { FileLoglet } from './file-loglet.ts'
+import { FileLoglet, type SpaceGuard } from './file-loglet.ts'
 import { fileHeaderBytes, idBytesMax } from './format.ts'
 import { OpenFiles } from './open-files.ts'
 import { type CorruptRange, type RecoveryResult, recoverFile, withLostTail } from './recovery.ts'
@@ -47,6 +47,7 @@ export interface FileLogletProviderOptions {
   readonly observe?: (report: SyncReport) => void
   /** The open file cache that all its loglets share. */
   readonly openFiles?: OpenFiles
+  readonly guard?: SpaceGuard
 }
 
 const segmentBytesOption = 'segment.bytes'
@@ -270,6 +271,7 @@ export class FileLogletProvider implements LogletProvider {
       corruptRanges: state.corruptRanges,
       lostFrom: state.lostFrom,
       openFiles: this.openFiles,
+      guard: this.options.guard,
     })
     return loglet
   }

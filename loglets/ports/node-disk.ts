@@ -60,6 +60,10 @@ export function nodeDisk(root: string): Disk {
     rename: (from, to) => promises.rename(at(from), at(to)),
     remove: path => promises.rm(at(path), { recursive: true, force: true }),
     syncDir: path => syncDirectory(at(path)),
+    space: async () => {
+      const { bavail, blocks, bsize } = await promises.statfs(root)
+      return { free: bavail * bsize, total: blocks * bsize }
+    },
   }
 }
 

@@ -32,6 +32,14 @@ export interface Disk {
   remove(path: string): Promise<void>
   /** Makes creates, renames and removes in the directory durable. */
   syncDir(path: string): Promise<void>
+  /** Absent if the disk has no known size. */
+  space?(): Promise<DiskSpace>
+}
+
+export interface DiskSpace {
+  /** Bytes that this user may still write. */
+  readonly free: number
+  readonly total: number
 }
 
 /** `length` bytes from file offset `at`. */

@@ -4,14 +4,23 @@
 //   segment with a missing store
 //   sealed             →  its range reads as `lost`
 //   open, volatile     →  ended at start + 2^32, and followed by a new segment with the same spec
-//   open, durable      →  error: missing storage never opens as empty
+//   open, durable      →  error: missing storage never opens as empty; like a volatile one if it is declared lost
 
-import { extend, firstChain, lastSegment } from '../chain.ts'
+import { extend, firstChain, lastSegment, type Segment } from '../chain.ts'
 import { type Lsn, lsn } from '../contract.ts'
 import { backendOf } from '../durability.ts'
 import type { ChainView } from './chain-view.ts'
 import { type LogletLifecycle, lostTailError } from './loglet-lifecycle.ts'
 import { findOccupied } from './occupied.ts'
+
+export interface OpenChainOptions {
+  /** Spec of segment 0, on the first start. */
+  readonly initialSpec: string
+  /** The tiered storage for sealed segments. As with `initialSpec`, a new log rejects it if it holds another log. */
+  readonly archiveSpec?: string | undefined
+  /** Whether an operator has confirmed that the missing store of a durable segment will not come back. */
+  readonly isDeclaredLost?: (segment: Segment) => boolean
+}
 
 /** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
 export const lostSpan = 2 ** 32
@@ -23,8 +32,7 @@ export const lostSpan = 2 ** 32
 export async function openChain(
   view: ChainView,
   lifecycle: LogletLifecycle,
-  spec: string,
-  archiveSpec: string | undefined,
+  { initialSpec: spec, archiveSpec, isDeclaredLost }: OpenChainOptions,
 ): Promise<void> {
   let chain = await view.load()
   if (chain === undefined) {
@@ -35,7 +43,7 @@ export async function openChain(
   }
   if (chain === undefined) await firstStart(view, lifecycle, spec)
   else await view.adopt(chain)
-  await replaceLostSegment(view, lifecycle)
+  await replaceLostSegment(view, lifecycle, isDeclaredLost)
   if (view.options.ownership?.isTakingOver !== true) await lifecycle.collectOrphans()
 }
 
@@ -60,13 +68,18 @@ async function firstStart(
   }
 }
 
-/** If the open segment was volatile and is lost, starts a new one after every position that may have been acked. */
-async function replaceLostSegment(view: ChainView, lifecycle: LogletLifecycle): Promise<void> {
+/** If the open segment is lost for good, starts a new one after every position that may have been acked. */
+async function replaceLostSegment(
+  view: ChainView,
+  lifecycle: LogletLifecycle,
+  isDeclaredLost: OpenChainOptions['isDeclaredLost'],
+): Promise<void> {
   while (view.last.loglet === undefined) {
     const { registry, clock, onEvent } = view.options
     const { segment } = view.last
     const { index, id, spec } = segment
-    if (!registry.volatile(spec)) throw lostTailError(index, id, spec)
+    if (!registry.volatile(spec) && isDeclaredLost?.(segment) !== true)
+      throw lostTailError(index, id, spec)
     const end = lsn(segment.start + lostSpan) satisfies Lsn
     const created = await lifecycle.create(index + 1, spec, { expectedIndex: index })
     const { source } = created

@@ -31,7 +31,7 @@ import { Follower } from './follow.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
 import { LogletLifecycle } from './loglet-lifecycle.ts'
 import { type ModifyOptions, modifySegment } from './modify.ts'
-import { openChain } from './open-log.ts'
+import { type OpenChainOptions, openChain } from './open-log.ts'
 import type { OwnershipOptions } from './ownership.ts'
 import { type ReconfigureResult, reconfigure } from './reconfigure.ts'
 import type { LsnItem, LsnSlice, LsnTail, SegmentReader } from './segment.ts'
@@ -43,15 +43,11 @@ export type { VirtualLogEvent } from './events.ts'
 export type { ReconfigureResult } from './reconfigure.ts'
 export type { LsnItem, LsnSlice } from './segment.ts'
 
-export interface VirtualLogOptions {
+export interface VirtualLogOptions extends OpenChainOptions {
   readonly metaStore: MetaStore
   readonly registry: LogletRegistry
   readonly clock: Clock
   readonly random: Random
-  /** Spec of segment 0, on the first start. */
-  readonly initialSpec: string
-  /** The tiered storage for sealed segments. As with `initialSpec`, a new log rejects it if it holds another log. */
-  readonly archiveSpec?: string | undefined
   /** Without it, this process may change all remote storage that the chain refers to. */
   readonly ownership?: OwnershipOptions | undefined
   readonly onEvent?: (event: VirtualLogEvent) => void
@@ -105,7 +101,7 @@ export class VirtualLog {
     options.registry.validate(options.initialSpec)
     const log = new VirtualLog(options)
     try {
-      await openChain(log.view, log.lifecycle, options.initialSpec, options.archiveSpec)
+      await openChain(log.view, log.lifecycle, options)
       log.trimmed = await trimPointOf(log.view)
     } catch (error) {
       await log.view.close()

@@ -1,0 +1,62 @@
+// Opens the log directories of a standalone broker or a cluster node. The chain says which of them a standalone broker
+// uses, and the replicas say it for a log server.
+
+import { decodeChain, LogElsewhereError, type Segment } from '../../loglets/chain.ts'
+import { dirIdsOf } from '../../loglets/file/log-dirs.ts'
+import { FileMetaStore } from '../../loglets/metastore/file.ts'
+import { readReplicaDirs } from '../../loglets/native/replica-metadata.ts'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import type { Disk } from '../../loglets/ports/ports.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { Settings } from '../config/settings.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import { LogDirManager } from '../host/log-dir-manager.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import { scaleOutLevel } from '../state/feature-level.ts'
+
+/** @throws as {@link LogDirManager.open} */
+export function openLogDirs(
+  settings: Settings,
+  directory: DataDirectory,
+  { logger, onFatal }: { readonly logger: BrokerLogger; readonly onFatal: (error: Error) => void },
+): Promise<LogDirManager> {
+  const disk = nodeDisk(directory.path)
+  const isNode = settings.node !== ''
+  const replicaDirs = async (): Promise<readonly string[]> =>
+    isNode ? [...(await readReplicaDirs(disk)).values()] : []
+  return LogDirManager.open(settings, {
+    directory,
+    // A standalone broker that becomes a node still has the only copy of its log.
+    isReplicated: isNode && directory.clusterId !== undefined,
+    used: async () =>
+      new Set([...(await standaloneSegments(disk)).flatMap(dirIdsOf), ...(await replicaDirs())]),
+    beforeAdd: async () => {
+      if (!isNode) directory.raiseLevel(scaleOutLevel)
+      else if (directory.level() < scaleOutLevel && (await replicaDirs()).length > 0)
+        throw notUpgraded(directory.level())
+    },
+    logger,
+    onFatal,
+  })
+}
+
+/** The segments of the chain in the data directory; none if the log is new or belongs to a cluster. */
+export async function standaloneSegments(disk: Disk): Promise<readonly Segment[]> {
+  const { value } = await new FileMetaStore({ disk, dir: 'metastore' }).read()
+  try {
+    return value === undefined ? [] : decodeChain(value).segments
+  } catch (error) {
+    if (error instanceof LogElsewhereError) return []
+    throw error
+  }
+}
+
+/** After a rollback, the previous release would not find the replicas. A new node has no release to go back to. */
+function notUpgraded(level: number): LogloomError {
+  return new LogloomError(
+    'UNSUPPORTED_VERSION',
+    `logDirs needs feature level ${scaleOutLevel}, but this node is at level ${level}`,
+    { limit: level, actual: scaleOutLevel },
+    { hint: 'upgrade all nodes first, and then add the directories' },
+  )
+}

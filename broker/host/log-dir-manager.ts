@@ -1,0 +1,266 @@
+// Opens, locks, adds and removes the log directories of a data directory, and keeps their states current.
+//
+// Guarantees: a configuration that is rejected initializes nothing. Only the listed paths are ever opened, so a copy of
+// the data directory does not reach the original's log directories through its records.
+
+import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
+import { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { invalidConfig } from '../config/setting-value.ts'
+import type { Settings } from '../config/settings.ts'
+import type { DataDirectory } from './data-directory.ts'
+import { lockDirectory } from './directory-lock.ts'
+import { DirectoryOrigin } from './directory-origin.ts'
+import {
+  checkPaths,
+  type LogDirRecord,
+  readIdentity,
+  readRecords,
+  realPathOf,
+  writeIdentity,
+  writeRecords,
+} from './log-dir-files.ts'
+import { type LogDirPlan, planLogDirs } from './log-dir-plan.ts'
+import { LogThrottle } from './log-throttle.ts'
+import type { BrokerLogger } from './logger.ts'
+import { makeDirectory, unwritable } from './make-directory.ts'
+
+export type LogDirSettings = Pick<Settings, 'logDirs' | 'lostLogDirs'>
+
+export interface LogDirManagerOptions {
+  readonly directory: DataDirectory
+  /** True on a cluster node, which runs without a missing directory because other nodes have its replicas. */
+  readonly isReplicated: boolean
+  /** The ids of the directories that hold part of the log. */
+  readonly used: () => Promise<ReadonlySet<string>>
+  /** Called before a directory is initialized. @throws if the feature level does not allow it */
+  readonly beforeAdd: () => Promise<void>
+  readonly logger: BrokerLogger
+  /** Called if another process takes over a directory. */
+  readonly onFatal: (error: Error) => void
+}
+
+const refreshIntervalMs = 1000
+
+export class LogDirManager {
+  readonly dirs: LogDirs
+  private readonly options: LogDirManagerOptions
+  private records: readonly LogDirRecord[]
+  /** Releases the lock of each open directory, by id. */
+  private readonly locks = new Map<string, () => void>()
+  private readonly closing = new AbortController()
+  /** Serializes changes and refreshes. */
+  private queue: Promise<unknown> = Promise.resolve()
+
+  private constructor(options: LogDirManagerOptions) {
+    this.options = options
+    const { path } = options.directory
+    this.dirs = new LogDirs(dirAt({ id: dataDirId, path }))
+    this.records = readRecords(path)
+  }
+
+  /** @throws INVALID_CONFIG, LOG_LOST, DATA_DIR_FOREIGN, DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE, UNSUPPORTED_VERSION */
+  static async open(
+    settings: LogDirSettings,
+    options: LogDirManagerOptions,
+  ): Promise<LogDirManager> {
+    const manager = new LogDirManager(options)
+    try {
+      await manager.configure(settings)
+    } catch (error) {
+      await manager.close()
+      throw error
+    }
+    void manager.monitor()
+    return manager
+  }
+
+  /** Applies the settings, also while the log is in use. @throws as `open` */
+  configure(settings: LogDirSettings): Promise<void> {
+    return this.serialize(() => this.apply(settings))
+  }
+
+  /** Whether an operator has declared the directory lost. */
+  isLost(id: string): boolean {
+    return this.records.some(record => record.id === id && record.lost === true)
+  }
+
+  /**
+   * Keeps new loglets out of the directory with this path or id, durably, until it is removed from `logDirs`.
+   * @throws INVALID_REQUEST
+   */
+  cordon(name: string): Promise<LogDir> {
+    return this.serialize(async () => {
+      const { dirs } = this
+      const invalid = (message: string, hint: string): LogloomError =>
+        new LogloomError('INVALID_REQUEST', message, { dir: name }, { hint })
+      // A client's text is only compared: it never reaches the file system.
+      const dir = dirs.all.find(({ id, path }) => [id, path, `${path}/`].includes(name))
+      if (dir === undefined)
+        throw invalid(
+          `${JSON.stringify(name.slice(0, 200))} is not a log directory`,
+          `use one of ${dirs.all.map(({ path }) => path).join(', ')}`,
+        )
+      if (dirs.usable().every(other => other === dir))
+        throw invalid(
+          `${dir.path} cannot be drained: no other log directory is online and has free space`,
+          'add one to logDirs first',
+        )
+      const { id, path } = dir
+      const others = this.records.filter(record => record.id !== id)
+      if (!dir.isCordoned) this.save([...others, { id, path, cordoned: true }])
+      dir.isCordoned = true
+      return dir
+    })
+  }
+
+  /** Releases the locks. Close the log first. Idempotent. */
+  async close(): Promise<void> {
+    this.closing.abort()
+    await this.queue
+    for (const release of this.locks.values()) release()
+    this.locks.clear()
+  }
+
+  private async apply(settings: LogDirSettings): Promise<void> {
+    const { directory, isReplicated, logger } = this.options
+    const listed = checkPaths(settings.logDirs, directory.path)
+    const paths = listed.filter(path => path !== directory.path)
+    const hasOthers = paths.length + this.records.length + settings.lostLogDirs.length > 0
+    // The fingerprint of a new data directory is not recorded yet.
+    if (paths.length > 0) directory.origin.updateRecord(true)
+    const used = hasOthers || !isReplicated ? await this.options.used() : new Set<string>()
+    const { records } = this
+    const plan = planLogDirs({ directory, records, paths, lostIds: settings.lostLogDirs, used })
+    const isDataListed = listed.length === 0 || paths.length < listed.length
+    const [first] = plan.missing
+    const isEmpty = !isDataListed && plan.found.length + plan.fresh.length === 0
+    if (first !== undefined && (!isReplicated || isEmpty)) throw first.error
+    await this.checkOpenDirs(plan)
+    if (plan.fresh.length > 0) await this.options.beforeAdd()
+
+    const found = [...plan.found]
+    for (const record of found) await this.attach(record)
+    for (const path of plan.fresh) found.push(await this.attach({ id: nodeRandom.hex(8), path }))
+    const kept = [...found, ...plan.missing.map(({ record }) => record)]
+    // Removing a directory from the list ends its cordon. Draining the only one is not possible.
+    const data = records.filter(({ id }) => id === dataDirId && isDataListed && found.length > 0)
+    this.save([...data, ...kept, ...plan.lost])
+
+    for (const dir of this.dirs.all)
+      if (dir.id === dataDirId) dir.isCordoned = !isDataListed || data.length > 0
+      else if (!kept.some(({ id }) => id === dir.id)) this.detach(dir)
+    for (const record of found)
+      if (this.dirs.get(record.id)?.isOpen !== true) this.dirs.add(dirAt(record))
+    for (const { record, error } of plan.missing) {
+      if (this.dirs.get(record.id)?.isOpen === true) continue
+      this.dirs.add(dirAt(record, `${error.hint}: ${error.message}`))
+      logger.error({ code: error.code, hint: error.hint }, error.message)
+    }
+    await this.dirs.refresh()
+  }
+
+  /** An open directory keeps its path, and can be removed only once it is empty. @throws INVALID_CONFIG */
+  private async checkOpenDirs({ found, missing }: LogDirPlan): Promise<void> {
+    for (const dir of this.dirs.all) {
+      if (dir.id === dataDirId || !dir.isOpen) continue
+      const path = found.find(({ id }) => id === dir.id)?.path
+      if (path !== undefined && realPathOf(path) !== realPathOf(dir.path))
+        throw invalidConfig(`${dir.path} is in use, and now at ${path}`, 'logDirs', 'restart')
+      if (path !== undefined) continue
+      if (dir.state === 'offline') {
+        if (this.options.isReplicated || missing.some(({ record }) => record.id === dir.id))
+          continue
+        throw invalidConfig(`${dir.path} is offline, but in use`, 'logDirs', 'restart')
+      }
+      const [loglet] = await dir.disk.list(logletsRoot)
+      if (loglet !== undefined)
+        throw invalidConfig(
+          `the log directory ${dir.path} cannot be removed: it holds the loglet ${loglet}`,
+          'logDirs',
+          `drain it first: logloom log move --from-dir ${dir.path}`,
+        )
+    }
+  }
+
+  /** Locks the directory, and makes this data directory its owner. */
+  private async attach(record: LogDirRecord): Promise<LogDirRecord> {
+    const { id, path } = record
+    if (this.locks.has(id)) return record
+    const { directory, logger, onFatal } = this.options
+    const onLost = (): void =>
+      onFatal(new LogloomError('DATA_DIR_LOCKED', `${path} was taken over by another process`))
+    let release: (() => void) | undefined
+    try {
+      release = await lockDirectory(makeDirectory(path), onLost)
+      const identity = readIdentity(path)
+      if (identity !== undefined && identity.id !== id)
+        throw new LogloomError('DATA_DIR_LOCKED', `${path} was initialized by another process`)
+      const origin = new DirectoryOrigin(path)
+      const { fingerprint } = directory.origin
+      if (identity === undefined || origin.isCopy) origin.claim(false)
+      if (identity?.fingerprint !== fingerprint)
+        writeIdentity(path, { id, store: directory.store, fingerprint })
+      makeDirectory(`${path}/${logletsRoot}`)
+      if (identity === undefined) logger.info({ id, path }, 'initialized a log directory')
+    } catch (error) {
+      release?.()
+      throw unwritable(path, `cannot use the log directory ${path}`, error)
+    }
+    this.locks.set(id, release)
+    return record
+  }
+
+  private detach({ id, path }: LogDir): void {
+    this.dirs.remove(id)
+    this.locks.get(id)?.()
+    this.locks.delete(id)
+    this.options.logger.info({ id, path }, 'removed a log directory')
+  }
+
+  private save(records: readonly LogDirRecord[]): void {
+    if (JSON.stringify(records) !== JSON.stringify(this.records))
+      writeRecords(this.options.directory.path, records)
+    this.records = records
+  }
+
+  /** Refreshes the directories until closed, and logs each change of state. */
+  private async monitor(): Promise<void> {
+    const { logger } = this.options
+    const { signal } = this.closing
+    const throttle = new LogThrottle(nodeClock)
+    const states = new Map(this.dirs.all.map(({ id, state }) => [id, state]))
+    for (;;) {
+      await sleepUnless(nodeClock, refreshIntervalMs, signal)
+      if (signal.aborted) return
+      await this.serialize(() => this.dirs.refresh()).catch(({ message }: Error) => {
+        if (throttle.isDue) logger.warn({ error: message }, 'cannot write to a log directory')
+      })
+      for (const { id, path, state, problem } of this.dirs.all) {
+        const level = state === 'full' || state === 'offline' ? 'warn' : 'info'
+        if (state !== (states.get(id) ?? state) && this.dirs.all.length > 1)
+          logger[level]({ id, path, problem }, `a log directory is ${state}`)
+        states.set(id, state)
+      }
+    }
+  }
+
+  private serialize<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.queue.then(() => {
+      if (this.closing.signal.aborted)
+        throw new LogloomError('SHUTTING_DOWN', 'the node is stopping')
+      return work()
+    })
+    this.queue = done.catch(() => {})
+    return done
+  }
+}
+
+function dirAt({ id, path, cordoned }: LogDirRecord, problem?: string): LogDir {
+  const dir = new LogDir({ id, path, disk: nodeDisk(path), clock: nodeClock, problem })
+  dir.isCordoned = cordoned === true
+  return dir
+}

@@ -1,0 +1,54 @@
+// Keeps a standalone broker's open `file` segment on the right log directories: it reconfigures the log when one of
+// them is no longer online, or when its stripes could use more of them.
+//
+// It cannot loop, because a new placement has neither problem until the state of a directory changes.
+
+import type { Segment } from '../../loglets/chain.ts'
+import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
+import { backoffMs } from '../../wire/async/backoff.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+export interface LogDirMonitorOptions {
+  readonly log: VirtualLog
+  readonly registry: LogletRegistry
+  readonly dirs: LogDirs
+  readonly clock: Clock
+  readonly logger: BrokerLogger
+}
+
+const checkBackoff = { baseMs: 500, maxMs: 60_000 }
+
+/** Runs until the signal is aborted. Never rejects. */
+export async function monitorLogDirs(
+  options: LogDirMonitorOptions,
+  signal: AbortSignal,
+): Promise<void> {
+  const { log, clock, logger } = options
+  for (let failures = 0; !signal.aborted; ) {
+    const open = log.chain.segments.at(-1) as Segment
+    const reason = misplacement(options, open)
+    try {
+      if (reason !== undefined) await log.reconfigure(open.index, open.spec, `placement: ${reason}`)
+      failures = 0
+    } catch (error) {
+      failures++
+      const fields = { reason, error: (error as Error).message }
+      if (!signal.aborted) logger.warn(fields, 'the log could not move to other log directories')
+    }
+    await sleepUnless(clock, backoffMs(checkBackoff, failures), signal)
+  }
+}
+
+function misplacement({ dirs, registry }: LogDirMonitorOptions, open: Segment): string | undefined {
+  const current = dirIdsOf(open)
+  const usable = dirs.usable()
+  if (current.length === 0 || usable.length === 0) return undefined
+  const unusable = dirs.all.find(({ id, state }) => current.includes(id) && state !== 'online')
+  if (unusable !== undefined) return `the log directory ${unusable.path} is ${unusable.state}`
+  const possible = Math.min(usable.length, registry.leaves(open.spec))
+  return possible > current.length ? `the log can use ${possible} log directories` : undefined
+}

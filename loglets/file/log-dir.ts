@@ -1,0 +1,146 @@
+// One log directory: a place for file loglets, usually on its own disk, like an entry of Kafka's `log.dirs`.
+//
+//   free space   0 ········ low ········ 2 × low ········ total
+//                |-- full --|- unchanged -|---- online ----|
+//
+// The gap between the two thresholds keeps a nearly full disk from causing a reconfiguration on every check. A reserve
+// file holds the space that sealing needs if another program fills the disk.
+
+import { backoffMs } from '../../wire/async/backoff.ts'
+import { replaceFile } from '../metastore/atomic-file.ts'
+import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
+import { isNoSpace } from './segment-create.ts'
+
+/** Only an `online` directory gets new loglets. A `cordoned` one is being drained, or is not listed in `logDirs`. */
+export type LogDirState = 'online' | 'full' | 'cordoned' | 'offline'
+
+export interface LogDirOptions {
+  /** What the chain records, so that the disk can be mounted at another path (KIP-858). */
+  readonly id: string
+  /** For messages and reports only. */
+  readonly path: string
+  readonly disk: Disk
+  readonly clock: Clock
+  /** Why the directory could not be opened, and the remedy. It is never accessed then. */
+  readonly problem?: string | undefined
+}
+
+/** The id of the data directory, which holds the loglets that have no placement. */
+export const dataDirId = 'data'
+/** Where a log directory keeps its loglets. */
+export const logletsRoot = 'loglets'
+
+const lowBytesMax = 64 << 20
+const reserveName = 'RESERVE'
+const reserveBytesMax = 4 << 20
+/** When to try a disk again that refused a write although it reports free space, as it does at a quota. */
+const retryBackoff = { baseMs: 60_000, maxMs: 6 * 3_600_000 }
+
+export class LogDir {
+  readonly id: string
+  readonly path: string
+  readonly disk: Disk
+  isCordoned = false
+  /** As of the last `refresh`, less what was appended since. Undefined if the disk does not report it. */
+  space: DiskSpace | undefined
+  /** Why it is offline, and the remedy. */
+  problem: string | undefined
+  /** False if it was already offline when it was added. */
+  readonly isOpen: boolean
+  private readonly clock: Clock
+  private isFull = false
+  private refusals = 0
+  /** After a refused write: the free space, or else the time, at which to use the disk again. */
+  private retry: { readonly free: number; readonly at: number } | undefined
+  private hasReserve = false
+
+  constructor({ id, path, disk, clock, problem }: LogDirOptions) {
+    this.id = id
+    this.path = path
+    this.disk = disk
+    this.clock = clock
+    this.problem = problem
+    this.isOpen = problem === undefined
+  }
+
+  get state(): LogDirState {
+    if (this.problem !== undefined) return 'offline'
+    if (this.isCordoned) return 'cordoned'
+    return this.isFull ? 'full' : 'online'
+  }
+
+  /** Whether appends should go elsewhere now. A cordoned directory accepts them until its loglets are sealed. */
+  get isUnwritable(): boolean {
+    return this.isFull || this.problem !== undefined
+  }
+
+  /** Accounts for an append, since a fast writer can fill a disk between two checks. */
+  consume(bytes: number): void {
+    if (this.space === undefined) return
+    this.space = { free: Math.max(0, this.space.free - bytes), total: this.space.total }
+    if (this.space.free < this.lowBytes) this.isFull = true
+  }
+
+  /** Records that the disk refused a write. */
+  onNoSpace(): void {
+    this.isFull = true
+    this.retry ??= {
+      free: Number.POSITIVE_INFINITY,
+      at: this.clock.now() + backoffMs(retryBackoff, this.refusals++),
+    }
+  }
+
+  /** Checks that the disk is still mounted, and measures its free space. Never rejects. */
+  async refresh(): Promise<void> {
+    if (!this.isOpen) return
+    try {
+      if (this.id !== dataDirId && !(await this.disk.exists(logletsRoot)))
+        throw new Error(`it has no ${logletsRoot}/ any more`)
+      this.space = await this.disk.space?.()
+      this.problem = undefined
+      this.updateFull()
+    } catch (error) {
+      this.space = undefined
+      // The data directory's failures are reported by what writes to it.
+      if (this.id !== dataDirId)
+        this.problem = `check the disk of the log directory ${this.path}: ${(error as Error).message}`
+    }
+  }
+
+  /** Writes the reserve file, unless it exists. */
+  async fillReserve(): Promise<void> {
+    if (this.hasReserve) return
+    try {
+      const zeros = new Uint8Array(Math.min(reserveBytesMax, this.lowBytes >> 2))
+      if (!(await this.disk.exists(reserveName)))
+        await replaceFile(this.disk, '.', reserveName, [zeros])
+      this.hasReserve = true
+    } catch (error) {
+      if (!isNoSpace(error)) throw error
+      this.onNoSpace()
+      await this.disk.remove(`${reserveName}.new`)
+    }
+  }
+
+  async releaseReserve(): Promise<void> {
+    this.hasReserve = false
+    await this.disk.remove(reserveName)
+  }
+
+  private get lowBytes(): number {
+    return Math.min(lowBytesMax, Math.floor((this.space?.total ?? 0) / 16))
+  }
+
+  private updateFull(): void {
+    const { space, lowBytes, retry } = this
+    if (retry !== undefined) {
+      const free = space?.free ?? 0
+      const hasGained = space !== undefined && free >= retry.free
+      this.retry = { free: Math.min(retry.free, free + 2 * lowBytes), at: retry.at }
+      if (!hasGained && this.clock.now() < retry.at) return
+      this.retry = undefined
+    }
+    if (space === undefined || space.free >= 2 * lowBytes) this.isFull = false
+    else if (space.free < lowBytes) this.isFull = true
+  }
+}
