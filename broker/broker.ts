@@ -233,6 +233,7 @@ export class Broker {
       backlogBytesMax: settings.backlogBytesMax,
       stamp: () => this.wall.stamp(machine.logTime),
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
+      hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
       withOpen: () => this.levels.finalizeCommands(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),

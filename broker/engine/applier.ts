@@ -4,7 +4,8 @@
 //   |--applied--|---- readable, to apply ----|---- appends in flight --->
 //
 // Entries that this broker appended are applied from memory as soon as the append is acked. Everything else (recovery,
-// fillers, other brokers' entries) is read from the log. Applying a single entry is synchronous.
+// fillers, other brokers' entries) is read from the log, without the records if possible. Applying a single entry is
+// synchronous.
 
 import { lostEndOf, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
@@ -205,7 +206,7 @@ export class Applier {
 
   private async readSome(from: number): Promise<void> {
     const { log, readBytesMax } = this.options
-    const items = await log.readNext(from as Lsn, this.knownTail as Lsn, readBytesMax)
+    const items = await log.readHeads(from as Lsn, this.knownTail as Lsn, readBytesMax)
     for (const item of items) {
       if (item.kind === 'gap' && item.gap === 'lost' && item.isAgreed !== true)
         await this.options.beforeLost(item.from, item.to)

@@ -13,8 +13,14 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { InFlightMap } from '../../wire/async/in-flight-map.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { commandBytes } from '../state/command-writer.ts'
 import type { Command, Decision } from '../state/commands.ts'
-import { commandBytes, type EncodedEntry, encodeEntry, entryHeaderBytes } from '../state/entry.ts'
+import {
+  type EncodedEntry,
+  encodeEntry,
+  encodeEntryWithHead,
+  entryHeaderBytes,
+} from '../state/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
 import { isUnavailable } from './healer.ts'
@@ -34,6 +40,8 @@ export interface ProposerOptions {
   readonly stamp: () => number
   /** See `batchesRebalances`. */
   readonly batchesRebalances: (commands: readonly Command[]) => boolean
+  /** Whether entries get heads, so that other brokers can apply them without reading the records. */
+  readonly hasHeads?: () => boolean
   /** Commands for the entry that opens a session. */
   readonly withOpen?: () => readonly Command[]
   /** Called when an append is acked. */
@@ -320,7 +328,8 @@ export class Proposer {
     const { stamp, batchesRebalances } = this.options
     const header = { session: this.session as number, sequence, stamp: stamp() }
     const isTogether = batchesRebalances(commands)
-    return encodeEntry(isTogether ? { ...header, together: true } : header, commands)
+    const encode = this.options.hasHeads?.() === true ? encodeEntryWithHead : encodeEntry
+    return encode(isTogether ? { ...header, together: true } : header, commands)
   }
 
   /** Appends one entry to the log, retrying across segments as needed. Never rejects. */

@@ -1,6 +1,13 @@
 // Applies `produce` and `publish`. A publish is atomic across its batches, expected offsets and consumed input.
 
-import type { Command, Decision, Expectation, PartitionBatch, PartitionOffset } from './commands.ts'
+import type { SummarizedBatch } from './batch-summary.ts'
+import type {
+  Decision,
+  Expectation,
+  ParsedCommand,
+  PartitionBatch,
+  PartitionOffset,
+} from './commands.ts'
 import {
   type ApplyContext,
   type Rejection,
@@ -14,7 +21,7 @@ import type { StateParts } from './state-parts.ts'
 import type { PartitionState } from './topics.ts'
 import type { TransactionMachine } from './transactions/transaction-machine.ts'
 
-type Of<T extends Command['type']> = Command & { readonly type: T }
+type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
 
 export interface AppendDependencies extends StateParts {
   readonly transactions: TransactionMachine
@@ -58,7 +65,7 @@ export class AppendMachine {
 
   /** The partition MUST exist. */
   private appendBatch(
-    { topicId, partition, header, batch }: PartitionBatch,
+    { topicId, partition, header, batch }: PartitionBatch<SummarizedBatch>,
     start: number,
     { time, effectLsn, entryLsn }: ApplyContext,
   ): PartitionOffset {
@@ -81,7 +88,10 @@ export class AppendMachine {
     return { topicId, partition, offset: base }
   }
 
-  private checkExists({ topicId, partition }: PartitionBatch): Rejection | undefined {
+  private checkExists({
+    topicId,
+    partition,
+  }: PartitionBatch<SummarizedBatch>): Rejection | undefined {
     const topic = this.deps.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
     return topic.partitions[partition] === undefined

@@ -5,7 +5,7 @@
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
 import type { ErrorCode } from '../../wire/errors.ts'
-import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
+import type { SummarizedBatch, WholeBatch } from './batch-summary.ts'
 import type { GroupCommand, GroupCommit } from './groups/commands.ts'
 import type { ProducerIdentity } from './producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
@@ -13,16 +13,15 @@ import type { SecurityCommand } from './security/commands.ts'
 import type { ShareAck, ShareCommand } from './share/commands.ts'
 import type { TransactionCommand } from './transactions/commands.ts'
 
-export interface PartitionBatch {
+export interface PartitionBatch<B extends SummarizedBatch = WholeBatch> {
   readonly topicId: number
   readonly partition: number
-  /** The whole batch as the producer sent it, including its header. Validated before it is proposed. */
-  readonly batch: Uint8Array
-  readonly header: StoredHeader
+  readonly batch: B['batch']
+  readonly header: B['header']
 }
 
 /** A batch relocation: the same bytes, or what compaction left of them, at a new log location. */
-export interface Move {
+export interface Move<B extends SummarizedBatch = WholeBatch> {
   readonly topicId: number
   readonly partition: number
   /** The batch's base offset. */
@@ -31,9 +30,9 @@ export interface Move {
   readonly lsn: number
   readonly start: number
   /** Empty if the batch is removed entirely. */
-  readonly batch: Uint8Array
+  readonly batch: B['batch']
   /** Header of the batch; absent if the batch is empty. */
-  readonly header?: StoredHeader
+  readonly header?: B['header']
 }
 
 /**
@@ -72,7 +71,10 @@ export interface Expectation {
 /** The partition count that the client used to choose partitions. */
 export type PartitionMap = readonly [topicId: number, partitions: number]
 
-export type Command =
+/** A command as apply sees it. Its type hides the records, which may not have been read from the log. */
+export type ParsedCommand = Command<SummarizedBatch>
+
+export type Command<B extends SummarizedBatch = WholeBatch> =
   | ({
       readonly type: 'produce'
       readonly expect?: number
@@ -80,11 +82,11 @@ export type Command =
       readonly partitions?: number
       /** Implicitly adds the partition to the batch's transaction, and begins one if none is open. */
       readonly joins?: boolean
-    } & PartitionBatch)
+    } & PartitionBatch<B>)
   | {
       readonly type: 'publish'
       readonly producer?: ProducerIdentity
-      readonly batches: readonly PartitionBatch[]
+      readonly batches: readonly PartitionBatch<B>[]
       readonly expect: readonly Expectation[]
       /** Like `partitions` in a produce, for each topic whose partition was chosen by the client. */
       readonly maps?: readonly PartitionMap[]
@@ -132,7 +134,7 @@ export type Command =
   /** With `clean`, no live batches are below `before`, so only bookkeeping rows are dropped. */
   | { readonly type: 'trim'; readonly before: number; readonly clean?: boolean }
   /** Relocates batches. Each moves only if it is still at its expected location. */
-  | { readonly type: 'relocate'; readonly moves: readonly Move[] }
+  | { readonly type: 'relocate'; readonly moves: readonly Move<B>[] }
   | Compacting
   | Compacted
   /** Kafka's DeleteRecords: removes the records below the offset. */
@@ -154,7 +156,7 @@ export type Command =
   | GroupCommand
   | ShareCommand
   | SecurityCommand
-  | SnapshotCommand
+  | SnapshotCommand<B>
   | TransactionCommand
   /** Opens a broker session. `level` is the broker's feature level (feature-level.ts). */
   | {
@@ -218,7 +220,7 @@ export interface EntryHeader {
 
 /** A command and the locations of its batches within its entry. */
 export interface LocatedCommand {
-  readonly command: Command
+  readonly command: ParsedCommand
   /** Byte offset of each batch of the command in the entry; empty for commands without batches. */
   readonly batchStarts: readonly number[]
 }
@@ -228,4 +230,6 @@ export interface ParsedEntry {
   /** Size of the whole entry in the log. */
   readonly bytes: number
   readonly commands: readonly LocatedCommand[]
+  /** The bytes from which this can be parsed again: the head, or the whole entry if it has none. */
+  readonly head: readonly Uint8Array[]
 }

@@ -9,15 +9,17 @@ const allocate = (bytes: number): Uint8Array => Buffer.allocUnsafeSlow(bytes)
 
 /** Writes fields into chunks and passes large byte arrays through without a copy. */
 export class EntryWriter {
-  readonly buffers: Uint8Array[] = []
-  position = 0
+  /** The byte offset of the next write in the entry. */
+  position: number
+  private readonly buffers: Uint8Array[] = []
   private chunk: Uint8Array
   private view: DataView
   private used = 0
   private flushed = 0
 
   /** The first chunk has `expectedBytes`. Further ones are added as needed. */
-  constructor(expectedBytes: number) {
+  constructor(expectedBytes: number, position = 0) {
+    this.position = position
     this.chunk = allocate(expectedBytes)
     this.view = viewOf(this.chunk)
   }
@@ -52,6 +54,11 @@ export class EntryWriter {
     this.advance(8)
   }
 
+  f64(value: number): void {
+    this.view.setFloat64(this.used, value)
+    this.advance(8)
+  }
+
   bytes(value: Uint8Array): void {
     if (value.length >= copyBelowBytes) {
       this.flushChunk()
@@ -64,8 +71,9 @@ export class EntryWriter {
     this.advance(value.length)
   }
 
-  finish(): void {
+  finish(): Uint8Array[] {
     this.flushChunk()
+    return this.buffers
   }
 
   private advance(length: number): void {

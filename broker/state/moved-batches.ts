@@ -2,6 +2,7 @@
 // new log location, and keeps its offsets, effect position and timestamps. A move has no effect unless the batch is
 // still where the proposer found it.
 
+import type { SummarizedBatch } from './batch-summary.ts'
 import type { Compacted, Move } from './commands.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 
@@ -12,7 +13,7 @@ import type { TopicRegistry } from './topic-registry.ts'
  */
 export function relocate(
   topics: TopicRegistry,
-  moves: readonly Move[],
+  moves: readonly Move<SummarizedBatch>[],
   batchStarts: readonly number[],
   entryLsn: number,
   isHeld = false,

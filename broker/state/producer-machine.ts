@@ -1,12 +1,12 @@
 // Applies producer id commands, and deduplicates requests that carry a producer id (architecture.md 5.3).
 // Deterministic; uses log time.
 
-import type { Command, Decision } from './commands.ts'
+import type { Decision, ParsedCommand } from './commands.ts'
 import { type ApplyContext, accepted, rejectedUnstored } from './decisions.ts'
 import { type Producers, transactionalIdsMax, transactionalIdsPerOwnerMax } from './producers.ts'
 import type { StateHash } from './state-hash.ts'
 
-type Of<T extends Command['type']> = Command & { readonly type: T }
+type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
 
 export class ProducerMachine {
   private readonly producers: Producers
@@ -18,7 +18,7 @@ export class ProducerMachine {
   }
 
   /** Runs `perform` at most once per producer sequence number. Requests without a producer id always run. */
-  once(command: Command, time: number, perform: () => Decision): Decision {
+  once(command: ParsedCommand, time: number, perform: () => Decision): Decision {
     if (command.type === 'produce') {
       const { producerId, producerEpoch, baseSequence, count, kafka } = command.header
       if (producerId === 0) return perform()

@@ -2,13 +2,13 @@
 // 5.1.
 //
 // An entry takes effect once, and only after its session's earlier entries. An entry that arrives early is held back.
-// Its content is stored in the state, because its log segment may be volatile and lost on restart. Its position must
+// Its head is stored in the state, because its log segment may be volatile and lost on restart. Its position must
 // not be trimmed, because its batches are read from there. Entries of closed or unknown sessions are ignored.
 
 import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { packFrame } from '../../wire/frames/frame.ts'
 import type { Command, ParsedEntry } from './commands.ts'
-import { encodeEntry, parseEntry } from './entry.ts'
+import { parseEntry } from './entry.ts'
 import { firstFeatureLevel } from './feature-level.ts'
 import { prefixRange, sessionKey } from './keys.ts'
 import type { Steps } from './steps.ts'
@@ -151,14 +151,8 @@ export class Sessions {
   }
 }
 
-/** Encodes the entry into one buffer, as it is stored in the log. */
-function entryBytes({ header, commands }: ParsedEntry): Uint8Array {
-  const list = commands.map(located => located.command)
-  return joinBytes(encodeEntry(header, list).buffers)
-}
-
 function encodeSession(session: Session): Uint8Array {
   const { id, node, incarnation, next, stamp, held, level } = session
-  const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, entryBytes(entry)])
+  const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, joinBytes(entry.head)])
   return packFrame({ id, node, inc: incarnation, n: next, s: stamp, h, l: level })
 }

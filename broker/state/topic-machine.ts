@@ -2,7 +2,7 @@
 //
 // Records that a snapshot still has to read are never dropped, and a relocated batch keeps its identity.
 
-import type { Command, Decision } from './commands.ts'
+import type { Decision, ParsedCommand } from './commands.ts'
 import {
   type ApplyContext,
   accepted,
@@ -26,7 +26,7 @@ import {
 } from './topics.ts'
 import type { TransactionMachine } from './transactions/transaction-machine.ts'
 
-type Of<T extends Command['type']> = Command & { readonly type: T }
+type Of<T extends ParsedCommand['type']> = ParsedCommand & { readonly type: T }
 
 export type TopicCommand = Of<
   | 'createTopic'

@@ -1,28 +1,28 @@
 // Snapshot and restore commands (docs/adr/0007-snapshots.md). An archive's topics are identified by their `index` in
 // it, because they get new ids in this cluster and may get new names.
 
-import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
 import type { AclBinding } from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'
 import type { Quota } from '../../security/quota.ts'
+import type { SummarizedBatch, WholeBatch } from '../batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 
 /** A batch length that marks offsets as removed, as opposed to lost. */
 export const removedLength = 0x8000_0000
 
 /** A batch with its original offsets and append time. */
-export interface RestoredBatch {
+export interface RestoredBatch<B extends SummarizedBatch = WholeBatch> {
   readonly offset: number
   /** The offset after its last record. */
   readonly next: number
   /** Log append time, ms. */
   readonly timestamp: number
   /** Empty for a range of lost or `removed` offsets. */
-  readonly batch: Uint8Array
+  readonly batch: B['batch']
   /** The records were removed on purpose, by compaction or because their transaction was aborted. */
   readonly removed?: true
   /** Absent when the batch is empty. */
-  readonly header?: StoredHeader
+  readonly header?: B['header']
 }
 
 export interface RestoredGroup {
@@ -75,7 +75,7 @@ export type RestoredSecurityEntry =
   | { readonly kind: 'acl'; readonly binding: AclBinding }
   | { readonly kind: 'quota'; readonly principal: string; readonly quota: Quota }
 
-export type SnapshotCommand =
+export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
   /** Suspends retention and compaction for `ms` from now, but at most until `maxMs` after the hold began. */
   | {
       readonly type: 'holdSnapshot'
@@ -104,7 +104,7 @@ export type SnapshotCommand =
       readonly topicId: number
       readonly partition: number
       readonly after: number
-      readonly items: readonly RestoredBatch[]
+      readonly items: readonly RestoredBatch<B>[]
     }
   | {
       readonly type: 'restoreState'

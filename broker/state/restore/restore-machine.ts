@@ -5,6 +5,7 @@
 
 import { getU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
+import type { SummarizedBatch } from '../batch-summary.ts'
 import {
   type ApplyContext,
   done,
@@ -25,7 +26,7 @@ import { isHidden, type PartitionState, partitionsMax, type TopicState } from '.
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import { Holds, snapshotHoldsMax } from './holds.ts'
 
-type Of<T extends SnapshotCommand['type']> = SnapshotCommand & { readonly type: T }
+type Of<T extends SnapshotCommand['type']> = SnapshotCommand<SummarizedBatch> & { readonly type: T }
 
 export interface RestoreDependencies extends StateParts {
   readonly security: SecurityRegistry
@@ -39,7 +40,11 @@ export class RestoreMachine {
     this.deps = deps
   }
 
-  apply(command: SnapshotCommand, batchStarts: readonly number[], context: ApplyContext): Outcome {
+  apply(
+    command: SnapshotCommand<SummarizedBatch>,
+    batchStarts: readonly number[],
+    context: ApplyContext,
+  ): Outcome {
     switch (command.type) {
       case 'holdSnapshot':
         return this.hold(command, context)

@@ -3,8 +3,8 @@
 // A transaction's batches and offsets take effect atomically. Nothing is added to a transaction that has ended, and a
 // request to end one transaction never ends another.
 
-import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
-import type { Command, Decision } from '../commands.ts'
+import type { BatchSummary } from '../batch-summary.ts'
+import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
   accepted,
@@ -27,7 +27,7 @@ import { TransactionRegistry } from './registry.ts'
 import { deadlineOf, isOpen, type Transaction } from './transaction.ts'
 
 type Of<T extends TransactionCommand['type']> = TransactionCommand & { readonly type: T }
-type Produce = Command & { readonly type: 'produce' }
+type Produce = ParsedCommand & { readonly type: 'produce' }
 
 /** Kafka's epochs have 15 bits; the last one is reserved for fencing. */
 const lastEpoch = 32_766
@@ -99,7 +99,7 @@ export class TransactionMachine {
   }
 
   /** Must be called for each batch that passed {@link checkBatch}, before it is appended. */
-  addBatch({ kafka, producerId }: StoredHeader, partition: PartitionState, time: number): void {
+  addBatch({ kafka, producerId }: BatchSummary, partition: PartitionState, time: number): void {
     if (kafka?.transactional !== true) return
     const transaction = this.registry.get(producerId)
     if (transaction === undefined) return

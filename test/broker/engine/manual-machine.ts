@@ -3,10 +3,11 @@
 
 import { readStoredHeader, wrapInPlace } from '../../../broker/batches/stored-batch.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry.ts'
 import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
 import type { PartitionState } from '../../../broker/state/topics.ts'
+import { headOf } from '../../../loglets/entry-head.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, type RecordInput, readBatchHeader } from '../../../wire/index.ts'
 import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
@@ -18,6 +19,8 @@ export class ManualMachine {
   /** Entries below this position are trimmed. */
   trimPoint = 0
   stamp = 0
+  /** Entries are written in version 3, and only their heads are applied. */
+  hasHeads = false
   private sequence = 0
   private committing: (() => Promise<void>) | undefined
 
@@ -129,8 +132,10 @@ export class ManualMachine {
     commands: readonly Command[],
   ): readonly Decision[] {
     const header = { session, sequence, stamp: this.stamp }
-    const bytes = new Uint8Array(Buffer.concat(encodeEntry(header, commands).buffers))
-    const { applied } = this.machine.apply(this.entries.push(bytes) - 1, parseEntry(bytes))
+    const encode = this.hasHeads ? encodeEntryWithHead : encodeEntry
+    const bytes = new Uint8Array(Buffer.concat(encode(header, commands).buffers))
+    const entry = parseEntry(headOf(bytes) ?? bytes)
+    const { applied } = this.machine.apply(this.entries.push(bytes) - 1, entry)
     return applied[0]?.decisions ?? []
   }
 }

@@ -32,6 +32,7 @@ class TestMachine {
     this.machine.apply(this.session, {
       header: { session: -1, sequence: 0, stamp: this.time },
       bytes: 0,
+      head: [],
       commands: [{ command: { type: 'open', node: 'n', incarnation: 'i' }, batchStarts: [] }],
     })
   }
@@ -40,6 +41,7 @@ class TestMachine {
     const { applied } = this.machine.apply(this.machine.applied, {
       header: { session: this.session, sequence: this.sequence++, stamp: this.time },
       bytes: 0,
+      head: [],
       commands: [{ command, batchStarts: [] }],
     })
     return applied[0]?.decisions[0] as Decision

@@ -16,6 +16,7 @@ function machineWithLog(): {
   machine.apply(0, {
     header: { session: -1, sequence: 0, stamp: 0 },
     bytes: 0,
+    head: [],
     commands: [{ command: { type: 'open', node: 'n', incarnation: 'i' }, batchStarts: [] }],
   })
   let sequence = 0
@@ -25,6 +26,7 @@ function machineWithLog(): {
       const { applied } = machine.apply(machine.applied, {
         header: { session: 0, sequence: sequence++, stamp },
         bytes: 0,
+        head: [],
         commands: [{ command, batchStarts: [] }],
       })
       return applied[0]?.decisions[0] as Decision

@@ -75,6 +75,7 @@ export class GroupWorld {
     const entry = {
       header: { session, sequence, stamp: this.stamp, together },
       bytes: 0,
+      head: [],
       commands: commands.map(command => ({ command, batchStarts: [0] })),
     }
     return this.machine.apply(this.machine.applied, entry).applied[0]?.decisions ?? []

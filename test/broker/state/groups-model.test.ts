@@ -45,7 +45,7 @@ class World {
     const header = { session: -1, sequence: 0, stamp: this.time }
     const command: Command = { type: 'open', node, incarnation: String(id) }
     this.put(machine => {
-      machine.apply(id, { header, bytes: 0, commands: [{ command, batchStarts: [0] }] })
+      machine.apply(id, { header, bytes: 0, head: [], commands: [{ command, batchStarts: [0] }] })
     })
     this.sessions.set(node, { id, next: 0 })
   }
@@ -57,7 +57,7 @@ class World {
     const header = { session: session.id, sequence: session.next++, stamp: this.time }
     let decision: Decision | undefined
     this.put(machine => {
-      const entry = { header, bytes: 0, commands: [{ command, batchStarts: [0] }] }
+      const entry = { header, bytes: 0, head: [], commands: [{ command, batchStarts: [0] }] }
       decision = machine.apply(lsn, entry).applied[0]?.decisions[0]
     })
     return decision as Decision

@@ -18,6 +18,7 @@ function entryOfLoss(level: number, isCut: boolean): IndexEntry {
     machine.apply(machine.applied, {
       header: { session, sequence: 0, stamp: 1 },
       bytes: 0,
+      head: [],
       commands: commands.map(command => ({ command, batchStarts: [] })),
     })
   run(-1, [{ type: 'open', node: 'n', incarnation: 'i', level }])

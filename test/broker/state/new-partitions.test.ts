@@ -15,6 +15,7 @@ it('unused partitions are not stored individually, and exist after a restart', a
     machine.apply(machine.applied, {
       header,
       bytes: 0,
+      head: [],
       commands: [{ command, batchStarts: [0] }],
     })
   }

@@ -9,8 +9,9 @@ import {
   writeCheckpoint,
 } from '../../../broker/state/checkpoint.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry.ts'
 import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { headLength, headPrefixBytes, writeHeadPrefix } from '../../../loglets/entry-head.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { crc32 } from '../../../wire/bytes/crc32.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
@@ -26,7 +27,14 @@ export const entries: Target = {
   bytesMax: 8192,
   seeds: () => seedEntries(),
   generate: random =>
-    encodeCommands(Array.from({ length: 1 + random.below(4) }, () => commandFrom(random))),
+    encodeCommands(
+      Array.from({ length: 1 + random.below(4) }, () => commandFrom(random)),
+      random.oneIn(2) ? encodeEntry : encodeEntryWithHead,
+    ),
+  reseal: (input, random) => {
+    const length = headLength(input) ?? 0
+    if (length >= headPrefixBytes && !random.oneIn(4)) writeHeadPrefix(input.subarray(0, length))
+  },
   run: input => {
     let parsed: ReturnType<typeof parseEntry>
     try {
@@ -49,14 +57,18 @@ export const entries: Target = {
         `${command.type} has ${batches} batches and ${batchStarts.length} batch positions`,
       )
     }
-    if (counter++ % 4 === 0) {
-      const commands = parsed.commands.map(({ command }) => command)
+    if (headLength(input) !== undefined) {
+      const fromHead = parseEntry(Buffer.concat(parsed.head))
+      must(fromHead.bytes === parsed.bytes, 'the head alone describes another entry')
+    } else if (counter++ % 4 === 0) {
+      // Without a head, the commands have their batches.
+      const commands = parsed.commands.map(({ command }) => command as Command)
       const again = Buffer.concat(encodeEntry(parsed.header, commands).buffers)
       const twice = parseEntry(again)
       const back = Buffer.concat(
         encodeEntry(
           twice.header,
-          twice.commands.map(({ command }) => command),
+          twice.commands.map(({ command }) => command as Command),
         ).buffers,
       )
       must(Buffer.compare(again, back) === 0, 'a round trip changes the entry')
@@ -114,8 +126,8 @@ async function checkpoint(pairs: number): Promise<Uint8Array> {
   return disk.content(`c/${String(7).padStart(16, '0')}.ckpt`).slice()
 }
 
-function encodeCommands(commands: readonly Command[]): Uint8Array {
-  const { buffers } = encodeEntry({ session: 3, sequence: 4, stamp: 1_700_000_000_000 }, commands)
+function encodeCommands(commands: readonly Command[], encode = encodeEntry): Uint8Array {
+  const { buffers } = encode({ session: 3, sequence: 4, stamp: 1_700_000_000_000 }, commands)
   return Uint8Array.from(Buffer.concat(buffers))
 }
 
@@ -129,7 +141,7 @@ function batchOf(bytes: Uint8Array): {
 }
 
 function seedEntries(): Uint8Array[] {
-  const small = batchOf(encodeBatch([{ value: 'v' }], { now: 1 }))
+  const small = batchOf(encodeBatch([{ value: 'v'.repeat(100) }], { now: 1 }))
   const commit = { group: 'g', memberId: 'm', generation: 1, offsets: [] } as unknown
   const commands = [
     { type: 'produce', ...small },
@@ -152,6 +164,7 @@ function seedEntries(): Uint8Array[] {
   return [
     ...commands.map(command => encodeCommands([command])),
     encodeCommands(commands),
+    encodeCommands(commands, encodeEntryWithHead),
     encodeCommands([]),
   ]
 }
@@ -184,16 +197,7 @@ function commandFrom(random: FuzzRandom): Command {
     case 2:
       return {
         type: 'relocate',
-        moves: [
-          {
-            topicId: 1,
-            partition: 0,
-            base: random.u32(),
-            lsn: random.u32(),
-            start: 40,
-            batch: one.batch,
-          },
-        ],
+        moves: [{ ...one, base: random.u32(), lsn: random.u32(), start: 40 }],
       }
     default:
       return {
