@@ -110,7 +110,7 @@ export class CommandParser {
       ...(this.has(flagPresent) ? { producer } : undefined),
       batches,
       expect,
-    } as ParsedCommand
+    }
   }
 
   private move(): Move<SummarizedBatch> {

@@ -1,6 +1,6 @@
 // Entry version 3: a broker that reads only the head reaches the same state as the one that has the batches.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { BatchSummary } from '../../../broker/state/batch-summary.ts'
 import { EntryFormatError } from '../../../broker/state/command-format.ts'
