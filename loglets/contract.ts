@@ -82,6 +82,8 @@ export interface Loglet {
   readonly kind: string
   /** Bytes that must be in flight to saturate the loglet. A bulk copy keeps at least this many in flight. */
   readonly copyBytes?: number
+  /** Number of stores that take appends in rotation; a writer must keep all of them busy. Default 1. */
+  readonly stripeCount?: number
 
   /**
    * Orders and stores one entry. Resolves with its position once the entry **and every earlier position** meet the

@@ -104,7 +104,9 @@ const storage = {
     'file',
     'where the segment chain is stored: `file`; in a cluster, `paxos` (on its own nodes) or a backend URL',
   ),
-  appendsInFlightMax: count(8, 'concurrent log appends', { limit: 'writes join the next entry' }),
+  appendsInFlightMax: count(8, 'concurrent log appends per stripe', {
+    limit: 'writes join the next entry',
+  }),
   entryBytesMax: bytes(mib, 'size up to which concurrent writes are grouped into one log entry'),
   memoryLogletBytesMax: bytes(256 * mib, 'capacity of a `memory` loglet', {
     limit: '`STORAGE_FULL`',

@@ -3,7 +3,7 @@
 //
 //   queue ──► entry (session, sequence) ──append──► committed | unknown: retry | refused: reuse sequence or void
 //
-// Up to `appendsInFlightMax` appends run concurrently, and proposals that arrive in the meantime join the next entry. A
+// Several appends run concurrently (append-window.ts), and proposals that arrive in the meantime join the next entry. A
 // proposal's result comes from apply, through `onApplied`. An append with an unknown outcome is retried with identical
 // bytes. Sequence numbers are never skipped: a refused one is reused if no later one was sent, and is otherwise filled
 // with a `void` entry before its proposals are rejected.
@@ -23,18 +23,17 @@ import {
 } from '../state/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
+import { type AppendLimits, nextEntryBytes } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
 import { ResultQueue } from './result-queue.ts'
 
-export interface ProposerOptions {
+export interface ProposerOptions extends AppendLimits {
   readonly log: VirtualLog
   readonly clock: Clock
   /** Runs a function in the next event loop iteration. */
   readonly defer: (fn: () => void) => void
   readonly node: string
   readonly incarnation: string
-  readonly appendsInFlightMax: number
-  readonly entryBytesMax: number
   readonly backlogBytesMax: number
   /** The timestamp for a new entry, protected against clock jumps, ms. */
   readonly stamp: () => number
@@ -261,22 +260,27 @@ export class Proposer {
   private flush(): void {
     while (
       this.queue.length > 0 &&
-      this.appending < this.options.appendsInFlightMax &&
       this.session !== undefined &&
       !this.settling &&
       this.ended === undefined
-    )
-      this.sendEntry(this.takeProposals())
+    ) {
+      const { appending, queueBytes, backlogBytes, options } = this
+      const load = { stripes: options.log.stripeCount, appending, queueBytes, backlogBytes }
+      const targetBytes = nextEntryBytes(options, load)
+      if (targetBytes === undefined) return
+      this.sendEntry(this.takeProposals(targetBytes))
+    }
   }
 
-  /** Takes as many queued proposals as fit in one entry, and at least one. */
-  private takeProposals(): Proposal[] {
+  /** Takes queued proposals until they reach `targetBytes` or the next one does not fit, and at least one. */
+  private takeProposals(targetBytes: number): Proposal[] {
     let bytes = entryHeaderBytes
     let count = 0
     for (const proposal of this.queue) {
       if (count > 0 && bytes + proposal.bytes > this.options.entryBytesMax) break
       bytes += proposal.bytes
       count++
+      if (bytes >= targetBytes) break
     }
     const taken = count === this.queue.length ? this.queue : this.queue.slice(0, count)
     this.queue = count === this.queue.length ? [] : this.queue.slice(count)

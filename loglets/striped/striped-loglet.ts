@@ -62,6 +62,7 @@ const noDelayPorts: StripedPorts = {
 export class StripedLoglet implements Loglet {
   readonly kind = 'striped'
   readonly copyBytes: number
+  readonly stripeCount: number
   private readonly stripes: readonly Loglet[]
   private readonly ports: StripedPorts
   /** Committed tail of each stripe, including appends of other writers. */
@@ -98,6 +99,7 @@ export class StripedLoglet implements Loglet {
     this.stripes = stripes
     this.ports = ports
     this.copyBytes = stripes.reduce((sum, { copyBytes = 0 }) => sum + copyBytes, 0)
+    this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
     this.tails = states.map(committedTail)

@@ -119,6 +119,11 @@ export class VirtualLog {
     return lsn(Math.max(this.trimmed, startOf(this.chain)))
   }
 
+  /** Number of stripes of the last segment; 1 if it is not striped. */
+  get stripeCount(): number {
+    return this.view.last.loglet?.stripeCount ?? 1
+  }
+
   /** Appends one entry to the last segment. Never retries. @throws {AppendError} with the outcome and the segment */
   async append(entry: Entry): Promise<{ lsn: Lsn; segmentIndex: number }> {
     const reader = this.view.last

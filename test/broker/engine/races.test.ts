@@ -73,6 +73,7 @@ async function setUpProposer(clock: Clock = nodeClock) {
     refusing: (): Promise<void> => nodeClock.sleep(10),
   }
   const log = {
+    stripeCount: 1,
     append: async () => {
       const outcome = plan.shift() ?? disk.otherwise
       disk.tried++

@@ -1,0 +1,37 @@
+// Decides when the proposer sends its next entry, and how large that entry is. Pure.
+//
+// Stripes take entries in rotation, and an ack waits for all earlier positions. So the stripes are equally busy only if
+// each has several entries in flight and the entries are of similar size: the window grows with the number of stripes,
+// and the backlog is divided evenly over it. Small entries are limited by their number rather than by bandwidth, so
+// they get no larger window, and are batched as on a single stripe.
+
+export interface AppendLimits {
+  /** Per stripe. */
+  readonly appendsInFlightMax: number
+  readonly entryBytesMax: number
+}
+
+export interface AppendLoad {
+  readonly stripes: number
+  /** Appends in flight. */
+  readonly appending: number
+  /** Proposals that are in no entry yet. */
+  readonly queueBytes: number
+  /** All proposals that are not applied yet. */
+  readonly backlogBytes: number
+}
+
+/** Below this size, the fixed cost of an entry outweighs the gain of spreading its bytes over stripes. */
+const stripeUnitBytes = 32 << 10
+
+/** The size to aim for in the next entry, or undefined if the queue must wait. */
+export function nextEntryBytes(
+  { appendsInFlightMax, entryBytesMax }: AppendLimits,
+  { stripes, appending, queueBytes, backlogBytes }: AppendLoad,
+): number | undefined {
+  const window = appendsInFlightMax * stripes
+  if (appending >= window) return undefined
+  if (stripes === 1) return entryBytesMax
+  const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / window))
+  return appending < appendsInFlightMax || queueBytes >= bytes ? bytes : undefined
+}

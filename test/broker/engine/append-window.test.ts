@@ -1,0 +1,98 @@
+// How the proposer's window and entry sizes follow the number of stripes.
+
+import { describe, expect, it } from 'vitest'
+import { defaultBrokerSettings } from '../../../broker/engine/broker-options.ts'
+import { Proposer } from '../../../broker/engine/proposer.ts'
+import type { Entry } from '../../../loglets/contract.ts'
+import { entryBytes } from '../../../loglets/entry-size.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
+import { turn } from '../../loglets/slow-loglet.ts'
+
+/** A proposer whose appends stay in flight until the test acks them. */
+function proposerOn(stripeCount: number) {
+  const sizes: number[] = []
+  const acks: (() => void)[] = []
+  const append = (entry: Entry) =>
+    new Promise(resolve => {
+      const lsn = sizes.push(entryBytes(entry)) - 1
+      acks.push(() => resolve({ lsn, segmentIndex: 0 }))
+    })
+  const proposer: Proposer = new Proposer({
+    ...defaultBrokerSettings,
+    log: { stripeCount, append } as unknown as VirtualLog,
+    clock: nodeClock,
+    defer: fn => fn(),
+    node: 'n',
+    incarnation: 'i',
+    stamp: () => 0,
+    batchesRebalances: () => false,
+    onCommitted: (sequence, { parsed }) =>
+      proposer.onApplied({
+        session: 0,
+        sequence,
+        decisions: parsed.commands.map(() => ({})),
+      } as never),
+    onFatal: error => expect.unreachable(error.message),
+    onUnavailable: async () => {},
+  })
+  proposer.onOpened({ id: 0, node: 'n', incarnation: 'i' })
+  const produce = (bytes: number): Promise<unknown> => {
+    const batch = encodeBatch([{ value: new Uint8Array(bytes) }], { now: 0 })
+    const header = readBatchHeader(batch)
+    return proposer.propose({ type: 'produce', topicId: 1, partition: 0, batch, header })
+  }
+  return { sizes, acks, produce }
+}
+
+/** Runs a closed loop of producers with the given batch sizes; returns the share of the bytes that each stripe got. */
+async function sharesOf(stripes: number, batchSizes: readonly number[]): Promise<number[]> {
+  const { sizes, acks, produce } = proposerOn(stripes)
+  const loop = (bytes: number): void => void produce(bytes).then(() => loop(bytes))
+  batchSizes.forEach(loop)
+  while (sizes.length < 40 * stripes) {
+    acks.shift()?.()
+    await turn()
+  }
+  const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0)
+  return Array.from(
+    { length: stripes },
+    (_, stripe) => sum(sizes.filter((_, i) => i % stripes === stripe)) / sum(sizes),
+  )
+}
+
+describe("the proposer's window", () => {
+  it.each([1, 4, 16])('holds 8 large entries for each of %i stripes', stripes => {
+    const { acks, produce } = proposerOn(stripes)
+    for (let i = 0; i < 10 * stripes; i++) void produce(40_000)
+    expect(acks.length).toBeGreaterThanOrEqual(7 * stripes)
+    expect(acks.length).toBeLessThanOrEqual(8 * stripes)
+  })
+
+  it('batches small proposals as on a single stripe', async () => {
+    const { sizes, acks, produce } = proposerOn(9)
+    for (let i = 0; i < 100; i++) void produce(100)
+    expect(sizes).toHaveLength(8)
+    acks[0]?.()
+    await turn()
+    expect(sizes).toHaveLength(9)
+    expect(sizes[8]).toBeGreaterThan(92 * 100)
+  })
+
+  it.each([
+    { stripes: 2, batches: 48, sizeOf: () => 65_000 },
+    { stripes: 4, batches: 48, sizeOf: () => 65_000 },
+    { stripes: 4, batches: 200, sizeOf: () => 65_000 },
+    { stripes: 2, batches: 16, sizeOf: (i: number) => (i % 2 === 0 ? 200_000 : 100) },
+  ])(
+    'spreads $batches batches evenly over $stripes stripes',
+    async ({ stripes, batches, sizeOf }) => {
+      const shares = await sharesOf(
+        stripes,
+        Array.from({ length: batches }, (_, i) => sizeOf(i)),
+      )
+      expect(Math.max(...shares) * stripes).toBeLessThan(1.1)
+    },
+  )
+})
