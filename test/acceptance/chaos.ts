@@ -1,7 +1,7 @@
-// Injects faults into three node processes under produce and read load: kill -9, pauses, network partitions (also
+// Injects faults into node processes under produce and read load: kill -9, pauses, network partitions (also
 // one-way), fsync errors (strace), a full disk (tmpfs) and log switches. Then it heals the cluster, reads everything
 // back and applies the rules of kafka-checker.ts.
-// Usage: node chaos.js [SECONDS=600] [--seed N] [--history FILE], or --upgrade-from LOGLOOM.CJS of another build
+// Usage: node chaos.js [SECONDS=600] [--seed N] [--nodes 3] [--history FILE]
 
 import { spawnSync } from 'node:child_process'
 import { createWriteStream } from 'node:fs'
@@ -10,7 +10,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../client/index.ts'
 import { Rng } from '../simulation/world.ts'
-import { cliPath, withDirectory } from './broker-process.ts'
+import { withDirectory } from './broker-process.ts'
 import { CheckedLoad, type LoadReport } from './checked-load.ts'
 import { ClusterOfProcesses } from './cluster.ts'
 import type { Findings, Operation } from './kafka-checker.ts'
@@ -23,38 +23,21 @@ export interface ChaosReport extends LoadReport {
   readonly segments: number
 }
 
-/** Approximate duration of a rolling upgrade. */
-const upgradeSeconds = 60
+const specs = ['native', 'striped:3,servers=shared:native', 'striped:auto:native']
 
 export function chaos(
   seconds: number,
   seed: number,
   record: (operation: Operation) => void = () => {},
+  nodes = 3,
 ): Promise<ChaosReport> {
   return withDirectory(async directory => {
-    const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
+    const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), nodes, {
       smallDisk: canMount(),
     })
     const run = new ChaosRun(cluster, seconds, new Rng(seed), record)
     try {
-      return await run.main(() => run.injectFaults())
-    } finally {
-      await cluster.close()
-    }
-  })
-}
-
-/**
- * The same load and checks during a rolling upgrade from another build (the path of its `logloom.cjs`), including a
- * rollback of one node.
- */
-export function rollingUpgrade(oldCli: string): Promise<ChaosReport> {
-  return withDirectory(async directory => {
-    const options = { cli: oldCli }
-    const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, options)
-    const run = new ChaosRun(cluster, upgradeSeconds, new Rng(1), () => {})
-    try {
-      return await run.main(() => run.upgrade(oldCli))
+      return await run.main()
     } finally {
       await cluster.close()
     }
@@ -84,11 +67,11 @@ class ChaosRun {
     this.record = record
   }
 
-  async main(injectFaults: () => Promise<void>): Promise<ChaosReport> {
+  async main(): Promise<ChaosReport> {
     const { cluster, record, seconds } = this
     const load = await CheckedLoad.start({ urls: cluster.urls, seconds, record })
     const operator = this.switchNowAndThen()
-    await injectFaults()
+    await this.injectFaults()
     cluster.mend()
     this.stop.abort()
     const findings = await load.finish()
@@ -105,7 +88,7 @@ class ChaosRun {
     }
   }
 
-  async injectFaults(): Promise<void> {
+  private async injectFaults(): Promise<void> {
     const { cluster } = this
     const deadline = this.started + this.seconds * 1000
     while (performance.now() < deadline) {
@@ -114,20 +97,6 @@ class ChaosRun {
       for (const i of cluster.names.keys())
         if (await cluster.hasEnded(i)) throw new Error(`${cluster.names[i]} exited unexpectedly`)
     }
-  }
-
-  async upgrade(oldCli: string): Promise<void> {
-    const { cluster } = this
-    const steps = [...cluster.names.keys()].map(node => ({ node, cli: cliPath }))
-    for (const { node, cli } of [...steps, { node: 0, cli: oldCli }, { node: 0, cli: cliPath }]) {
-      // Long enough for a switch that puts the log on all nodes again.
-      await sleep(6000)
-      await cluster.kill(node, 'SIGTERM')
-      await cluster.startNode(node, cli)
-      const name = cli === oldCli ? 'to the other build' : 'to this build'
-      this.faults[name] = (this.faults[name] ?? 0) + 1
-    }
-    await sleep(6000)
   }
 
   private async mischief(): Promise<void> {
@@ -188,7 +157,7 @@ class ChaosRun {
       if (this.stop.signal.aborted) return
       const client = await connect(cluster.urls, { lazy: true })
       try {
-        await client.admin().switchLog(rng.pick(['native', 'striped:3,servers=shared:native']), {
+        await client.admin().switchLog(rng.pick(specs), {
           timeoutMs: 5000,
         })
         this.switches++
@@ -234,13 +203,14 @@ if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   const file = option('history')
   const history = file === undefined ? undefined : createWriteStream(file)
   const seed = Number(option('seed') ?? 1)
-  const oldCli = option('upgrade-from')
-  const report =
-    oldCli === undefined
-      ? await chaos(Number(process.argv[2] ?? 600), seed, operation =>
-          history?.write(`${JSON.stringify(operation)}\n`),
-        )
-      : await rollingUpgrade(oldCli)
+  const record = (operation: Operation): void =>
+    void history?.write(`${JSON.stringify(operation)}\n`)
+  const report = await chaos(
+    Number(process.argv[2] ?? 600),
+    seed,
+    record,
+    Number(option('nodes') ?? 3),
+  )
   console.log(JSON.stringify(report, undefined, 1))
   process.exitCode = violations(report) === 0 ? 0 : 1
 }

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
+import { paddingOf } from '../padding.ts'
 import { type Findings, KafkaChecker, type Operation } from './kafka-checker.ts'
 
 export interface CheckedLoadOptions {
@@ -77,7 +78,7 @@ export class CheckedLoad {
       checker.invoke(value, id, partition)
       this.note('invoke', id, partition, value)
       const sent = producer
-        .send(topic, { key: null, value }, { partition })
+        .send(topic, { key: null, value, headers: paddingOf(n) }, { partition })
         .then(
           ({ offset }) => {
             this.noteAck()

@@ -4,6 +4,7 @@
 import type { Broker } from '../../broker/broker.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
+import { paddingOf } from '../padding.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
 import type { Process, World } from './world.ts'
@@ -299,10 +300,13 @@ function batchOf(
   payload: string,
   producer?: { producerId: number; baseSequence: number },
 ): Uint8Array {
-  return encodeBatch([{ value: payload }], {
-    now: 0,
-    ...(producer === undefined ? {} : { producer: { ...producer, producerEpoch: 0 } }),
-  })
+  return encodeBatch(
+    [{ value: payload, headers: paddingOf(payload.charCodeAt(payload.length - 1)) }],
+    {
+      now: 0,
+      ...(producer === undefined ? {} : { producer: { ...producer, producerEpoch: 0 } }),
+    },
+  )
 }
 
 function partitionBatch(topicId: number, partition: number, payload: string) {

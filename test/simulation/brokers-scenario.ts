@@ -9,8 +9,10 @@ import { isUnavailable } from '../../broker/engine/healer.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/keys.ts'
 import { MemoryStore } from '../../broker/state/memory-store.ts'
+import { headLength } from '../../loglets/entry-head.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { BrokerClients } from './broker-clients.ts'
 import { CheckpointChecker } from './checkpoint-checker.ts'
@@ -45,6 +47,7 @@ const intervalSpecs = [
   'native,sync=30ms',
   'native,segment.bytes=4096,sync=100ms',
   'striped:2,servers=shared:native,sync=50ms',
+  'striped:auto:native,sync=50ms',
   'native',
 ] as const
 
@@ -221,6 +224,7 @@ export class BrokersRun {
     const { store } = home
     if (store.get(metaKey) === undefined && store.range({ ...allKeys, limit: 1 }).length > 0)
       this.reached('restore broken off')
+    this.countHeads(log)
     const checkpoints = new CheckpointExchange({
       net,
       disk,
@@ -271,6 +275,17 @@ export class BrokersRun {
     if (this.checker !== undefined)
       go(this.checkpointer(this.checker, process, home, checkpoints, disk))
     if (this.keyed !== undefined) go(this.mover(this.keyed, process, home.broker))
+  }
+
+  private countHeads(log: VirtualLog): void {
+    const readHeads = log.readHeads.bind(log)
+    log.readHeads = async (...args) => {
+      const items = await readHeads(...args)
+      for (const item of items)
+        if (item.kind === 'entry' && headLength(item.bytes) === item.bytes.length)
+          this.reached('read only a head')
+      return items
+    }
   }
 
   /** Invariant 8, whenever two brokers are seen at the same position. */

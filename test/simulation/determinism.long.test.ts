@@ -47,6 +47,7 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
     states: [
       'same state everywhere',
       'states compared',
+      'read only a head',
       'checkpoint checked',
       'client crash',
       'produce duplicate',

@@ -8,6 +8,7 @@ import type { Command, Decision } from '../../broker/state/commands.ts'
 import { assignors } from '../../broker/state/groups/group.ts'
 import type { MemberView } from '../../broker/state/groups/member-view.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
+import { paddingOf } from '../padding.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
 import type { Process, World } from './world.ts'
@@ -237,7 +238,7 @@ export class GroupClients {
       for (;;) {
         const partition = key % partitions
         const baseSequence = sequences[partition] ?? 0
-        const batch = encodeBatch([{ key: `k${key}`, value }], {
+        const batch = encodeBatch([{ key: `k${key}`, value, headers: paddingOf(serial) }], {
           now: 0,
           producer: { producerId, producerEpoch: 0, baseSequence },
         })

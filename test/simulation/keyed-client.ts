@@ -6,6 +6,7 @@ import type { Broker } from '../../broker/broker.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import type { StateMachine } from '../../broker/state/state-machine.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
+import { paddingOf } from '../padding.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
 import type { Process, World } from './world.ts'
@@ -60,7 +61,10 @@ export class KeyedClient {
       }))
       const baseSequence = this.written.size
       const producer = { producerId, producerEpoch: 0, baseSequence }
-      const batch = encodeBatch(records, { now: 0, producer })
+      const batch = encodeBatch(
+        records.map(record => ({ ...record, headers: paddingOf(serial) })),
+        { now: 0, producer },
+      )
       const header = readBatchHeader(batch)
       const decision = await retrying.accepted({
         type: 'produce',

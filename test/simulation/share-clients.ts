@@ -5,6 +5,7 @@
 import type { Broker } from '../../broker/broker.ts'
 import { type AckRun, type AckType, ackTypes } from '../../broker/state/share/commands.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/index.ts'
+import { paddingOf } from '../padding.ts'
 import { type GroupClientsOptions, readAll } from './group-clients.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
@@ -228,7 +229,7 @@ export class ShareClients {
     producer: { readonly id: number; readonly epoch: number; readonly sequence: number },
     offset: number,
   ): Promise<void> {
-    const batch = encodeBatch([{ value: String(offset) }], { now: 0 })
+    const batch = encodeBatch([{ value: String(offset), headers: paddingOf(offset) }], { now: 0 })
     const header = readBatchHeader(batch)
     const decision = await this.as(client).decided({
       type: 'publish',

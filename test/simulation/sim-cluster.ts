@@ -138,11 +138,17 @@ export class SimCluster {
     this.metaStore = rng.chance(0.3) ? new MemoryMetaStore() : undefined
     const chosen =
       count === 3
-        ? ['native', 'native,segment.bytes=4096', 'striped:2,servers=shared:native']
+        ? [
+            'native',
+            'native,segment.bytes=4096',
+            'striped:2,servers=shared:native',
+            'striped:auto:native',
+          ]
         : [
             'native',
             'native,replicas=5,segment.bytes=4096',
             'striped:3,servers=shared:native',
+            'striped:auto:native',
             // A single replica is used only in runs that lose no disk.
             ...(this.wiped ? ['striped:2,servers=disjoint:native,replicas=1'] : []),
           ]

@@ -6,6 +6,7 @@
 
 import type { Client, QueueRecord } from '../../client/index.ts'
 import { type Findings, KafkaChecker } from '../acceptance/kafka-checker.ts'
+import { paddingOf } from '../padding.ts'
 import { until } from '../until.ts'
 import type { Release } from './release.ts'
 
@@ -116,7 +117,11 @@ export class Clients {
           const value = `${id}:${each}`
           const partition = partitionOf(each)
           this.checker.invoke(value, id, partition)
-          const sent = producer.send('in', { key: `${id}/${partition}`, value }, { partition })
+          const sent = producer.send(
+            'in',
+            { key: `${id}/${partition}`, value, headers: paddingOf(n / burst) },
+            { partition },
+          )
           this.checker.ok(value, (await sent).offset)
         }),
       )
@@ -150,7 +155,8 @@ export class Clients {
     this.ends.push(() => consumer.close())
     for await (const batch of consumer.batches()) {
       await client.transaction(tx => {
-        for (const { key, value } of batch.records) tx.send('sums', { key, value })
+        for (const { key, value, offset } of batch.records)
+          tx.send('sums', { key, value, headers: paddingOf(offset) })
         tx.commit(batch)
       })
       this.workedOff('sums', batch.records.length)

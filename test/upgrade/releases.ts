@@ -13,6 +13,8 @@ const commits = {
   '0.4.0': '41db4e1795aa3e8f9a52492f9fe8338560370d07',
 } as const
 
+export const lastRelease = '0.4.0'
+
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
 
@@ -28,7 +30,7 @@ export async function withRelease<T>(
 }
 
 export function withLastRelease<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.4.0', work)
+  return withRelease(lastRelease, work)
 }
 
 function build(commit: string, folder: string): void {

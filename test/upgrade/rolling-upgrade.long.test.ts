@@ -1,6 +1,7 @@
-// A rolling upgrade from the last release, as in docs/cluster.md, with clients of both releases. No acked record is
+// Rolling upgrades from earlier releases, as in docs/cluster.md, with clients of both releases. No acked record is
 // lost, duplicated or reordered, and the brokers' states agree. test/broker/state tests the feature levels.
 
+import { spawnSync } from 'node:child_process'
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it } from 'vitest'
@@ -13,31 +14,35 @@ import { connected, dump } from '../broker/snapshot/dump.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
 import type { Release } from './release.ts'
-import { withLastRelease } from './releases.ts'
+import { lastRelease, withRelease } from './releases.ts'
 
-it('upgrades node by node under load, and can roll back until the last node', async () => {
-  await withLastRelease(before =>
-    withDirectory(async directory => {
-      const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, before)
-      const client = await thisClient.connect(cluster.urls)
-      const clients = new Clients(cluster.urls)
-      try {
-        await upgrade(before, cluster, client, clients)
-        const { faults, found } = await clients.end(client)
-        expect(faults).toEqual([])
-        expect(found).toMatchObject({ ...nothingWrong, acked: found.attempted })
-        const dumps = await Promise.all(cluster.urls.map(url => connected(url, dump)))
-        expect(dumps[1]).toEqual(dumps[0])
-        expect(dumps[2]).toEqual(dumps[0])
-        await expectAgreement(cluster)
-      } finally {
-        await clients.close()
-        await client.close()
-        await cluster.close()
-      }
-    }),
-  )
-}, 300_000)
+it.each(['0.2.0', lastRelease] as const)(
+  'upgrades from %s under load, and can roll back until the last node',
+  async version => {
+    await withRelease(version, before =>
+      withDirectory(async directory => {
+        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, before)
+        const client = await thisClient.connect(cluster.urls)
+        const clients = new Clients(cluster.urls)
+        try {
+          await upgrade(before, cluster, client, clients, () => countHeads(directory))
+          const { faults, found } = await clients.end(client)
+          expect(faults).toEqual([])
+          expect(found).toMatchObject({ ...nothingWrong, acked: found.attempted })
+          const dumps = await Promise.all(cluster.urls.map(url => connected(url, dump)))
+          expect(dumps[1]).toEqual(dumps[0])
+          expect(dumps[2]).toEqual(dumps[0])
+          await expectAgreement(cluster)
+        } finally {
+          await clients.close()
+          await client.close()
+          await cluster.close()
+        }
+      }),
+    )
+  },
+  300_000,
+)
 
 const nothingWrong = {
   lost: 0,
@@ -55,6 +60,7 @@ async function upgrade(
   cluster: ClusterOfProcesses,
   client: Client,
   clients: Clients,
+  heads: () => number,
 ): Promise<void> {
   const restart = async (node: number, cli: string, signal: NodeJS.Signals): Promise<void> => {
     await expectAgreement(cluster)
@@ -65,7 +71,7 @@ async function upgrade(
   }
   for (const topic of ['in', 'sums', 'answers'])
     await client.admin().createTopic(topic, { partitions: 4 })
-  await clients.begin(before.client, 'the last release', 0)
+  await clients.begin(before.client, 'the earlier release', 0)
   await clients.begin(thisClient, 'this build', 1)
   await clients.waitForProgress()
 
@@ -79,12 +85,28 @@ async function upgrade(
   await restart(0, cliPath, 'SIGTERM')
   await passHashCheck(client)
   expect(await endOf(client, 'of-kafka')).toBe(2)
+  expect(heads()).toBe(0)
+  const switchToAuto = (): Promise<unknown> =>
+    connected(cluster.urls[0] as string, connection =>
+      connection.call('switchLog', { spec: 'striped:auto:native' }),
+    )
+  await expect(switchToAuto()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
 
   // The last node: the new feature level is finalized under load. downgrade.long.test.ts covers what follows.
   await restart(2, cliPath, 'SIGTERM')
   await passHashCheck(client)
+  await until(() => heads() > 0)
+  await switchToAuto()
   await restart(1, cliPath, 'SIGKILL')
   await passHashCheck(client)
+}
+
+/** The log files with an entry of version 3: the marker of a head, eight bytes, then the entry's magic and version. */
+function countHeads(directory: string): number {
+  const pattern = '\\xe2HD\\x01[\\x00-\\xff]{8}\\xe1\\x03'
+  const env = { ...process.env, LC_ALL: 'C' }
+  const { stdout } = spawnSync('grep', ['-rlaP', pattern, directory], { encoding: 'utf8', env })
+  return stdout.split('\n').filter(path => path.includes('/loglets/')).length
 }
 
 /** The check that an operator runs before upgrading the next node. */
