@@ -32,7 +32,12 @@ import { createHeartbeat } from './engine/heartbeats.ts'
 import { finalizeCheckMs, LevelGate } from './engine/level-gate.ts'
 import { LiveBatches } from './engine/live-batches.ts'
 import { loadState, restoreEmptyStore } from './engine/load-state.ts'
-import { type LogDescription, LogOperations, type SwitchResult } from './engine/log-operations.ts'
+import {
+  type LogDescription,
+  LogOperations,
+  type SwitchCheck,
+  type SwitchResult,
+} from './engine/log-operations.ts'
 import { deleteBatchesMax, LogTrimmer } from './engine/log-trimmer.ts'
 import { MemberWatch } from './engine/member-watch.ts'
 import { type PastResult, pastResult } from './engine/past-read.ts'
@@ -653,6 +658,10 @@ export class Broker {
 
   switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
     return this.logOperations.switchTo(spec, expectedIndex)
+  }
+
+  checkSwitch(spec: string): Promise<SwitchCheck> {
+    return this.logOperations.checkSwitch(spec)
   }
 
   sealLog(): Promise<SwitchResult> {

@@ -9,6 +9,12 @@ export {
   type RecordInput,
   type WireError,
 } from '../wire/index.ts'
+export type {
+  LoadDescription,
+  LoadPoint,
+  LoadWindow,
+  SwitchComparison,
+} from '../wire/load-history.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
 export type {
@@ -37,6 +43,7 @@ export type {
   LogVerification,
   LostSegmentCopies,
   SegmentMove,
+  SwitchCheck,
 } from './admin/log-admin.ts'
 export type {
   AclBinding,

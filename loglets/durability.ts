@@ -1,7 +1,9 @@
 // Describes the durability guarantee of a spec for operators. Shown by `log switch`, the console and health.
 
+import { pluralize } from '../wire/text/plural.ts'
 import { syncIntervalOf } from './file/sync-interval.ts'
-import { formatSpec, leafOf, parseSpec } from './spec.ts'
+import { decodePlacement } from './native/placement.ts'
+import { formatSpec, leafKindOf, leafOf, parseSpec } from './spec.ts'
 
 /** The spec without its `striped` levels. @throws {LogletSpecError} */
 export function leafSpecOf(spec: string): string {
@@ -44,4 +46,42 @@ export function describeDurability(spec: string): string {
     ? 'acked records are on disk'
     : `acked records are on disk within ${ms} ms: a broker crash loses none, ` +
         `a power failure or machine crash loses up to the last ${ms} ms`
+}
+
+/** A loglet that exists or could be created. */
+export interface PlacedSpec {
+  readonly spec: string
+  readonly placement?: readonly string[] | undefined
+}
+
+/** The ways in which `to` is less durable than `from`, as sentences without the final period. */
+export function durabilityLosses(from: PlacedSpec, to: PlacedSpec): readonly string[] {
+  if (leafKindOf(from.spec) === 'memory') return []
+  if (leafKindOf(to.spec) === 'memory') return ['records are kept in memory only']
+  const losses: string[] = []
+  const [fromMs = 0, toMs = 0] = [unsyncedMsOf(from.spec), unsyncedMsOf(to.spec)]
+  if (toMs > fromMs)
+    losses.push(
+      fromMs === 0
+        ? `records are acked up to ${toMs} ms before they are synced`
+        : `the sync interval grows from ${fromMs} ms to ${toMs} ms`,
+    )
+  const [had, has] = [replicasOf(from), replicasOf(to)]
+  if (has !== undefined && has < (had ?? backendReplicas))
+    losses.push(
+      had === undefined
+        ? `records have ${pluralize(has, 'replica')} instead of the replication of ${backendOf(from.spec)}`
+        : `records have ${pluralize(has, 'replica')} instead of ${had}`,
+    )
+  return losses
+}
+
+/** A storage backend does not tell how it replicates; assume the usual factor. */
+const backendReplicas = 3
+
+/** The replica count of the least replicated leaf; undefined for a storage backend. */
+function replicasOf({ spec, placement = [] }: PlacedSpec): number | undefined {
+  if (backendOf(spec) !== undefined) return undefined
+  if (leafKindOf(spec) !== 'native') return 1
+  return Math.min(...placement.map(text => decodePlacement(text).servers.length))
 }

@@ -334,6 +334,12 @@ export class ClusterNode {
     )
   }
 
+  /** The other members that run a broker, up or not. */
+  otherBrokers(): readonly NodeId[] {
+    const { joining } = this.peers
+    return this.roster.brokerNodes().filter(node => node !== this.self && !joining.has(node))
+  }
+
   /** Every node of the cluster, up or not. */
   nodes(): readonly NodeStatus[] {
     const up = new Map(this.members().map(member => [member.node, member]))

@@ -109,22 +109,25 @@ export class Roster {
 
   /** Number of nodes with a log server: all except those that reported having none. */
   logServersTotal(): number {
-    return this.total(({ store }) => store !== undefined)
+    return this.nodesWith(({ store }) => store !== undefined).length
   }
 
   /** Number of nodes with a broker, counted in the same way. */
   brokersTotal(): number {
-    return this.total(({ broker }) => broker !== false)
+    return this.brokerNodes().length
   }
 
-  private total(has: (description: NodeDescription) => boolean): number {
+  /** The nodes that {@link brokersTotal} counts. */
+  brokerNodes(): readonly NodeId[] {
+    return this.nodesWith(({ broker }) => broker !== false)
+  }
+
+  private nodesWith(has: (description: NodeDescription) => boolean): readonly NodeId[] {
     const { net, nodes, self } = this.options
-    const all = nodes()
-    const without = all.filter(node => {
+    return nodes().filter(node => {
       const description = node === net.self ? self() : this.known.get(node)
-      return description !== undefined && !has(description)
+      return description === undefined || has(description)
     })
-    return all.length - without.length
   }
 
   /** Exchanges descriptions with every other node now, without waiting for the next poll. */

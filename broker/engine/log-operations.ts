@@ -1,9 +1,9 @@
 // Admin operations on log segments (describe, switch, seal, move), and the background copy of volatile segments to a
 // durable loglet after a switch (architecture.md 4.4).
 
-import { ChainConflictError, type Segment } from '../../loglets/chain.ts'
+import { ChainConflictError, lastSegment, type Segment } from '../../loglets/chain.ts'
 import { LogletRefusedError, LogletSpecError } from '../../loglets/contract.ts'
-import { describeDurability } from '../../loglets/durability.ts'
+import { describeDurability, durabilityLosses } from '../../loglets/durability.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -30,6 +30,8 @@ export interface SegmentDescription {
   readonly bytes: number
   /** The nodes that host its leaf loglets, for loglet kinds that support placement. */
   readonly placement?: readonly string[]
+  /** Why the segment was opened: `operator` for a switch. */
+  readonly reason?: string
 }
 
 export interface LogDescription {
@@ -51,6 +53,17 @@ export interface SwitchResult {
     /** The new segment's durability guarantee, as a sentence. */
     readonly promise: string
   }
+}
+
+/** What a switch would change. The texts are sentences without the final period. */
+export interface SwitchCheck {
+  readonly from: string
+  readonly to: string
+  readonly promise: string
+  /** The ways in which the new loglet is less durable. */
+  readonly weaker: readonly string[]
+  /** What happens to the new loglet's records when the log is switched again. */
+  readonly afterwards: string
 }
 
 export interface LogOperationsOptions {
@@ -116,6 +129,7 @@ export class LogOperations {
         ...(isTiered(s) ? { tiered: true as const } : {}),
         bytes: this.bytesOf(s),
         ...(s.placement === undefined ? {} : { placement: s.placement }),
+        ...(s.reason === undefined ? {} : { reason: s.reason }),
       })),
     }
   }
@@ -146,6 +160,26 @@ export class LogOperations {
     }
   }
 
+  /** Checks a spec as {@link switchTo} would, without creating or sealing anything. */
+  async checkSwitch(spec: string): Promise<SwitchCheck> {
+    const { log, durableSpec } = this.options
+    const placement = await withSpecErrors(async () => {
+      await this.options.checkSpec(spec)
+      return log.place(spec)
+    })
+    const open = lastSegment(log.chain)
+    const isCopied = durableSpec !== undefined && log.isVolatile(spec)
+    return {
+      from: open.spec,
+      to: spec,
+      promise: describeDurability(spec),
+      weaker: durabilityLosses(open, { spec, placement }),
+      afterwards: isCopied
+        ? `its records are copied to ${durableSpec} in the background, and are lost if the broker stops first`
+        : `its records stay on ${spec} until they are trimmed, or moved with \`logloom log move\``,
+    }
+  }
+
   /** Runs work that relocates batches. @throws THROTTLED during a switch, and while any segment is volatile */
   async whileDurable<T>(work: () => Promise<T>): Promise<T> {
     const { durableSpec, log } = this.options
@@ -166,13 +200,8 @@ export class LogOperations {
   }
 
   /** Checks that all brokers can use the spec. @throws UNSUPPORTED_VERSION, LOG_UNAVAILABLE, INVALID_SPEC */
-  async checkSpec(spec: string): Promise<void> {
-    try {
-      await this.options.checkSpec(spec)
-    } catch (error) {
-      if (error instanceof LogletSpecError) throw new LogloomError('INVALID_SPEC', error.message)
-      throw operatorError(error)
-    }
+  checkSpec(spec: string): Promise<void> {
+    return withSpecErrors(() => this.options.checkSpec(spec))
   }
 
   private async switchNow(spec: string | undefined, expectedIndex?: number): Promise<SwitchResult> {
@@ -286,6 +315,15 @@ export class LogOperations {
     const { appliedUpTo, backlogBytes, clock } = this.options
     if (backlogBytes() === 0) return
     await withTimeout(clock, firstResponseWaitMs, appliedUpTo(start + 1), () => {})
+  }
+}
+
+async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
+  try {
+    return await check()
+  } catch (error) {
+    if (error instanceof LogletSpecError) throw new LogloomError('INVALID_SPEC', error.message)
+    throw operatorError(error)
   }
 }
 

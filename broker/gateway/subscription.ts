@@ -176,9 +176,7 @@ export class Subscription {
           ? await this.scheduler.trackRead(this.expectedBytes(state, maxBytes), reading)
           : reading
       if (this.ended || read.items === 0) return
-      const traffic = stats.topic(this.topic.name)
-      traffic.fetchBytes += read.bytes
-      traffic.fetchRecords += read.records
+      stats.fetched(this.topic.name, read.records, read.bytes)
       this.batchBytes = Math.max(1, Math.ceil(read.bytes / read.items))
       this.isAtTail = read.next >= end
       this.push(read.packed, read.next, read.bytes, read.end, read.compacted)

@@ -5,6 +5,8 @@ import { operationsOn } from '../security/check-binding.ts'
 import { resourceTypes } from '../security/grant.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
 import { count } from './count.ts'
+import type { LoadHistory } from './history/load-history.ts'
+import { LoadMeter } from './history/sample.ts'
 import type { LoadControl } from './load-control.ts'
 
 /** The label for topics beyond the cardinality cap. A real topic with this name shares it. */
@@ -101,6 +103,10 @@ export class GatewayStats {
   readonly throttles = zeros<ThrottleKind>(throttleKinds)
   /** Set once the gateway exists. */
   load: LoadControl | undefined
+  /** The current second of the load history. */
+  readonly meter = new LoadMeter()
+  /** Set once the log is open. */
+  history: LoadHistory | undefined
   /** `api` → code → count. */
   readonly requests = new Map<Api, Map<string, number>>(
     apis.map(api => [api, zeros<string>(['ok', ...watchedCodes])]),
@@ -152,6 +158,7 @@ export class GatewayStats {
 
   stage(stage: Stage, seconds: number, times = 1): void {
     this.stages.get(stage)?.observe(seconds, times)
+    if (stage === 'append') this.meter.appendLatencies.observe(seconds * 1000, times)
   }
 
   /** Records an accepted batch. */
@@ -161,6 +168,16 @@ export class GatewayStats {
     traffic.produceBytes += bytes
     this.batchRecords.observe(records)
     this.batchBytes.observe(bytes)
+    this.meter.records += records
+    this.meter.bytes += bytes
+  }
+
+  /** Counts records that were sent to a reader. */
+  fetched(topic: string, records: number, bytes: number): void {
+    const traffic = this.topic(topic)
+    traffic.fetchRecords += records
+    traffic.fetchBytes += bytes
+    this.meter.fetchRecords += records
   }
 
   /** A topic's traffic counters. Topics beyond the cap share `_other`. */

@@ -17,6 +17,7 @@ import { kafkaExporterPage } from './kafka-exporter.ts'
 import { logMetrics } from './log-metrics.ts'
 import type { LogStats } from './log-stats.ts'
 import { securityMetrics } from './security-metrics.ts'
+import { switchMetrics } from './switch-metrics.ts'
 import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
@@ -81,6 +82,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   shareGroupMetrics(families, groups)
   transactionMetrics(families, broker)
   logMetrics(families, options)
+  switchMetrics(families, broker, gateway)
   connectionMetrics(families, gateway)
   securityMetrics(families, options)
   backendMetrics(families, options)

@@ -21,6 +21,8 @@ export interface Call extends Reservation {
   readBytes: number
   /** Monotonic time at which the state machine applied a produce request. */
   decidedAt?: number
+  /** Set if a write reports an error inside its response, as Kafka's does for each partition. */
+  hasFailed?: boolean
 }
 
 /** Memory for one caller's responses. Large responses are built one at a time. */

@@ -91,10 +91,8 @@ export async function fetch(
     if (isComplete || now >= deadline || caller.isClosing) {
       caller.output.release(call, result.bytes)
       const { items, next } = await formatItems(result, from, format, budget)
-      const traffic = context.stats.topic(topic.name)
-      traffic.fetchBytes += result.bytes
+      context.stats.fetched(topic.name, countRecords(result), result.bytes)
       call.readBytes = result.bytes
-      traffic.fetchRecords += countRecords(result)
       const compacted = read.compacted === true ? { compacted: true } : {}
       return { items, next, start: result.start, end: result.end, partitions, ...compacted }
     }

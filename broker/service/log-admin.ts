@@ -32,6 +32,20 @@ export async function switchLog(
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
 
+export async function checkSwitch(
+  { broker }: GatewayContext,
+  { spec }: Requests['checkSwitch'],
+): Promise<Frame> {
+  return { ...(await broker.checkSwitch(spec)) }
+}
+
+export function describeLoad(
+  { stats }: GatewayContext,
+  { since }: Requests['describeLoad'],
+): Frame {
+  return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
+}
+
 export async function sealLog(context: GatewayContext): Promise<Frame> {
   return { ...(await context.broker.sealLog()) }
 }

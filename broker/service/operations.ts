@@ -19,7 +19,9 @@ import {
 } from './groups.ts'
 import {
   addNode,
+  checkSwitch,
   describeCluster,
+  describeLoad,
   describeLog,
   health,
   moveSegment,
@@ -170,6 +172,8 @@ export const operations: Operations = {
   dropRestore: clusterAdmin('alter', dropRestore),
   describeRestore: clusterAdmin('alter', describeRestore),
   switchLog: clusterAdmin('alter', switchLog),
+  checkSwitch: clusterAdmin('alter', checkSwitch),
+  describeLoad: clusterAdmin('describe', describeLoad),
   sealLog: clusterAdmin('alter', sealLog),
   moveSegment: clusterAdmin('alter', moveSegment),
   trimLog: clusterAdmin('alter', trimLog),

@@ -78,8 +78,10 @@ export class RequestPipeline<C extends Caller> {
       const error = cause === undefined ? undefined : toClientError(context, cause, op)
       if (error?.code === 'AUTHORIZATION_FAILED') caller.reportDenied(op, error)
       else audit?.(error, reply)
-      const seconds = (performance.now() - start - call.parkedMs) / 1000
-      context.stats.request(api, error?.code ?? 'ok', seconds)
+      const ms = performance.now() - start - call.parkedMs
+      context.stats.request(api, error?.code ?? 'ok', ms / 1000)
+      if (isAdmitted)
+        context.stats.meter.writeEnded(bytes, ms, error !== undefined || call.hasFailed === true)
       respond({ reply, error, throttleMs })
       if (call.decidedAt !== undefined)
         context.stats.stage('reply', (performance.now() - call.decidedAt) / 1000)
@@ -97,6 +99,7 @@ export class RequestPipeline<C extends Caller> {
       if (api === 'produce' && hasRecords(request as WriteRequest)) {
         this.admit(request as WriteRequest, heldBytes)
         isAdmitted = true
+        context.stats.meter.writeStarted()
       }
       const reply = operation.handle(context, request, caller, call)
       if (reply instanceof Promise)

@@ -261,6 +261,8 @@ export interface Requests {
     readonly from?: number | undefined
   }
   readonly switchLog: { readonly spec: string; readonly expectedIndex?: number | undefined }
+  readonly checkSwitch: { readonly spec: string }
+  readonly describeLoad: { readonly since?: number | undefined }
   readonly sealLog: NoParams
   readonly moveSegment: { readonly index: number; readonly spec: string }
   readonly trimLog: { readonly lsn: number; readonly force?: boolean | undefined }

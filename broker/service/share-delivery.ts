@@ -62,8 +62,8 @@ export async function deliver(
       const { acquired, items } = await itemsOf(context, reply, topicId, partition, runs)
       if (acquired.length === 0) return
       rows[i] = { topic: topic.name, partition, acquired, items }
-      const traffic = context.stats.topic(topic.name)
-      traffic.fetchRecords += acquired.reduce((sum, [, count]) => sum + count, 0)
+      const acquiredRecords = acquired.reduce((sum, [, count]) => sum + count, 0)
+      context.stats.fetched(topic.name, acquiredRecords, 0)
     })
     const records = rows.filter(row => row !== undefined)
     if (reply.undelivered.length > 0) await releaseUndelivered(context, member, reply.undelivered)

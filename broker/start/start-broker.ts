@@ -33,6 +33,7 @@ import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { makeDirectory } from '../host/make-directory.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
+import { LoadHistory } from '../load/history/load-history.ts'
 import { GatewayStats } from '../load/stats.ts'
 import { CanaryStats, runCanary } from '../metrics/canary.ts'
 import { LogStats } from '../metrics/log-stats.ts'
@@ -300,6 +301,10 @@ async function start(
   })
   const port = await gateway.listen()
   const stopping = new AbortController()
+  const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster })
+  gatewayStats.history = history
+  log.onChain(chain => history.onChain(chain))
+  void history.run(stopping.signal)
   const { canaryIntervalMs: intervalMs } = settings
   if (intervalMs > 0)
     void runCanary({ broker, clock: nodeClock, nodeId, intervalMs, stats: canary }, stopping.signal)

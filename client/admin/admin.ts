@@ -5,6 +5,7 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
+import type { LoadDescription } from '../../wire/load-history.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
@@ -36,6 +37,7 @@ import type {
   LogVerification,
   LostSegmentCopies,
   SegmentMove,
+  SwitchCheck,
 } from './log-admin.ts'
 import {
   type AclBinding,
@@ -183,6 +185,25 @@ export class Admin {
   ): Promise<LogSwitch> {
     const { expectedIndex } = options
     return this.#sendOnce('switchLog', { spec, ...withoutUndefined({ expectedIndex }) }, options)
+  }
+
+  /**
+   * Checks a spec and the permission to switch to it, and reports how durability would change. It changes nothing.
+   * @throws INVALID_SPEC
+   */
+  checkSwitch(spec: string, options: AdminOptions = {}): Promise<SwitchCheck> {
+    return this.#query('checkSwitch', { spec }, options)
+  }
+
+  /**
+   * Returns the cluster's recent load per second, and the load before and after each recent switch. With `since`, Unix
+   * time in ms, only the later points are returned.
+   */
+  describeLoad({
+    since,
+    ...options
+  }: AdminOptions & { readonly since?: number } = {}): Promise<LoadDescription> {
+    return this.#query('describeLoad', withoutUndefined({ since }), options)
   }
 
   /**

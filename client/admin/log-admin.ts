@@ -17,6 +17,8 @@ export interface LogSegment {
   readonly bytes?: number
   /** For loglets that are placed on nodes, each leaf's placement: `sequencer@incarnation;server@store,…`. */
   readonly placement?: readonly string[]
+  /** Why the segment was opened: `operator` for a switch. Older brokers omit it. */
+  readonly reason?: string
 }
 
 export interface LogDescription {
@@ -67,6 +69,19 @@ export interface LogSwitch {
     /** The durability guarantee of the new loglet, in one sentence. Older brokers omit it. */
     readonly promise?: string
   }
+}
+
+/** What a switch would change. The texts are sentences without the final period. */
+export interface SwitchCheck {
+  /** The current and the new loglet spec. */
+  readonly from: string
+  readonly to: string
+  /** The durability guarantee of the new loglet. */
+  readonly promise: string
+  /** The ways in which the new loglet is less durable than the current one; empty if there are none. */
+  readonly weaker: readonly string[]
+  /** What happens to the new loglet's records when the log is switched again. */
+  readonly afterwards: string
 }
 
 export interface SegmentMove {

@@ -315,6 +315,16 @@ export class VirtualLog {
     return { installed }
   }
 
+  /**
+   * Where a new loglet would be placed; undefined for kinds without placement.
+   * @throws {LogletSpecError} if this log cannot use the spec, {LogletError} if too few nodes are available
+   */
+  place(spec: string): readonly string[] | undefined {
+    const { registry } = this.view.options
+    registry.validate(spec, this.scope)
+    return registry.place(spec)
+  }
+
   /** Whether a process restart loses the content of a loglet with this spec. @throws {LogletSpecError} */
   isVolatile(spec: string): boolean {
     return this.volatileSpec(spec)

@@ -314,6 +314,8 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   trimLog: [{ fields: () => ({ lsn: 1 }) }],
   verifyLog: plain,
   describeCluster: plain,
+  checkSwitch: [{ fields: () => ({ spec: 'memory' }) }],
+  describeLoad: plain,
   describeBroker: plain,
   listConnections: plain,
   closeConnection: [{ fields: () => ({ connection: 999_999 }) }],

@@ -54,6 +54,8 @@ export const parsers: Parsers = {
     spec: str(frame, 'spec'),
     expectedIndex: optUint(frame, 'expectedIndex'),
   }),
+  checkSwitch: frame => ({ spec: str(frame, 'spec') }),
+  describeLoad: frame => ({ since: optUint(frame, 'since') }),
   sealLog: noFields,
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
   trimLog: frame => ({ lsn: uint(frame, 'lsn'), force: optBool(frame, 'force') }),

@@ -186,9 +186,7 @@ class Fetch {
       if (bytes === 0 || topic === undefined) return
       served.set(partition, chunks)
       session.rotate(partition)
-      const stats = ctx.context.stats.topic(topic.name)
-      stats.fetchBytes += bytes
-      stats.fetchRecords += records
+      ctx.context.stats.fetched(topic.name, records, bytes)
     })
     const byTopic = new Map<FetchTopic, PartitionData[]>()
     for (const partition of partitions) {

@@ -55,10 +55,11 @@ export const produce = defineHandler({
   category: 'produce',
   async handle(ctx, request) {
     const results = await proposeInOrder(ctx, request)
+    const hasFailed = results.some(({ partitions }) => partitions.some(p => p.errorCode !== 0))
+    if (hasFailed) ctx.call.hasFailed = true
     if (request.acks !== 0) return { topics: results }
     // With acks=0, closing the connection is the only way to report an error.
-    if (results.some(({ partitions }) => partitions.some(({ errorCode }) => errorCode !== 0)))
-      ctx.closeConnection()
+    if (hasFailed) ctx.closeConnection()
     return undefined
   },
   errorResponse: ({ topics }, errorCode) => ({

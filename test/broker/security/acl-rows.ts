@@ -286,6 +286,8 @@ export const rows: readonly Row[] = [
   { op: 'trimLog', needs: cluster('alter'), fields: () => ({ lsn: 0 }) },
   { op: 'verifyLog', needs: cluster('alter'), fields: nothing },
   { op: 'describeCluster', needs: cluster('describe'), fields: nothing },
+  { op: 'checkSwitch', needs: cluster('alter'), fields: () => ({ spec: 'memory' }) },
+  { op: 'describeLoad', needs: cluster('describe'), fields: nothing },
   { op: 'describeBroker', needs: cluster('describe'), fields: nothing },
   { op: 'listConnections', needs: cluster('describe'), fields: nothing },
   { op: 'listTransactions', needs: cluster('describe'), fields: nothing },

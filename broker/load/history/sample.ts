@@ -1,0 +1,94 @@
+// One second of load: how a broker measures it, and how the seconds of several brokers add up.
+
+import { type Latencies, LatencyRecorder, mergeLatencies } from './latencies.ts'
+
+/** Sent between brokers as it is, so fields may be added but not changed. */
+export type Sample = {
+  readonly records: number
+  readonly bytes: number
+  readonly fetchRecords: number
+  readonly failed: number
+  /** Mean size of the writes in flight. */
+  readonly backlogBytes: number
+  /** True if a write was in flight at any time, so that a stalled log does not look idle. */
+  readonly isActive: boolean
+  readonly latencies: Latencies
+  readonly appendLatencies: Latencies
+  /** Index of the open segment at the start and at the end of the second. */
+  readonly firstIndex: number
+  readonly lastIndex: number
+}
+
+/**
+ * The backlog from which the log counts as saturated: half of a default entry.
+ *
+ * Utilization cannot tell: with group commit, a light load already keeps an append in flight all the time, and further
+ * writes join the next entry at no cost. Writes pile up only when they arrive faster than the log takes their bytes.
+ */
+export const saturatedBacklogBytes = 512 << 10
+
+export const isSaturated = ({ backlogBytes }: Sample): boolean =>
+  backlogBytes >= saturatedBacklogBytes
+
+/** Counts the current second. Its methods are on the hot path: they neither allocate nor read a clock. */
+export class LoadMeter {
+  records = 0
+  bytes = 0
+  fetchRecords = 0
+  readonly appendLatencies = new LatencyRecorder()
+  private readonly latencies = new LatencyRecorder()
+  private failed = 0
+  private inFlight = 0
+  private isActive = false
+  /** By Little's law, the sum of size × latency over a second is the mean backlog. */
+  private byteMs = 0
+
+  writeStarted(): void {
+    this.inFlight++
+    this.isActive = true
+  }
+
+  writeEnded(bytes: number, ms: number, hasFailed: boolean): void {
+    this.inFlight--
+    this.byteMs += bytes * ms
+    if (hasFailed) this.failed++
+    else this.latencies.observe(ms)
+  }
+
+  /** Ends the current second. */
+  take(firstIndex: number, lastIndex: number): Sample {
+    const { records, bytes, fetchRecords, failed, isActive } = this
+    const sample = {
+      records,
+      bytes,
+      fetchRecords,
+      failed,
+      backlogBytes: Math.round(this.byteMs / 1000),
+      isActive,
+      latencies: this.latencies.take(),
+      appendLatencies: this.appendLatencies.take(),
+      firstIndex,
+      lastIndex,
+    }
+    this.records = this.bytes = this.fetchRecords = this.failed = this.byteMs = 0
+    this.isActive = this.inFlight > 0
+    return sample
+  }
+}
+
+/** The sum of two brokers' samples. An idle broker may learn of a switch late, so the active one names the segments. */
+export function mergeSamples(a: Sample, b: Sample): Sample {
+  const witnesses = b.isActive ? (a.isActive ? [a, b] : [b]) : [a]
+  return {
+    records: a.records + b.records,
+    bytes: a.bytes + b.bytes,
+    fetchRecords: a.fetchRecords + b.fetchRecords,
+    failed: a.failed + b.failed,
+    backlogBytes: a.backlogBytes + b.backlogBytes,
+    isActive: a.isActive || b.isActive,
+    latencies: mergeLatencies([a.latencies, b.latencies]),
+    appendLatencies: mergeLatencies([a.appendLatencies, b.appendLatencies]),
+    firstIndex: Math.min(...witnesses.map(sample => sample.firstIndex)),
+    lastIndex: Math.max(...witnesses.map(sample => sample.lastIndex)),
+  }
+}
