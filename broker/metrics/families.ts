@@ -10,6 +10,23 @@ type Counts = Iterable<readonly [string | number, number]>
 
 const rowsOf = (value?: number): Rows<never> => (value === undefined ? [] : [[{}, value]])
 
+/**
+ * The names of the `items` that have no counter yet, as long as there are fewer than `seriesMax` series. They are
+ * exported as 0, so that `increase()` sees their first increment.
+ */
+export function* uncounted(
+  items: Iterable<{ readonly name: string }> | undefined,
+  counted: ReadonlyMap<string, unknown>,
+  seriesMax: number,
+): Generator<string> {
+  let series = counted.size
+  for (const { name } of items ?? []) {
+    if (counted.has(name)) continue
+    if (series++ >= seriesMax) return
+    yield name
+  }
+}
+
 export class Families {
   private readonly registry: Registry
 

@@ -9,7 +9,7 @@ import { memberCount } from '../state/groups/classic.ts'
 import { committed, type Group, partitionsIn } from '../state/groups/group.ts'
 import { holdersIn, type ShareGroup } from '../state/share/share-group.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
-import type { Families } from './families.ts'
+import { type Families, uncounted } from './families.ts'
 
 /** A member counts as stalled if it has had unread records for this long without a commit. */
 const stalledAfterMs = 300_000
@@ -24,7 +24,7 @@ export interface GroupMetricsOptions {
 }
 
 export function groupMetrics(families: Families, options: GroupMetricsOptions): void {
-  const { gateway } = options
+  const { broker, gateway, groupsMax } = options
   const groups = new GroupRows(options)
   families.gauge(
     'logloom_consumer_group_lag_records',
@@ -63,7 +63,11 @@ export function groupMetrics(families: Families, options: GroupMetricsOptions): 
     'logloom_consumer_group_commits_total',
     'Offset commits accepted by this broker',
     'group',
-    () => gateway.groupCommits,
+    function* () {
+      yield* gateway.groupCommits
+      for (const group of uncounted(broker()?.groups(), gateway.groupCommits, groupsMax))
+        yield [group, 0]
+    },
   )
 }
 

@@ -10,7 +10,7 @@ import {
   recordBuckets,
   type TopicTraffic,
 } from '../load/stats.ts'
-import type { Families } from './families.ts'
+import { type Families, uncounted } from './families.ts'
 
 export interface TrafficSources {
   readonly broker: () => Broker | undefined
@@ -22,6 +22,8 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
     families.counter(name, help, ['topic'], function* () {
       gateway.keepTopics(topic => broker()?.topicByName(topic) !== undefined)
       for (const [topic, counts] of gateway.traffic) yield [{ topic }, counts[pick]]
+      for (const topic of uncounted(broker()?.topics(), gateway.traffic, gateway.topicsMax))
+        yield [{ topic }, 0]
     })
   traffic('logloom_produce_records_total', 'Records accepted', 'produceRecords')
   traffic('logloom_produce_bytes_total', 'Batch bytes accepted', 'produceBytes')
