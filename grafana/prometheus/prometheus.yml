@@ -1,4 +1,4 @@
-# The job must be named `logloom`: the alert rules select it by that name.
+# Use one job per cluster. In a job named `logloom`, a broker that has never responded also counts as down.
 global:
   scrape_interval: 5s
   evaluation_interval: 15s

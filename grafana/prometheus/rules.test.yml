@@ -103,6 +103,8 @@ tests:
     input_series:
       - series: 'logloom_log_open_segment_index{instance="a:1",loglet_kind="native"}'
         values: '0+1x20'
+      - series: 'process_start_time_seconds{instance="a:1"}'
+        values: '0x20'
     alert_rule_test:
       - alertname: LogloomReconfigurationLoop
         eval_time: 15m
@@ -199,6 +201,10 @@ tests:
   - interval: 1m
     input_series:
       - series: 'nodejs_eventloop_lag_p99_seconds{job="logloom",instance="a:1"}'
+        values: '2x20'
+      - series: 'logloom_build_info{job="logloom",instance="a:1"}'
+        values: '1x20'
+      - series: 'nodejs_eventloop_lag_p99_seconds{job="logloom",instance="another-program:1"}'
         values: '2x20'
     alert_rule_test:
       - alertname: LogloomEventLoopBlocked
@@ -298,6 +304,65 @@ tests:
               group: 'q'
             exp_annotations:
               summary: 'queue q dropped 10 records without a dead letter'
+              runbook_url: docs/metrics.md#logloomqueuegivesup
+  # A stopped broker is recognized in a job of any name, and other programs in that job are ignored.
+  - interval: 1m
+    input_series:
+      - series: 'up{job="pods",instance="a:1"}'
+        values: '1 1 0x120'
+      - series: 'logloom_build_info{job="pods",instance="a:1"}'
+        values: '1 1 stale'
+      - series: 'up{job="pods",instance="another-program:1"}'
+        values: '1 1 0x120'
+    alert_rule_test:
+      - alertname: LogloomBrokerDown
+        eval_time: 2h
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              job: pods
+              instance: 'a:1'
+            exp_annotations:
+              summary: 'a:1 cannot be scraped'
+              runbook_url: docs/metrics.md#logloombrokerdown
+  # Neither a second cluster, nor a node with a stale chain, nor a rolling restart is a reconfiguration loop.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_log_open_segment_index{job="old",instance="a:1"}'
+        values: '100x20'
+      - series: 'logloom_log_open_segment_index{job="old",instance="b:1"}'
+        values: '90x20'
+      - series: 'process_start_time_seconds{job="old",instance="a:1"}'
+        values: '0x20'
+      - series: 'logloom_log_open_segment_index{job="new",instance="c:1"}'
+        values: '0x10 3 6 9x10'
+      - series: 'process_start_time_seconds{job="new",instance="c:1"}'
+        values: '0x10 660 720 780x10'
+    alert_rule_test:
+      - alertname: LogloomReconfigurationLoop
+        eval_time: 15m
+        exp_alerts: []
+  # A queue's first sample counts, unless its series only moved to another broker.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_transactions_open{job="one",instance="a:1"}'
+        values: '0x20'
+      - series: 'logloom_share_group_archived_total{job="one",instance="a:1",group="new"}'
+        values: '_x12 2x8'
+      - series: 'logloom_transactions_open{job="two",instance="b:1"}'
+        values: '_x12 0x8'
+      - series: 'logloom_share_group_archived_total{job="two",instance="b:1",group="moved"}'
+        values: '_x12 7x8'
+    alert_rule_test:
+      - alertname: LogloomQueueGivesUp
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+              group: new
+            exp_annotations:
+              summary: 'queue new dropped 2 records without a dead letter'
               runbook_url: docs/metrics.md#logloomqueuegivesup
   # Nothing fires on a healthy broker.
   - interval: 1m

@@ -15,7 +15,7 @@ groups:
   - name: logloom-alerts
     rules:
       - alert: LogloomBrokerDown
-        expr: 'up{job="logloom"} == 0'
+        expr: '(up{job="logloom"} or (up and on (job, instance) present_over_time(logloom_build_info[7d]))) == 0'
         for: 1m
         labels:
           severity: critical
@@ -63,7 +63,7 @@ groups:
           summary: 'p99 fsync latency on {{ $labels.instance }} is {{ $value | humanizeDuration }}'
           runbook_url: docs/metrics.md#logloomfsyncslow
       - alert: LogloomReconfigurationLoop
-        expr: 'max(max_over_time(logloom_log_open_segment_index[10m])) - min(min_over_time(logloom_log_open_segment_index[10m])) - (3 * sum(changes(process_start_time_seconds{job="logloom"}[10m])) or vector(0)) > 5'
+        expr: 'clamp_min(max by (job) (logloom_log_open_segment_index) - (max by (job) (logloom_log_open_segment_index offset 10m) or max by (job) (max_over_time(logloom_log_open_segment_index[1h] offset 10m)) or min by (job) (min_over_time(logloom_log_open_segment_index[10m]))), 0) - 3 * sum by (job) (changes(process_start_time_seconds[10m]) and on (job, instance) present_over_time(logloom_log_open_segment_index[10m])) > 5'
         for: 0m
         labels:
           severity: warning
@@ -119,7 +119,7 @@ groups:
           summary: '{{ $labels.engine }} has not responded to {{ $labels.instance }} for {{ $value | humanizeDuration }}'
           runbook_url: docs/metrics.md#logloomenginesilent
       - alert: LogloomEventLoopBlocked
-        expr: 'nodejs_eventloop_lag_p99_seconds{job="logloom"} > 0.5'
+        expr: '(nodejs_eventloop_lag_p99_seconds and on (job, instance) logloom_build_info) > 0.5'
         for: 5m
         labels:
           severity: warning
@@ -143,7 +143,7 @@ groups:
           summary: '{{ $labels.instance }} could not read back an acked canary record'
           runbook_url: docs/metrics.md#logloomcanarylost
       - alert: LogloomLagSecondsHigh
-        expr: 'max by (group, topic) (logloom_consumer_group_lag_seconds) > 300'
+        expr: 'max by (job, group, topic) (logloom_consumer_group_lag_seconds) > 300'
         for: 5m
         labels:
           severity: warning
@@ -151,7 +151,7 @@ groups:
           summary: 'group {{ $labels.group }} is {{ $value | humanizeDuration }} behind on {{ $labels.topic }}'
           runbook_url: docs/metrics.md#logloomlagsecondshigh
       - alert: LogloomLagKeepsIncreasing
-        expr: 'min by (group, topic) (min_over_time(deriv(logloom_consumer_group_lag_records[5m])[10m:15s])) > 0'
+        expr: 'min by (job, group, topic) (min_over_time(deriv(logloom_consumer_group_lag_records[5m])[10m:15s])) > 0'
         for: 10m
         labels:
           severity: warning
@@ -167,7 +167,7 @@ groups:
           summary: '{{ $value }} members of group {{ $labels.group }} are stalled'
           runbook_url: docs/metrics.md#logloomstalledmember
       - alert: LogloomQueueGivesUp
-        expr: 'sum by (group) (increase(logloom_share_group_archived_total[10m])) > 0'
+        expr: 'sum by (job, group) ((logloom_share_group_archived_total unless logloom_share_group_archived_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_archived_total[10m])) > 0'
         for: 0m
         labels:
           severity: warning

@@ -1,34 +1,94 @@
-// PromQL builders and the variables that dashboards share.
+// PromQL shared by the dashboards and rules. A dashboard shows one scrape job, which it takes for one cluster.
 
-import type { Query, Variable } from './panels.ts'
+/** Selects a metric of the cluster. For state that one broker reports, or that all report alike. */
+export function ofCluster(metric: string, ...matchers: readonly string[]): string {
+  return `${metric}{${['job="$job"', ...matchers].join(', ')}}`
+}
 
-export const instance: Variable = { name: 'instance', metric: 'logloom_build_info' }
-export const topic: Variable = { name: 'topic', metric: 'logloom_topic_partitions' }
-export const produceSelector = ', api="produce"'
+/** Selects a metric of the brokers chosen in the `instance` variable. */
+export function ofBrokers(metric: string, ...matchers: readonly string[]): string {
+  return ofCluster(metric, 'instance=~"$instance"', ...matchers)
+}
+
+/** Drops other programs' series from `expr`. For metrics without our prefix, because a job may mix programs. */
+export function onlyBrokers(expr: string, buildInfo = ofCluster('logloom_build_info')): string {
+  return `(${expr} and on (job, instance) ${buildInfo})`
+}
+
+/** The targets that were brokers in the past week, which includes stopped ones. */
+export function recentBrokers(buildInfo = 'logloom_build_info'): string {
+  return `present_over_time(${buildInfo}[7d])`
+}
+
+/** 0 where `expr` has no value although a broker is up. Unlike `or vector(0)`, it does not hide an outage. */
+export function orZero(expr: string): string {
+  return `${expr} or 0 * max(${ofCluster('logloom_build_info')})`
+}
+
+/** `by` is a comma-separated list of labels. */
+export function aggregate(operator: 'sum' | 'min' | 'max', expr: string, by = ''): string {
+  return by === '' ? `${operator}(${expr})` : `${operator} by (${by}) (${expr})`
+}
+
+/** The rate of a counter whose series exist from startup. */
+export function rate(series: string, by = ''): string {
+  return aggregate('sum', `rate(${series}[$__rate_interval])`, by)
+}
+
+/**
+ * The value of each series that appeared within `window`, which is the increase that `rate()` and `increase()` miss.
+ * `witness` is a metric that shows that the series would have been scraped before, had it existed.
+ */
+export function newSeries(series: string, window: string, witness: string): string {
+  return `(${series} unless ${series} offset ${window}) and on (job, instance) ${witness} offset ${window}`
+}
+
+/** Only the broker that reports replicated state has this metric, so it is the witness for that state's counters. */
+export const stateReporter = 'logloom_transactions_open'
+
+/** The rate of a counter whose series appear with their first increment. */
+export function rateFromZero(series: string, by = '', witness = 'logloom_build_info'): string {
+  const first = newSeries(series, '$__rate_interval', ofCluster(witness))
+  const rates = `(${first}) * 1000 / $__rate_interval_ms or rate(${series}[$__rate_interval])`
+  return aggregate('sum', rates, by)
+}
 
 /** The quantile `q` of a histogram, over all series with the same `by` labels. */
-export function quantile(q: number, metric: string, by = '', selector = ''): string {
-  const labels = by === '' ? 'le' : `le, ${by}`
-  return `histogram_quantile(${q}, ${rate(`${metric}_bucket`, labels, selector)})`
+export function quantile(
+  q: number,
+  metric: string,
+  by = '',
+  ...matchers: readonly string[]
+): string {
+  const buckets = rate(ofBrokers(`${metric}_bucket`, ...matchers), by === '' ? 'le' : `le, ${by}`)
+  return `histogram_quantile(${q}, ${buckets})`
 }
 
-export function rate(metric: string, by = '', selector = ''): string {
-  const sum = by === '' ? 'sum' : `sum by (${by})`
-  return `${sum} (rate(${metric}{instance=~"$instance"${selector}}[$__rate_interval]))`
+export function produceLatency(q: number): string {
+  return quantile(q, 'logloom_request_duration_seconds', '', 'api="produce"')
 }
 
-/** One rate series per combination of the comma-separated labels in `by`. */
-export function rateBy(metric: string, by: string, selector = ''): Query {
-  const legend = by.split(', ').map(label => `{{${label}}}`)
-  return { expr: rate(metric, by, selector), legend: legend.join(' ') }
-}
-
-/** One series of a gauge per broker. */
-export function perInstance(metric: string, suffix = ''): Query {
-  return { expr: `${metric}{instance=~"$instance"}`, legend: `{{instance}} ${suffix}`.trim() }
-}
-
-/** The mean of a histogram over all brokers. */
+/** The mean of a histogram over the cluster. */
 export function mean(metric: string): string {
-  return `sum(rate(${metric}_sum[$__rate_interval])) / sum(rate(${metric}_count[$__rate_interval]))`
+  return `${rate(ofCluster(`${metric}_sum`))} / ${rate(ofCluster(`${metric}_count`))}`
+}
+
+export const openSegmentIndex = ofCluster('logloom_log_open_segment_index')
+
+/**
+ * The number of reconfigurations within `window`, per job. Each adds 1 to the index of the open segment, which all
+ * brokers share and restarts preserve, so the count is exact where `increase()` of a counter would extrapolate.
+ */
+export function reconfigurations(window: string, index = openSegmentIndex): string {
+  return `clamp_min(max by (job) (${index}) - ${indexBefore(window, index)}, 0)`
+}
+
+/** The index of the open segment `window` ago. If no broker was up then, the last one before or the first one after. */
+export function indexBefore(window: string, index = openSegmentIndex): string {
+  const candidates = [
+    `max by (job) (${index} offset ${window})`,
+    `max by (job) (max_over_time(${index}[1h] offset ${window}))`,
+    `min by (job) (min_over_time(${index}[${window}]))`,
+  ]
+  return `(${candidates.join(' or ')})`
 }

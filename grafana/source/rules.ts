@@ -1,6 +1,14 @@
 // Prometheus recording and alerting rules. An alert's value and condition are separate, so that a test can evaluate the
 // value on a healthy cluster.
 
+import {
+  newSeries,
+  onlyBrokers,
+  recentBrokers,
+  reconfigurations,
+  stateReporter,
+} from './queries.ts'
+
 export interface Alert {
   readonly name: string
   readonly value: string
@@ -18,6 +26,13 @@ export interface Recording {
 
 const p99 = (metric: string, by: string, selector = ''): string =>
   `histogram_quantile(0.99, sum by (${by}, le) (rate(${metric}_bucket${selector}[5m])))`
+
+const openSegmentIndex = 'logloom_log_open_segment_index'
+const restarts = onlyBrokers(
+  'changes(process_start_time_seconds[10m])',
+  `present_over_time(${openSegmentIndex}[10m])`,
+)
+const dropped = 'logloom_share_group_archived_total'
 
 export const recordings: readonly Recording[] = [
   {
@@ -47,7 +62,8 @@ export const recordings: readonly Recording[] = [
 export const alerts: readonly Alert[] = [
   {
     name: 'LogloomBrokerDown',
-    value: 'up{job="logloom"}',
+    // In a job named `logloom`, a target counts even if it has never responded.
+    value: `(up{job="logloom"} or ${onlyBrokers('up', recentBrokers())})`,
     condition: '== 0',
     for: '1m',
     severity: 'critical',
@@ -97,10 +113,7 @@ export const alerts: readonly Alert[] = [
   {
     name: 'LogloomReconfigurationLoop',
     // Each node restart causes up to three reconfigurations.
-    value:
-      'max(max_over_time(logloom_log_open_segment_index[10m])) - ' +
-      'min(min_over_time(logloom_log_open_segment_index[10m])) - ' +
-      '(3 * sum(changes(process_start_time_seconds{job="logloom"}[10m])) or vector(0))',
+    value: `${reconfigurations('10m', openSegmentIndex)} - 3 * sum by (job) ${restarts}`,
     condition: '> 5',
     for: '0m',
     severity: 'warning',
@@ -159,7 +172,7 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomEventLoopBlocked',
-    value: 'nodejs_eventloop_lag_p99_seconds{job="logloom"}',
+    value: onlyBrokers('nodejs_eventloop_lag_p99_seconds', 'logloom_build_info'),
     condition: '> 0.5',
     for: '5m',
     severity: 'warning',
@@ -184,7 +197,7 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomLagSecondsHigh',
-    value: 'max by (group, topic) (logloom_consumer_group_lag_seconds)',
+    value: 'max by (job, group, topic) (logloom_consumer_group_lag_seconds)',
     condition: '> 300',
     for: '5m',
     severity: 'warning',
@@ -194,7 +207,7 @@ export const alerts: readonly Alert[] = [
   {
     name: 'LogloomLagKeepsIncreasing',
     value:
-      'min by (group, topic) (min_over_time(deriv(logloom_consumer_group_lag_records[5m])[10m:15s]))',
+      'min by (job, group, topic) (min_over_time(deriv(logloom_consumer_group_lag_records[5m])[10m:15s]))',
     condition: '> 0',
     for: '10m',
     severity: 'warning',
@@ -211,7 +224,7 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomQueueGivesUp',
-    value: 'sum by (group) (increase(logloom_share_group_archived_total[10m]))',
+    value: `sum by (job, group) (${newSeries(dropped, '10m', stateReporter)} or increase(${dropped}[10m]))`,
     condition: '> 0',
     for: '0m',
     severity: 'warning',

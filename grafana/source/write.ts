@@ -3,14 +3,13 @@
 import { writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
 import { dashboards } from './dashboards.ts'
-import { modelOf } from './panels.ts'
 import { rulesYaml } from './rules.ts'
 
 /** The generated files, by path relative to `grafana/`. */
 export function files(): ReadonlyMap<string, string> {
   const generated = new Map<string, string>()
   for (const [name, dashboard] of Object.entries(dashboards))
-    generated.set(`dashboards/${name}.json`, `${JSON.stringify(modelOf(dashboard), null, 2)}\n`)
+    generated.set(`dashboards/${name}.json`, `${JSON.stringify(dashboard.build(), null, 2)}\n`)
   generated.set('prometheus/rules.yml', rulesYaml())
   return generated
 }

@@ -7,27 +7,23 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { connect } from '../../client/index.ts'
-import { dashboards } from '../../grafana/source/dashboards.ts'
 import { files } from '../../grafana/source/write.ts'
 import { withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { rootDirectory } from '../repo/sources.ts'
-import { Prometheus, type Sample } from './prometheus.ts'
+import { until } from '../until.ts'
+import { DashboardView, panelsOf, readDashboard } from './dashboard.ts'
+import { eventually, hasPrometheus, Prometheus, rulesPath, type Sample } from './prometheus.ts'
 import {
   alertConditions,
+  dashboardNames,
   metricsIn,
   type NamedQuery,
   panelQueries,
   ruleQueries,
 } from './queries.ts'
 
-const hasPrometheus =
-  spawnSync('prometheus', ['--version']).status === 0 &&
-  spawnSync('promtool', ['--version']).status === 0
-if (!hasPrometheus && process.env.CI === 'true')
-  throw new Error('CI must have Prometheus: apt-get install prometheus')
-
-const rulesPath = join(rootDirectory, 'grafana/prometheus/rules.yml')
+const striped = 'striped:2,servers=shared:native'
 const read = (path: string): string => readFileSync(join(rootDirectory, path), 'utf8')
 
 /** Queries that return no data on a healthy cluster, with the fault that each needs. */
@@ -45,7 +41,7 @@ describe('the dashboards and rules', () => {
   })
 
   it('use every metric of docs/metrics.md, and no others', () => {
-    const asked = [...panelQueries(), ...ruleQueries(), ...alertConditions]
+    const asked = [...dashboardNames.flatMap(panelQueries), ...ruleQueries(), ...alertConditions]
     const used = new Set(asked.flatMap(({ expr }) => metricsIn(expr)))
     const documented = new Set(
       [...read('docs/metrics.md').matchAll(/^\| `(logloom_[a-z0-9_]+)`/gm)].map(match => match[1]),
@@ -54,84 +50,138 @@ describe('the dashboards and rules', () => {
     expect([...documented].filter(name => !used.has(name as string))).toEqual([])
   })
 
-  it('describe each panel', () => {
-    for (const { rows } of Object.values(dashboards))
-      for (const { panels } of rows)
-        for (const { title, description } of panels)
-          expect(description.length, title).toBeGreaterThan(10)
-  })
-})
-
-describe.skipIf(!hasPrometheus)('a cluster under load (needs Prometheus)', () => {
-  let prometheus: Prometheus
-  let finish: () => void
-  let over: Promise<void>
-
-  beforeAll(async () => {
-    const finished = new Promise<void>(resolve => {
-      finish = resolve
-    })
-    await new Promise<void>((ready, failed) => {
-      over = withDirectory(async directory => {
-        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
-          args: ['--canary-interval-ms', '300', '--metrics-per-partition'],
-        })
-        const targets = cluster.urls.map(url => url.replace('ws://', ''))
-        prometheus = await Prometheus.start(join(directory, 'prometheus'), targets, rulesPath)
-        try {
-          // A broker's first scrape loads prom-client, which can be slow on a busy machine.
-          while ((await prometheus.query('logloom_build_info')).length < 3) await sleep(100)
-          const stop = await load(cluster.urls)
-          ready()
-          await finished
-          await stop()
-        } finally {
-          await prometheus.close()
-          await cluster.close()
-        }
-      })
-      over.catch(failed)
-    })
-  }, 150_000)
-
-  afterAll(async () => {
-    finish()
-    await over
-  }, 60_000)
-
-  const emptyOf = async (asked: readonly NamedQuery[]): Promise<string[]> => {
-    const empty: string[] = []
-    for (const { by, expr } of asked) {
-      const found = await prometheus.query(expr)
-      if (!found.some(hasNumber) && needsFault[by] === undefined) empty.push(`${by}: ${expr}`)
+  it.each(dashboardNames)('%s: describes each panel and fits it into the grid', name => {
+    for (const { title, description = '', gridPos } of panelsOf(readDashboard(name))) {
+      expect(description.length, title).toBeGreaterThan(10)
+      expect((gridPos?.x ?? 0) + (gridPos?.w ?? 0), title).toBeLessThanOrEqual(24)
     }
-    return empty
-  }
-
-  it('gives data to every query of every panel', async () => {
-    expect(await emptyOf(panelQueries())).toEqual([])
   })
 
-  it('gives data to every rule', async () => {
-    expect(await emptyOf(ruleQueries())).toEqual([])
-  })
-
-  it('fires no fault alerts', async () => {
-    const firing: string[] = []
-    for (const { by, expr } of alertConditions)
-      if ((await prometheus.query(expr)).length > 0) firing.push(by)
-    // A short run says little about trends and a noisy disk.
-    const trends = ['LogloomDiskWillFill', 'LogloomFsyncSlow', 'LogloomLagKeepsIncreasing']
-    expect(
-      firing.filter(name => !trends.includes(name) && name !== 'LogloomEventLoopBlocked'),
-    ).toEqual([])
-  })
-
-  it('counts replicated state once', async () => {
-    const [partitions] = await prometheus.query('sum(logloom_topic_partitions{topic="busy"})')
-    expect(partitions?.value[1]).toBe('4')
+  it.each(dashboardNames)('%s: limits each selector to the chosen job', name => {
+    const unlimited = /\b(logloom|process|nodejs)_\w+\b(?!\{job="\$job")/
+    expect(panelQueries(name).filter(({ expr }) => unlimited.test(expr))).toEqual([])
   })
 })
+
+describe.skipIf(!hasPrometheus)(
+  'a cluster under load (needs Prometheus)',
+  { timeout: 90_000 },
+  () => {
+    let cluster: ClusterOfProcesses
+    let prometheus: Prometheus
+    let stopLoad: () => Promise<void>
+    let finish: () => void
+    let over: Promise<void>
+
+    beforeAll(async () => {
+      const finished = new Promise<void>(resolve => {
+        finish = resolve
+      })
+      await new Promise<void>((ready, failed) => {
+        over = withDirectory(async directory => {
+          cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
+            args: ['--canary-interval-ms', '300', '--metrics-per-partition'],
+          })
+          const targets = cluster.urls.map(url => url.replace('ws://', ''))
+          prometheus = await Prometheus.start(join(directory, 'prometheus'), () => ({
+            logloom: targets,
+          }))
+          try {
+            // A broker's first scrape loads prom-client, which can be slow on a busy machine.
+            await until(async () => (await prometheus.query('logloom_build_info')).length === 3)
+            stopLoad = await load(cluster.urls)
+            ready()
+            await finished
+            await stopLoad()
+          } finally {
+            await prometheus.close()
+            await cluster.close()
+          }
+        })
+        over.catch(failed)
+      })
+    }, 150_000)
+
+    afterAll(async () => {
+      finish()
+      await over
+    }, 60_000)
+
+    const emptyOf = async (
+      asked: readonly NamedQuery[],
+      source: Pick<Prometheus, 'query'>,
+    ): Promise<string[]> => {
+      const empty: string[] = []
+      for (const { by, expr } of asked) {
+        const found = await source.query(expr)
+        if (!found.some(hasNumber) && needsFault[by] === undefined) empty.push(`${by}: ${expr}`)
+      }
+      return empty
+    }
+
+    it('counts four switches once, whichever nodes made them', async () => {
+      const [first] = await prometheus.query(
+        'min(min_over_time(logloom_log_open_segment_index[1h]))',
+      )
+      const clients = await Promise.all(cluster.urls.map(url => connect(url)))
+      const admins = clients.map(client => client.admin())
+      for (const [i, spec] of [striped, 'native', striped, 'native'].entries())
+        await admins[i % 3]?.switchLog(spec)
+      // On a busy machine, the cluster may add reconfigurations of its own.
+      await eventually(async () => {
+        const last = (await admins[0]?.describeLog())?.segments.at(-1)?.index ?? 0
+        const automatic = Math.max(0, last - Number(first?.value[1]) - 4)
+        const { value = 0 } = await new DashboardView(prometheus, 'overview').stat(
+          'Reconfigurations (1 h)',
+        )
+        return value - automatic
+      }).toBe(4)
+      await Promise.all(clients.map(client => client.close()))
+    })
+
+    it.each(dashboardNames)('gives data to every query and variable of %s', async name => {
+      const view = new DashboardView(prometheus, name)
+      // Graphs of rare events hide series that are 0.
+      const asked = panelQueries(name).map(({ by, expr }) => ({
+        by,
+        expr: expr.replace(/ > 0$/, ''),
+      }))
+      await eventually(() => emptyOf(asked, view)).toEqual([])
+      for (const variable of readDashboard(name).templating.list ?? [])
+        if (variable.definition !== undefined)
+          expect(await view.options(variable.name), variable.name).not.toEqual([])
+    })
+
+    it('gives data to every rule', async () => {
+      await eventually(() => emptyOf(ruleQueries(), prometheus)).toEqual([])
+    })
+
+    it('fires no fault alerts', async () => {
+      const firing: string[] = []
+      for (const { by, expr } of alertConditions)
+        if ((await prometheus.query(expr)).length > 0) firing.push(by)
+      // A short run says little about trends and a noisy disk.
+      const trends = ['LogloomDiskWillFill', 'LogloomFsyncSlow', 'LogloomLagKeepsIncreasing']
+      expect(
+        firing.filter(name => !trends.includes(name) && name !== 'LogloomEventLoopBlocked'),
+      ).toEqual([])
+    })
+
+    it('counts replicated state once', async () => {
+      const [partitions] = await prometheus.query('sum(logloom_topic_partitions{topic="busy"})')
+      expect(partitions?.value[1]).toBe('4')
+    })
+
+    it('turns red for one stopped node, while the log stays available', async () => {
+      await stopLoad()
+      await cluster.kill(2)
+      const overview = new DashboardView(prometheus, 'overview')
+      await eventually(() => overview.stat('Brokers down')).toEqual({ value: 1, color: 'red' })
+      await eventually(() => overview.stat('Brokers up')).toEqual({ value: 2, color: 'green' })
+      await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
+    })
+  },
+)
 
 describe.skipIf(!hasPrometheus)('the rules (needs promtool)', () => {
   it('are well formed', () => {
@@ -176,10 +226,7 @@ async function useKafka(urls: readonly string[]): Promise<() => Promise<void>> {
   }
 }
 
-/**
- * Runs producers, a group, a queue, readers and a Kafka client, with log switches. @returns once the producers finish,
- * a function that stops the rest
- */
+/** Runs producers, a group, a queue, a reader and a Kafka client. @returns an idempotent function that stops them */
 async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   const client = await connect(urls)
   const admin = client.admin()
@@ -187,8 +234,8 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   await admin.createTopic('of-kafka')
   await admin.createTopic({ topic: 'keyed', config: { 'cleanup.policy': 'compact' } })
   const leaveKafka = await useKafka(urls)
-  const until = Date.now() + 25_000
-  const goesOn = (): boolean => Date.now() < until
+  let stopped: Promise<void> | undefined
+  const goesOn = (): boolean => stopped === undefined
   const producers = urls.map(async url => {
     const own = await connect(url)
     const producer = own.producer()
@@ -217,14 +264,14 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   })()
   // A waiting reader rejects when its client closes, so attach the handlers now.
   const ended = Promise.allSettled([consuming, queueing, reading])
-  await sleep(6000)
-  await admin.switchLog('striped:2,servers=shared:native')
-  await sleep(6000)
-  await admin.switchLog('native')
-  await Promise.all(producers)
-  return async () => {
+  const stop = async (): Promise<void> => {
+    await Promise.all(producers)
     await Promise.all([group.close(), queue.close(), leaveKafka()])
     await client.close()
     await ended
+  }
+  return () => {
+    stopped ??= stop()
+    return stopped
   }
 }

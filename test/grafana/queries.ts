@@ -1,8 +1,8 @@
 // Extracts the PromQL queries from the dashboards and rules.
 
 import { dashboards } from '../../grafana/source/dashboards.ts'
-import { reconfigurationsExpr } from '../../grafana/source/panels.ts'
 import { alerts, recordings } from '../../grafana/source/rules.ts'
+import { panelsOf, readDashboard, targetsOf } from './dashboard.ts'
 
 export interface NamedQuery {
   /** Dashboard and panel, or rule. */
@@ -10,20 +10,20 @@ export interface NamedQuery {
   readonly expr: string
 }
 
-/** The queries of all panels and the annotation, with variables set to "All". */
-export function panelQueries(): readonly NamedQuery[] {
+export const dashboardNames: readonly string[] = Object.keys(dashboards)
+
+/** The queries of a dashboard's panels and annotations, with their variables. */
+export function panelQueries(name: string): readonly NamedQuery[] {
+  const dashboard = readDashboard(name)
   // An annotation matches for only one interval, so check whether it matched at any time.
-  const asked: NamedQuery[] = [
-    { by: 'annotation', expr: `count_over_time((${reconfigurationsExpr})[3m:1s])` },
-  ]
-  for (const [name, { rows, variables }] of Object.entries(dashboards)) {
-    for (const { name: label, metric } of variables)
-      asked.push({ by: `${name}: variable ${label}`, expr: `count by (${label}) (${metric})` })
-    for (const { panels } of rows)
-      for (const { title, queries } of panels)
-        for (const { expr } of queries) asked.push({ by: `${name}: ${title}`, expr })
-  }
-  return asked.map(({ by, expr }) => ({ by, expr: filled(expr) }))
+  const annotations = (dashboard.annotations?.list ?? []).map(({ expr }) => ({
+    by: `${name}: annotation`,
+    expr: `count_over_time((${expr})[3m:1s])`,
+  }))
+  const panels = panelsOf(dashboard).flatMap(panel =>
+    targetsOf(panel).map(({ expr }) => ({ by: `${name}: ${panel.title}`, expr })),
+  )
+  return [...annotations, ...panels]
 }
 
 /** Recording rule expressions, alert values and full alert conditions. */
@@ -46,12 +46,4 @@ export const alertConditions: readonly NamedQuery[] = alerts.map(({ name, value,
 export function metricsIn(expr: string): readonly string[] {
   const names = expr.match(/\blogloom_[a-z0-9_]+/g) ?? []
   return names.map(name => name.replace(/_(bucket|sum|count)$/, ''))
-}
-
-/** Uses rates over the whole run, so that events such as a switch are included however slow the machine is. */
-function filled(expr: string): string {
-  return expr
-    .replaceAll('$__rate_interval', '3m')
-    .replaceAll('$__interval', '5s')
-    .replace(/\$(instance|topic|group)\b/g, '.*')
 }

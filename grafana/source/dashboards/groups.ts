@@ -1,119 +1,146 @@
 // The dashboard for consumer groups, transactions and queues.
 
-import { type Dashboard, graph, type Query, table, type Variable } from '../panels.ts'
-import { instance, topic } from '../queries.ts'
+import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
+import { baseDashboard, labelFilter, topicFilter } from '../base-dashboard.ts'
+import { eventGraph, graph, table } from '../presets.ts'
+import { aggregate, ofCluster, rateFromZero, stateReporter } from '../queries.ts'
 
-const group: Variable = { name: 'group', metric: 'logloom_consumer_group_members' }
-const selected = '{group=~"$group"}'
+const selected = 'group=~"$group"'
+// Replicated state moves to another broker in a failover. These queries drop `instance`, so that its lines continue.
+const byGroup = (metric: string): string => aggregate('max', ofCluster(metric, selected), 'group')
+const byTopic = (metric: string, by = 'group, topic'): string =>
+  aggregate('max', ofCluster(metric, selected, 'topic=~"$topic"'), by)
+const stateRate = (metric: string): string =>
+  rateFromZero(ofCluster(metric, selected), 'group', stateReporter)
 
-const byGroup = (metric: string): Query => ({ expr: `${metric}${selected}`, legend: '{{group}}' })
-const lag = (metric: string): Query => ({
-  expr: `${metric}{group=~"$group", topic=~"$topic"}`,
-  legend: '{{group}} {{topic}}',
-})
-const groupRate = (series: string, suffix = ''): Query => ({
-  expr: `sum by (group) (rate(${series}[$__rate_interval]))`,
-  legend: `{{group}} ${suffix}`.trim(),
-})
+const lagRecords = byTopic('logloom_consumer_group_lag_records')
+const partitionLag = byTopic(
+  'logloom_consumer_group_partition_lag_records',
+  'group, topic, partition',
+)
+const members = ofCluster('', '__name__=~"logloom_(consumer|share)_group_members"')
+const noGroups = 'No consumer groups'
+const noQueues = 'No queues'
 
-export const groups: Dashboard = {
-  uid: 'logloom-groups',
-  title: 'Logloom / Consumer groups',
-  description: 'Lag, membership, transactions and queues.',
-  variables: [instance, group, topic],
-  rows: [
-    {
-      title: 'Lag',
-      panels: [
-        graph(
-          'Lag in seconds',
-          'Age of the oldest uncommitted record, from its append time.',
-          's',
-          [lag('logloom_consumer_group_lag_seconds')],
-          { width: 12 },
-        ),
-        graph(
-          'Lag in records',
-          'End offsets minus committed offsets.',
-          'short',
-          [lag('logloom_consumer_group_lag_records')],
-          { width: 12 },
-        ),
-        table('Partitions with the highest lag', 'Requires --metrics-per-partition.', [
-          {
-            expr: 'topk(20, logloom_consumer_group_partition_lag_records{group=~"$group", topic=~"$topic"})',
-          },
-        ]),
+export const groups = baseDashboard(
+  'logloom-groups',
+  'Consumer groups',
+  'Lag, membership, transactions and queues.',
+)
+  .withVariable(labelFilter('group', members))
+  .withVariable(topicFilter())
+  .withRow(new RowBuilder('Lag'))
+  .withPanel(
+    graph('Lag in seconds', 'Age of the oldest uncommitted record, from its append time.', 's', {
+      '{{group}} {{topic}}': byTopic('logloom_consumer_group_lag_seconds'),
+    })
+      .noValue(noGroups)
+      .span(12),
+  )
+  .withPanel(
+    graph('Lag in records', 'End offsets minus committed offsets.', 'short', {
+      '{{group}} {{topic}}': lagRecords,
+    })
+      .noValue(noGroups)
+      .span(12),
+  )
+  .withPanel(
+    table(
+      'Highest lag',
+      'By topic, or by partition with --metrics-per-partition.',
+      { group: 'Group', topic: 'Topic', partition: 'Partition' },
+      [
+        {
+          header: 'Lag in records',
+          unit: 'locale',
+          expr: `sort_desc(topk(20, ${partitionLag} or on (group, topic) ${lagRecords}))`,
+        },
       ],
-    },
-    {
-      title: 'Members',
-      panels: [
-        graph(
-          'Members',
-          'Includes disconnected members in their grace period.',
-          'short',
-          [byGroup('logloom_consumer_group_members')],
-          { width: 6 },
-        ),
-        graph(
-          'Stalled members',
-          'Connected members that have lag but have not committed for 5 minutes.',
-          'short',
-          [byGroup('logloom_consumer_group_stalled_members')],
-          { width: 6, redFrom: 1 },
-        ),
-        graph(
-          'Rebalances',
-          'Partition reassignments per second.',
-          'ops',
-          [groupRate(`logloom_consumer_group_rebalances_total${selected}`)],
-          { width: 6 },
-        ),
-        graph(
-          'Commits',
-          'Offset commits across all brokers.',
-          'ops',
-          [groupRate(`logloom_consumer_group_commits_total${selected}`)],
-          { width: 6 },
-        ),
-      ],
-    },
-    {
-      title: 'Transactions',
-      panels: [
-        graph('Open transactions', 'Started, but not yet committed or aborted.', 'short', [
-          { expr: 'logloom_transactions_open', legend: 'open' },
-        ]),
-        graph(
-          'Oldest transaction',
-          'It blocks read_committed consumers; see `logloom transaction list`.',
-          's',
-          [{ expr: 'logloom_transaction_oldest_age_seconds', legend: '{{transactional_id}}' }],
-        ),
-      ],
-    },
-    {
-      title: 'Queues (share groups)',
-      panels: [
-        graph('Queue lag', 'Records that are new, in flight or awaiting redelivery.', 'short', [
-          { expr: 'logloom_share_group_lag_records', legend: '{{group}} {{topic}}' },
-        ]),
-        graph('In-flight records', 'Delivered but not yet acknowledged.', 'short', [
-          { expr: 'logloom_share_group_held_records', legend: '{{group}} {{topic}}' },
-        ]),
-        graph('Active members', 'Members with records in flight.', 'short', [
-          { expr: 'logloom_share_group_members', legend: '{{group}}' },
-        ]),
-        graph('Deliveries', 'All deliveries, and redeliveries.', 'ops', [
-          groupRate('logloom_share_group_delivered_total'),
-          groupRate('logloom_share_group_redelivered_total', 'redelivered'),
-        ]),
-        graph('Completed records', 'Acknowledged, or dropped without a dead letter.', 'ops', [
-          groupRate('logloom_share_group_acknowledged_total', 'acknowledged'),
-          groupRate('logloom_share_group_archived_total', 'dropped'),
-        ]),
-      ],
-    },
-  ],
-}
+    ),
+  )
+
+  .withRow(new RowBuilder('Members'))
+  .withPanel(
+    graph('Members', 'Includes disconnected members in their grace period.', 'short', {
+      '{{group}}': byGroup('logloom_consumer_group_members'),
+    })
+      .noValue(noGroups)
+      .span(6),
+  )
+  .withPanel(
+    eventGraph(
+      'Stalled members',
+      'Connected members that have lag but have not committed for 5 minutes.',
+      'short',
+      {
+        '{{group}}': byGroup('logloom_consumer_group_stalled_members'),
+      },
+    ).span(6),
+  )
+  .withPanel(
+    eventGraph('Rebalances', 'Partition reassignments per second.', 'ops', {
+      '{{group}}': stateRate('logloom_consumer_group_rebalances_total'),
+    }).span(6),
+  )
+  .withPanel(
+    graph('Commits', 'Offset commits across all brokers.', 'ops', {
+      '{{group}}': rateFromZero(
+        ofCluster('logloom_consumer_group_commits_total', selected),
+        'group',
+      ),
+    })
+      .noValue(noGroups)
+      .span(6),
+  )
+
+  .withRow(new RowBuilder('Transactions'))
+  .withPanel(
+    graph('Open transactions', 'Started, but not yet committed or aborted.', 'short', {
+      open: `max(${ofCluster('logloom_transactions_open')})`,
+    }).span(12),
+  )
+  .withPanel(
+    graph(
+      'Oldest transaction',
+      'It blocks read_committed consumers; see `logloom transaction list`.',
+      's',
+      {
+        '{{transactional_id}}': `max by (transactional_id) (${ofCluster('logloom_transaction_oldest_age_seconds')})`,
+      },
+    )
+      .noValue('No open transactions')
+      .span(12),
+  )
+
+  .withRow(new RowBuilder('Queues (share groups)'))
+  .withPanel(
+    graph('Queue lag', 'Records that are new, in flight or awaiting redelivery.', 'short', {
+      '{{group}} {{topic}}': byTopic('logloom_share_group_lag_records'),
+    }).noValue(noQueues),
+  )
+  .withPanel(
+    graph('In-flight records', 'Delivered but not yet acknowledged.', 'short', {
+      '{{group}} {{topic}}': byTopic('logloom_share_group_held_records'),
+    }).noValue(noQueues),
+  )
+  .withPanel(
+    graph('Active members', 'Members with records in flight.', 'short', {
+      '{{group}}': byGroup('logloom_share_group_members'),
+    }).noValue(noQueues),
+  )
+  .withPanel(
+    graph('Deliveries', 'All deliveries, and redeliveries.', 'ops', {
+      '{{group}}': stateRate('logloom_share_group_delivered_total'),
+      '{{group}} redelivered': stateRate('logloom_share_group_redelivered_total'),
+    })
+      .noValue(noQueues)
+      .span(12),
+  )
+  .withPanel(
+    graph('Completed records', 'Acknowledged, or dropped without a dead letter.', 'ops', {
+      '{{group}} acknowledged': stateRate('logloom_share_group_acknowledged_total'),
+      '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
+    })
+      .noValue(noQueues)
+      .span(12),
+  )

@@ -1,95 +1,109 @@
 // The dashboard for throughput and size per topic and partition.
 
-import { type Dashboard, graph, type Query, stat, table } from '../panels.ts'
-import { instance, rate, rateBy, topic } from '../queries.ts'
+import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
+import type { PanelBuilder } from '@grafana/grafana-foundation-sdk/timeseries'
+import { baseDashboard, topicFilter } from '../base-dashboard.ts'
+import { graph, healthStat, redFrom, stackedGraph, stat, table, type Unit } from '../presets.ts'
+import { aggregate, ofBrokers, ofCluster, rateFromZero } from '../queries.ts'
 
-const topicSelector = ', topic=~"$topic"'
-const byPartition = (expr: string): Query => ({ expr, legend: '{{topic}}-{{partition}}' })
+const selected = 'topic=~"$topic"'
+const traffic = (metric: string): string => rateFromZero(ofBrokers(metric, selected), 'topic')
+/** Two brokers may report replicated state during a failover, so it is not summed. */
+const state = (metric: string, by = 'topic'): string =>
+  aggregate('max', ofCluster(metric, selected), by)
+const ofPartitions = (metric: string): string => state(metric, 'topic, partition')
 
-export const topics: Dashboard = {
-  uid: 'logloom-topic',
-  title: 'Logloom / Topics',
-  description: 'Throughput and size per topic.',
-  variables: [instance, topic],
-  rows: [
-    {
-      title: 'All topics',
-      panels: [
-        table('Topics', 'Partitions, stored bytes and throughput.', [
-          {
-            expr: 'max by (topic) (logloom_topic_partitions{topic=~"$topic"})',
-            legend: 'partitions',
-          },
-          { expr: 'max by (topic) (logloom_topic_size_bytes{topic=~"$topic"})', legend: 'bytes' },
-          {
-            expr: rate('logloom_produce_records_total', 'topic', topicSelector),
-            legend: 'records/s in',
-          },
-          {
-            expr: rate('logloom_fetch_records_total', 'topic', topicSelector),
-            legend: 'records/s out',
-          },
-        ]),
-        stat('Topics', 'Number of topics.', 'short', 'max(logloom_topics)', { width: 4 }),
-        stat(
-          'Overflow topics',
-          'Topics beyond metricsTopicsMax, aggregated as _other.',
+export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and size per topic.')
+  .withVariable(topicFilter())
+  .withRow(new RowBuilder('All topics'))
+  .withPanel(
+    table('Topics', 'Partitions, stored bytes and throughput.', { topic: 'Topic' }, [
+      { header: 'Partitions', unit: 'locale', expr: state('logloom_topic_partitions') },
+      { header: 'Size', unit: 'bytes', expr: state('logloom_topic_size_bytes') },
+      { header: 'Records in', unit: 'ops', expr: traffic('logloom_produce_records_total') },
+      { header: 'Records out', unit: 'ops', expr: traffic('logloom_fetch_records_total') },
+    ]),
+  )
+  .withPanel(
+    stat('Topic count', 'Number of topics.', 'locale', `max(${ofCluster('logloom_topics')})`),
+  )
+  .withPanel(
+    healthStat(
+      'Overflow topics',
+      'Topics beyond metricsTopicsMax, aggregated as _other.',
+      'locale',
+      `max(${ofCluster('logloom_metrics_overflow_topics')})`,
+      redFrom(1),
+    ),
+  )
+
+  .withRow(new RowBuilder('$topic'))
+  .withPanel(
+    graph('Records in', 'Accepted from producers.', 'ops', {
+      '{{topic}}': traffic('logloom_produce_records_total'),
+    }),
+  )
+  .withPanel(
+    graph('Records out', 'Sent to consumers.', 'ops', {
+      '{{topic}}': traffic('logloom_fetch_records_total'),
+    }),
+  )
+  .withPanel(
+    graph('Bytes in', 'Batch bytes per second, as stored.', 'Bps', {
+      '{{topic}}': traffic('logloom_produce_bytes_total'),
+    }),
+  )
+  .withPanel(
+    graph('Bytes out', 'Batch bytes per second, as stored.', 'Bps', {
+      '{{topic}}': traffic('logloom_fetch_bytes_total'),
+    }),
+  )
+  .withPanel(
+    stackedGraph('Topic size', 'Stored batch bytes.', 'bytes', {
+      '{{topic}}': state('logloom_topic_size_bytes'),
+    }),
+  )
+  .withPanel(
+    graph('Consumer lag', 'Uncommitted records, summed over all groups.', 'short', {
+      '{{topic}}': `sum by (topic) (${state('logloom_consumer_group_lag_records', 'topic, group')})`,
+    }).noValue('No consumer groups'),
+  )
+
+  .withRow(
+    new RowBuilder('Partitions (requires --metrics-per-partition)')
+      .collapsed(true)
+      .withPanel(
+        partitionGraph(
+          'End offsets',
+          'Next offset of each partition.',
           'short',
-          'max(logloom_metrics_overflow_topics)',
-          { width: 4, redFrom: 1 },
+          ofPartitions('logloom_partition_end_offset'),
         ),
-      ],
-    },
-    {
-      title: '$topic',
-      panels: [
-        graph('Records in', 'Accepted from producers.', 'ops', [
-          rateBy('logloom_produce_records_total', 'topic', topicSelector),
-        ]),
-        graph('Records out', 'Sent to consumers.', 'ops', [
-          rateBy('logloom_fetch_records_total', 'topic', topicSelector),
-        ]),
-        graph('Bytes in', 'Batch bytes per second, as stored.', 'Bps', [
-          rateBy('logloom_produce_bytes_total', 'topic', topicSelector),
-        ]),
-        graph('Bytes out', 'Batch bytes per second, as stored.', 'Bps', [
-          rateBy('logloom_fetch_bytes_total', 'topic', topicSelector),
-        ]),
-        graph(
-          'Topic size',
+      )
+      .withPanel(
+        partitionGraph(
+          'Records',
+          'End offset minus start offset; includes compacted records.',
+          'short',
+          `${ofPartitions('logloom_partition_end_offset')} - ${ofPartitions('logloom_partition_start_offset')}`,
+        ),
+      )
+      .withPanel(
+        partitionGraph(
+          'Partition size',
           'Stored batch bytes.',
           'bytes',
-          [
-            {
-              expr: 'max by (topic) (logloom_topic_size_bytes{topic=~"$topic"})',
-              legend: '{{topic}}',
-            },
-          ],
-          { stacked: true },
+          ofPartitions('logloom_partition_size_bytes'),
         ),
-        graph('Consumer lag', 'Uncommitted records, summed over all groups.', 'short', [
-          {
-            expr: 'sum by (topic) (logloom_consumer_group_lag_records{topic=~"$topic"})',
-            legend: '{{topic}}',
-          },
-        ]),
-      ],
-    },
-    {
-      title: 'Partitions (requires --metrics-per-partition)',
-      panels: [
-        graph('End offsets', 'Next offset of each partition.', 'short', [
-          byPartition('logloom_partition_end_offset{topic=~"$topic"}'),
-        ]),
-        graph('Records', 'End offset minus start offset; includes compacted records.', 'short', [
-          byPartition(
-            'logloom_partition_end_offset{topic=~"$topic"} - logloom_partition_start_offset{topic=~"$topic"}',
-          ),
-        ]),
-        graph('Partition size', 'Stored batch bytes.', 'bytes', [
-          byPartition('logloom_partition_size_bytes{topic=~"$topic"}'),
-        ]),
-      ],
-    },
-  ],
+      ),
+  )
+
+function partitionGraph(
+  title: string,
+  description: string,
+  unit: Unit,
+  expr: string,
+): PanelBuilder {
+  const panel = graph(title, description, unit, { '{{topic}}-{{partition}}': expr })
+  return panel.noValue('Requires --metrics-per-partition')
 }

@@ -1,0 +1,71 @@
+// What all dashboards have in common: the job and instance variables, the marks for log switches, and the links.
+
+import {
+  AnnotationQueryBuilder,
+  DashboardBuilder,
+  DashboardCursorSync,
+  DashboardLinkBuilder,
+  DashboardLinkType,
+  DatasourceVariableBuilder,
+  QueryVariableBuilder,
+  VariableRefresh,
+  VariableSort,
+} from '@grafana/grafana-foundation-sdk/dashboard'
+import { datasource } from './presets.ts'
+import { indexBefore, ofCluster, openSegmentIndex, recentBrokers } from './queries.ts'
+
+const tags = ['logloom']
+
+export function baseDashboard(uid: string, title: string, description: string): DashboardBuilder {
+  // `label_values` sees only the time range, so the job would vanish during a longer outage.
+  const job = variable('job', `query_result(count by (job) (${recentBrokers()}))`)
+  const links = new DashboardLinkBuilder('Logloom').type(DashboardLinkType.Dashboards).tags(tags)
+  return new DashboardBuilder(`Logloom / ${title}`)
+    .uid(uid)
+    .description(description)
+    .tags(tags)
+    .tooltip(DashboardCursorSync.Crosshair)
+    .refresh('10s')
+    .time({ from: 'now-30m', to: 'now' })
+    .link(links.asDropdown(true).includeVars(true).keepTime(true))
+    .annotation(switchMarks())
+    .withVariable(
+      new DatasourceVariableBuilder('datasource').label('Data source').type('prometheus'),
+    )
+    .withVariable(job.regex('/job="([^"]+)"/'))
+    .withVariable(labelFilter('instance', ofCluster('logloom_build_info')))
+}
+
+export function topicFilter(): QueryVariableBuilder {
+  return labelFilter('topic', ofCluster('logloom_topic_partitions'))
+}
+
+/** A variable that selects values of a label of `series`; by default all. */
+export function labelFilter(label: string, series: string): QueryVariableBuilder {
+  return variable(label, `label_values(${series}, ${label})`)
+    .multi(true)
+    .includeAll(true)
+    .allValue('.*')
+    .current({ text: 'All', value: '$__all' })
+}
+
+function variable(name: string, query: string): QueryVariableBuilder {
+  return new QueryVariableBuilder(name)
+    .datasource(datasource)
+    .query({ query, refId: name })
+    .definition(query)
+    .refresh(VariableRefresh.OnTimeRangeChanged)
+    .sort(VariableSort.AlphabeticalAsc)
+}
+
+/** Marks the intervals in which the index of the open segment grew. */
+function switchMarks(): AnnotationQueryBuilder {
+  const before = indexBefore('$__interval')
+  return new AnnotationQueryBuilder()
+    .name('Reconfigurations')
+    .datasource(datasource)
+    .iconColor('purple')
+    .expr(`max by (loglet_kind) (${openSegmentIndex}) > on () group_left () ${before}`)
+    .titleFormat('Switched to {{loglet_kind}}')
+    .step('10s')
+}

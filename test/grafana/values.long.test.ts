@@ -1,0 +1,176 @@
+// Checks what the panels show after known events on a standalone broker. The tests are steps of one scenario.
+// Its job is not named `logloom` and also has another program, and a second job has another broker.
+
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { type Client, connect, type LogloomError } from '../../client/index.ts'
+import { type BrokerProcess, startBrokerProcess } from '../acceptance/broker-process.ts'
+import { until } from '../until.ts'
+import { DashboardView } from './dashboard.ts'
+import { eventually, hasPrometheus, Prometheus } from './prometheus.ts'
+import { alertConditions } from './queries.ts'
+
+describe.skipIf(!hasPrometheus)(
+  'the panels of a standalone broker (needs Prometheus)',
+  { timeout: 90_000 },
+  () => {
+    let directory: string
+    let broker: BrokerProcess
+    let neighbor: BrokerProcess
+    let instance: string
+    let client: Client
+    let prometheus: Prometheus
+    const view = (name: string): DashboardView => new DashboardView(prometheus, name)
+    const start = (port = 0): Promise<BrokerProcess> =>
+      startBrokerProcess({ data: join(directory, 'data'), port })
+
+    async function firing(alert: string): Promise<readonly Readonly<Record<string, string>>[]> {
+      const expr = alertConditions.find(({ by }) => by === alert)?.expr ?? ''
+      return (await prometheus.query(expr)).map(({ metric }) => metric)
+    }
+
+    beforeAll(async () => {
+      directory = await mkdtemp(join(tmpdir(), 'logloom-'))
+      ;[broker, neighbor] = await Promise.all([
+        start(),
+        startBrokerProcess({ data: join(directory, 'neighbor') }),
+      ])
+      instance = new URL(broker.url).host
+      client = await connect(broker.url)
+      const other = await connect(neighbor.url)
+      await other.admin().createTopic({ topic: 'orders', partitions: 9 })
+      await other.close()
+      prometheus = await Prometheus.start(join(directory, 'prometheus'), self => ({
+        production: [instance, self],
+        staging: [new URL(neighbor.url).host],
+      }))
+      await until(async () => (await prometheus.query('up == 1')).length === 3)
+    }, 90_000)
+
+    afterAll(async () => {
+      await client.close()
+      await Promise.all([prometheus.close(), broker.kill('SIGTERM'), neighbor.kill('SIGTERM')])
+      await rm(directory, { recursive: true })
+    }, 60_000)
+
+    it('show neither another program nor another cluster', async () => {
+      const process = view('process')
+      for (const title of ['CPU', 'Resident memory', 'Open files'])
+        await eventually(async () => Object.keys(await process.graph(title))).toEqual([instance])
+      expect(await process.options('job')).toEqual(['production', 'staging'])
+      expect(await process.options('instance')).toEqual([instance])
+      await eventually(() => process.table('Nodes')).toMatchObject([
+        { Instance: instance, Roles: 'broker' },
+      ])
+      await eventually(() => view('overview').stat('Brokers up')).toEqual({
+        value: 1,
+        color: 'green',
+      })
+    })
+
+    it('count four switches as four', async () => {
+      const sinceMs = Date.now()
+      for (const spec of ['file', 'file,sync=1000ms', 'striped:3:file', 'striped:2:file'])
+        await client.admin().switchLog(spec)
+      await eventually(() => view('overview').stat('Reconfigurations (1 h)')).toMatchObject({
+        value: 4,
+      })
+      await eventually(() => view('log').total('Reconfigurations', sinceMs)).toBe(4)
+      await eventually(() => view('log').table('Reconfigurations by reason')).toContainEqual({
+        Reason: 'operator',
+        From: 'file',
+        To: 'file,sync=1000ms',
+        Outcome: 'installed',
+        Count: 1,
+      })
+    })
+
+    it('show the exact lag of a group, also without metrics per partition', async () => {
+      await client.admin().createTopic({ topic: 'orders', partitions: 3 })
+      const producer = client.producer()
+      const produce = async (count: number): Promise<void> => {
+        for (let n = 0; n < count; n++) producer.enqueue('orders', { key: `k${n}`, value: 'x' })
+        await producer.flush()
+      }
+      await produce(50)
+      await client.admin().resetOffsets('billing', { topics: ['orders'], to: 'latest' })
+      await produce(1234)
+      await producer.close()
+      const groups = view('consumer-groups')
+      await eventually(() => groups.graph('Lag in records')).toEqual({ 'billing orders': 1234 })
+      await eventually(() => groups.table('Highest lag')).toEqual([
+        { Group: 'billing', Topic: 'orders', 'Lag in records': 1234 },
+      ])
+      await eventually(() => view('topic').graph('Consumer lag')).toEqual({ orders: 1234 })
+    })
+
+    it('name the columns of the topic table, and list idle topics with zeros', async () => {
+      await client.admin().createTopic({ topic: 'idle', partitions: 2 })
+      await eventually(() => view('topic').table('Topics')).toContainEqual({
+        Topic: 'idle',
+        Partitions: 2,
+        Size: 0,
+        'Records in': 0,
+        'Records out': 0,
+      })
+      await eventually(() => view('topic').table('Topics')).toContainEqual(
+        expect.objectContaining({ Topic: 'orders', Partitions: 3 }),
+      )
+    })
+
+    it('show the first error of a kind, and no series for errors that did not occur', async () => {
+      const [scrape] = await until(async () => {
+        const found = await prometheus.query(
+          `timestamp(logloom_build_info{instance="${instance}"})`,
+        )
+        return found.length > 0 && found
+      })
+      const sinceMs = Math.round(Number(scrape?.value[1]) * 1000)
+      const { code } = await client
+        .admin()
+        .createTopic('idle')
+        .then(
+          () => ({ code: 'none' }),
+          (error: LogloomError) => error,
+        )
+      await eventually(async () =>
+        Object.keys(await view('overview').graph('Request errors', sinceMs)),
+      ).toEqual([code])
+      await eventually(() => view('overview').graph('Rejected connections')).toEqual({})
+    })
+
+    it('show limits as percentages', async () => {
+      const [limit] = await prometheus.query(
+        `last_over_time(logloom_subscriptions_limit{instance="${instance}"}[1h])`,
+      )
+      const reader = client.read('idle')[Symbol.asyncIterator]()
+      // Rejects when the client closes.
+      void Promise.allSettled([reader.next()])
+      await eventually(() => view('overview').graph('Subscriptions')).toEqual({
+        [instance]: 2 / Number(limit?.value[1]),
+      })
+    })
+
+    it('turn red in an outage', async () => {
+      await client.close()
+      await broker.kill('SIGKILL')
+      const overview = view('overview')
+      await eventually(() => overview.stat('Brokers up')).toEqual({ value: 0, color: 'red' })
+      await eventually(() => overview.stat('Brokers down')).toEqual({ value: 1, color: 'red' })
+      await eventually(() => overview.stat('Log available')).toEqual({ value: 0, color: 'red' })
+      for (const title of ['Corrupt ranges', 'Missing replicas', 'Disk used'])
+        expect(await overview.stat(title), title).toEqual({ value: undefined, color: 'red' })
+      expect(await firing('LogloomBrokerDown')).toMatchObject([{ job: 'production', instance }])
+    })
+
+    it('turn green after a restart, and still count four switches', async () => {
+      broker = await start(Number(new URL(broker.url).port))
+      const overview = view('overview')
+      await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
+      await eventually(() => overview.stat('Brokers down')).toEqual({ value: 0, color: 'green' })
+      await eventually(() => overview.stat('Reconfigurations (1 h)')).toMatchObject({ value: 4 })
+    })
+  },
+)
