@@ -53,7 +53,7 @@ import {
   type ReadResult,
 } from './engine/reader.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
-import type { MovedSegment } from './engine/segment-moves.ts'
+import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import { TailCache } from './engine/tail-cache.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
@@ -668,8 +668,8 @@ export class Broker {
     return this.logOperations.switchTo(undefined)
   }
 
-  moveSegment(index: number, spec: string): Promise<MovedSegment> {
-    return this.logOperations.moveSegment(index, spec)
+  moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
+    return this.logOperations.moveSegment(index, spec, options)
   }
 
   trimLog(before: number, force: boolean): Promise<number> {

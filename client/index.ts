@@ -38,6 +38,7 @@ export type {
 export type {
   ClusterNodeStatus,
   LogDescription,
+  LogDirDrain,
   LogSegment,
   LogSwitch,
   LogVerification,

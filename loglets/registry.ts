@@ -298,6 +298,20 @@ function serversOf(spec: LogletSpec): PlaceRequest['servers'] {
   return servers === 'shared' || servers === 'disjoint' ? servers : serversOf(spec.inner)
 }
 
+/** The id of the whole loglet that a leaf belongs to. */
+export function segmentIdOf(leafId: string): string {
+  return leafId.split('.')[0] as string
+}
+
+/** The ids of a loglet's leaves, in the order of its placement. */
+export function leafIdsOf(id: string, specText: string, placement: Placement): readonly string[] {
+  const idsOf = (at: string, spec: LogletSpec): readonly string[] =>
+    isStriped(spec)
+      ? stripeIds(at, spec.stripes).flatMap(stripe => idsOf(stripe, spec.inner))
+      : [at]
+  return idsOf(id, withLeaves(parseSpec(specText), placement.length))
+}
+
 function stripeIds(id: string, stripes: number): readonly string[] {
   return Array.from({ length: stripes }, (_, i) => `${id}.${i}`)
 }

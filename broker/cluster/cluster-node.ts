@@ -2,13 +2,15 @@
 // membership view. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
 import type { SyncReport } from '../../loglets/file/appender.ts'
-import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
+import { type LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
+import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
@@ -64,7 +66,7 @@ export interface ClusterNodeOptions {
   readonly version: string
   readonly logger: BrokerLogger
   readonly onFatal: (error: Error) => void
-  readonly onSync?: (report: SyncReport) => void
+  readonly onSync?: (report: SyncReport, dir: LogDir) => void
   /** Called when a sequencer on this node has replicated an entry to a quorum, with the time it took, ms. */
   readonly onReplicated?: (ms: number) => void
 }
@@ -111,10 +113,11 @@ export class ClusterNode {
     incarnation: string,
     checkDirectory: () => void,
     certificate: Certificate | undefined,
+    dirs: ReplicaDirs,
   ) {
     this.checkDirectory = checkDirectory
     this.certificate = certificate
-    const { adminToken, config, disk, directory, version, onFatal, onSync } = options
+    const { adminToken, config, disk, directory, version, onFatal } = options
     const { store } = directory
     this.peers = peers
     const clock = nodeClock
@@ -122,16 +125,6 @@ export class ClusterNode {
     this.config = config
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
-    const root = 'loglets'
-    const files = new FileLogletProvider({
-      disk,
-      root,
-      clock,
-      boot: currentBootId(),
-      openFiles: openSegmentFiles(),
-      onFatal,
-      ...(onSync === undefined ? {} : { observe: onSync }),
-    })
     const onFull = (isFull: boolean): void => {
       if (isFull)
         this.logger.error(
@@ -145,7 +138,16 @@ export class ClusterNode {
         )
     }
     this.logServer = servesLog
-      ? new LogServer({ net, disk, clock, store, root, files, onFull })
+      ? new LogServer({
+          net,
+          disk,
+          clock,
+          store,
+          root: logletsRoot,
+          files: dirs.dataFiles,
+          dirs,
+          onFull,
+        })
       : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
     this.metaStore = options.metaStoreKind.open({
@@ -192,6 +194,7 @@ export class ClusterNode {
         broker: config.roles.has('broker'),
         ...(servesLog ? { store } : {}),
         ...(this.logServer?.isFull === true ? { full: true } : {}),
+        lostReplicas: dirs.lost(),
         ...(this.pendingImport === undefined ? {} : { brings: true }),
         ...(this.url === undefined ? {} : { url: this.url }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
@@ -241,6 +244,16 @@ export class ClusterNode {
     const incarnation = nodeRandom.hex(8)
     for (const dir of ['loglets', 'metastore']) await disk.mkdir(dir)
     await disk.syncDir('.')
+    const dirs = await ReplicaDirs.open(
+      new LogDirsProvider({
+        dirs: options.logDirs,
+        clock: nodeClock,
+        boot: currentBootId(),
+        openFiles: openSegmentFiles(),
+        onFatal: options.onFatal,
+        observe: (report, dir) => options.onSync?.(report, dir),
+      }),
+    )
     const { self, clusterId, clusterSecret, listen } = config
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
     const stored = await loadPeers(disk)
@@ -278,7 +291,7 @@ export class ClusterNode {
     const checkDirectory = (): void => {
       if (foreign !== undefined) throw foreign
     }
-    node = new ClusterNode(options, net, list, incarnation, checkDirectory, certificate)
+    node = new ClusterNode(options, net, list, incarnation, checkDirectory, certificate, dirs)
     return node
   }
 

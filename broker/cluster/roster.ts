@@ -27,6 +27,8 @@ export interface NodeDescription {
   readonly store?: string
   /** True while its log server accepts no entries, because its disk is full. */
   readonly full?: boolean
+  /** The ids of its replicas in log directories that are offline or lost. */
+  readonly lostReplicas?: readonly string[]
   /** True while it has a standalone log to import into the cluster. */
   readonly brings?: boolean
   /** False when it runs no broker. */
@@ -199,7 +201,7 @@ function stepsAhead(theirs: MessageValue | undefined, ours: number): number {
 /** Undefined if the message is invalid. */
 function parseDescription(message: Message): NodeDescription | undefined {
   const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
-  const { adminToken, madeToken, level, finalized } = message
+  const { adminToken, madeToken, level, finalized, lostReplicas } = message
   if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
   return {
     node,
@@ -207,6 +209,9 @@ function parseDescription(message: Message): NodeDescription | undefined {
     ...(typeof directory === 'string' ? { directory } : {}),
     ...(typeof store === 'string' ? { store } : {}),
     ...(full === true ? { full } : {}),
+    ...(Array.isArray(lostReplicas)
+      ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
+      : {}),
     ...(brings === true ? { brings } : {}),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),

@@ -2,13 +2,14 @@
 // monitor.
 //
 // Only a hint, like the member list that it is based on. An unreachable log server still has its replica; one that was
-// removed, or came back with a different disk, has lost it permanently.
+// removed, or came back with a different disk or without the replica's log directory, has lost it permanently.
 
 import type { Segment } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import { majority } from '../../loglets/majority.ts'
 import { decodePlacement, type LogServerId } from '../../loglets/native/placement.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
+import { leafIdsOf } from '../../loglets/registry.ts'
 import type { NodeDescription } from './roster.ts'
 
 export interface MembershipView {
@@ -48,15 +49,21 @@ export function leafReplicas(
 ): readonly LeafReplicas[] {
   const stores = new Map(members().map(({ node, store }) => [node, store]))
   const clusterNodes = nodes()
-  return placementsOf(segment).map(text => {
+  const lost = new Map(members().map(({ node, lostReplicas = [] }) => [node, lostReplicas]))
+  const placements = placementsOf(segment)
+  const hasLosses = [...lost.values()].some(ids => ids.length > 0)
+  const leafIds = hasLosses ? leafIdsOf(segment.id, segment.spec, placements) : []
+  return placements.map((text, leaf) => {
     const { sequencer, servers } = decodePlacement(text)
+    const hasReplica = ({ node, store }: LogServerId): boolean =>
+      stores.get(node) === store && lost.get(node)?.includes(leafIds[leaf] ?? '') !== true
     return {
       sequencer,
       servers,
-      up: servers.filter(({ node, store }) => stores.get(node) === store),
+      up: servers.filter(hasReplica),
       gone: servers.filter(
-        ({ node, store }) =>
-          !clusterNodes.has(node) || (stores.has(node) && stores.get(node) !== store),
+        server =>
+          !clusterNodes.has(server.node) || (stores.has(server.node) && !hasReplica(server)),
       ),
     }
   })

@@ -12,6 +12,7 @@ import type { BrokerLogger } from '../host/logger.ts'
 import { packageCommit, packageVersion } from '../host/package-version.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { clusterConfigOf } from './cluster-settings.ts'
+import { serveCordon } from './cordon.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from './metastore-kind.ts'
 import { openLogDirs } from './open-log-dirs.ts'
 
@@ -70,6 +71,7 @@ export async function startLogServer({
       logger,
       onFatal,
     })
+    serveCordon(node.net, logDirs)
     const url = config.peers.get(nodeId) ?? ''
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')

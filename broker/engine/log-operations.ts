@@ -13,7 +13,7 @@ import type { JobReporter } from '../host/background-jobs.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { notOwner } from './not-owner.ts'
-import { type MovedSegment, SegmentMoves } from './segment-moves.ts'
+import { type MovedSegment, type MoveOptions, SegmentMoves } from './segment-moves.ts'
 import { asUnavailable } from './unavailable.ts'
 
 export interface SegmentDescription {
@@ -102,8 +102,8 @@ export class LogOperations {
   }
 
   /** Moves a sealed segment into a loglet of `spec`; see {@link SegmentMoves}. */
-  moveSegment(index: number, spec: string): Promise<MovedSegment> {
-    return this.segmentMoves.move(index, spec).catch((error: unknown) => {
+  moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
+    return this.segmentMoves.move(index, spec, options).catch((error: unknown) => {
       throw operatorError(error)
     })
   }

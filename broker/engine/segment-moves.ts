@@ -17,6 +17,11 @@ export interface MovedSegment {
   readonly to: string
 }
 
+export interface MoveOptions {
+  /** Copies the segment even if it already has this spec, which gives it a new placement. */
+  readonly force?: boolean
+}
+
 export class SegmentMoves {
   private readonly log: VirtualLog
   private readonly checkSpec: (spec: string) => Promise<void>
@@ -29,7 +34,11 @@ export class SegmentMoves {
   }
 
   /** @throws INVALID_SPEC, INVALID_REQUEST, RECONFIGURE_CONFLICT, LOG_LOST */
-  async move(index: number, spec: string): Promise<MovedSegment> {
+  async move(
+    index: number,
+    spec: string,
+    { force = false }: MoveOptions = {},
+  ): Promise<MovedSegment> {
     const inProgress = this.running.get(index)
     if (inProgress?.spec === spec) return inProgress.done
     if (inProgress !== undefined)
@@ -38,19 +47,19 @@ export class SegmentMoves {
         `segment ${index} is being moved to ${inProgress.spec}`,
         { index },
       )
-    const done = this.start(index, spec).finally(() => this.running.delete(index))
+    const done = this.start(index, spec, force).finally(() => this.running.delete(index))
     this.running.set(index, { spec, done })
     return done
   }
 
-  private async start(index: number, spec: string): Promise<MovedSegment> {
+  private async start(index: number, spec: string, force: boolean): Promise<MovedSegment> {
     const { log } = this
     try {
       await this.checkSpec(spec)
       if (log.isVolatile(spec))
         throw new LogletSpecError(`${spec} is volatile: sealed segments cannot be moved there`)
       const { spec: from } = this.sealed(index)
-      if (from === spec) return { index, moved: false, from, to: spec }
+      if (from === spec && !force) return { index, moved: false, from, to: spec }
       const { installed } = await log.modify(index, spec)
       if (installed) return { index, moved: true, from, to: spec }
       throw new LogloomError(

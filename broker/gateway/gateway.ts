@@ -66,6 +66,7 @@ export interface GatewayOptions {
   readonly openKafka?: (context: GatewayContext) => Promise<ProtocolAdapter>
   /** Other brokers of the same log; see {@link GatewayContext}. */
   readonly brokers?: () => readonly BrokerAddress[]
+  readonly cordon?: GatewayContext['cordon']
   readonly nodes?: () => readonly NodeStatus[]
   readonly cluster?: ClusterChanges
 }
@@ -139,6 +140,7 @@ export class Gateway {
       snapshots: new SnapshotImageCache(() => performance.now()),
       load: this.load,
       brokers: options.brokers ?? (() => []),
+      cordon: options.cordon,
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
       startedAt: performance.now(),

@@ -5,6 +5,7 @@
 
 import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { isNoSpace } from '../../loglets/file/segment-create.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
@@ -83,11 +84,6 @@ export class LogDirManager {
     return this.serialize(() => this.apply(settings))
   }
 
-  /** Whether an operator has declared the directory lost. */
-  isLost(id: string): boolean {
-    return this.records.some(record => record.id === id && record.lost === true)
-  }
-
   /**
    * Keeps new loglets out of the directory with this path or id, durably, until it is removed from `logDirs`.
    * @throws INVALID_REQUEST
@@ -142,20 +138,29 @@ export class LogDirManager {
     await this.checkOpenDirs(plan)
     if (plan.fresh.length > 0) await this.options.beforeAdd()
 
-    const found = [...plan.found]
-    for (const record of found) await this.attach(record)
+    const found: LogDirRecord[] = []
+    const missing = [...plan.missing]
+    for (const record of plan.found)
+      try {
+        found.push(await this.attach(record))
+      } catch (error) {
+        // A failing disk is often remounted read-only.
+        if (!isReplicated || (error as LogloomError).code !== 'DATA_DIR_UNWRITABLE') throw error
+        missing.push({ record, error: error as LogloomError })
+      }
     for (const path of plan.fresh) found.push(await this.attach({ id: nodeRandom.hex(8), path }))
-    const kept = [...found, ...plan.missing.map(({ record }) => record)]
+    const kept = [...found, ...missing.map(({ record }) => record)]
     // Removing a directory from the list ends its cordon. Draining the only one is not possible.
     const data = records.filter(({ id }) => id === dataDirId && isDataListed && found.length > 0)
     this.save([...data, ...kept, ...plan.lost])
+    this.dirs.lostIds = new Set(plan.lost.map(({ id }) => id))
 
     for (const dir of this.dirs.all)
       if (dir.id === dataDirId) dir.isCordoned = !isDataListed || data.length > 0
       else if (!kept.some(({ id }) => id === dir.id)) this.detach(dir)
     for (const record of found)
       if (this.dirs.get(record.id)?.isOpen !== true) this.dirs.add(dirAt(record))
-    for (const { record, error } of plan.missing) {
+    for (const { record, error } of missing) {
       if (this.dirs.get(record.id)?.isOpen === true) continue
       this.dirs.add(dirAt(record, `${error.hint}: ${error.message}`))
       logger.error({ code: error.code, hint: error.hint }, error.message)
@@ -164,13 +169,14 @@ export class LogDirManager {
   }
 
   /** An open directory keeps its path, and can be removed only once it is empty. @throws INVALID_CONFIG */
-  private async checkOpenDirs({ found, missing }: LogDirPlan): Promise<void> {
+  private async checkOpenDirs({ found, missing, lost }: LogDirPlan): Promise<void> {
     for (const dir of this.dirs.all) {
       if (dir.id === dataDirId || !dir.isOpen) continue
       const path = found.find(({ id }) => id === dir.id)?.path
       if (path !== undefined && realPathOf(path) !== realPathOf(dir.path))
         throw invalidConfig(`${dir.path} is in use, and now at ${path}`, 'logDirs', 'restart')
       if (path !== undefined) continue
+      if (this.options.isReplicated && lost.some(({ id }) => id === dir.id)) continue
       if (dir.state === 'offline') {
         if (this.options.isReplicated || missing.some(({ record }) => record.id === dir.id))
           continue
@@ -181,7 +187,10 @@ export class LogDirManager {
         throw invalidConfig(
           `the log directory ${dir.path} cannot be removed: it holds the loglet ${loglet}`,
           'logDirs',
-          `drain it first: logloom log move --from-dir ${dir.path}`,
+          `drain it first with \`logloom log move --from-dir ${dir.path}\`` +
+            (this.options.isReplicated
+              ? `; to discard what is left, add ${dir.id} to lostLogDirs`
+              : ''),
         )
     }
   }
@@ -195,7 +204,11 @@ export class LogDirManager {
       onFatal(new LogloomError('DATA_DIR_LOCKED', `${path} was taken over by another process`))
     let release: (() => void) | undefined
     try {
-      release = await lockDirectory(makeDirectory(path), onLost)
+      release = await lockDirectory(makeDirectory(path), onLost).catch(async (error: unknown) => {
+        if (!isNoSpace(error)) throw error
+        await dirAt(record).releaseReserve()
+        return lockDirectory(path, onLost)
+      })
       const identity = readIdentity(path)
       if (identity !== undefined && identity.id !== id)
         throw new LogloomError('DATA_DIR_LOCKED', `${path} was initialized by another process`)

@@ -34,6 +34,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['dropRestore', fields('restore')],
   ['switchLog', fields('spec', 'expectedIndex')],
   ['sealLog', fields()],
+  ['drainLogDir', fields('dir', 'node')],
   ['moveSegment', fields('index', 'spec')],
   ['trimLog', fields('lsn', 'force')],
   ['closeConnection', fields('connection')],

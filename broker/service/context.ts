@@ -1,5 +1,6 @@
 // The dependencies that all request handlers share.
 
+import type { Segment } from '../../loglets/chain.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
@@ -49,6 +50,19 @@ export interface DegradedSegment {
 }
 
 /** Adds and removes nodes, and reports lost replicas. */
+/** A log directory that gets no new loglets. */
+export interface CordonedLogDir {
+  readonly id: string
+  readonly path: string
+  /** Whether the directory holds a part of the segment. */
+  readonly holds: (segment: Pick<Segment, 'id' | 'spec' | 'placement'>) => boolean
+  /** How many bytes a new loglet can take in the other directories; absent if that is unknown. */
+  readonly capacity?: (spec: string) => number
+}
+
+/** Cordons the log directory with this path or id, by default on this node. @throws INVALID_REQUEST */
+export type Cordon = (dir: string, node: string | undefined) => Promise<CordonedLogDir>
+
 export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
   removeNode(node: string): Promise<void>
@@ -65,6 +79,7 @@ export interface OpenConnection {
 }
 
 export interface GatewayContext {
+  readonly cordon: Cordon | undefined
   readonly broker: Broker
   readonly settings: Settings
   readonly version: string

@@ -7,6 +7,7 @@ import type { AclOperation } from '../security/grant.ts'
 import type { Call, Caller, MemberCaller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { closeConnection, describeBroker, listConnections } from './describe-broker.ts'
+import { drainLogDir } from './drain-log-dir.ts'
 import { fetch } from './fetch.ts'
 import { describeGroup, listGroups, resetOffsets } from './group-admin.ts'
 import {
@@ -175,6 +176,7 @@ export const operations: Operations = {
   checkSwitch: clusterAdmin('alter', checkSwitch),
   describeLoad: clusterAdmin('describe', describeLoad),
   sealLog: clusterAdmin('alter', sealLog),
+  drainLogDir: clusterAdmin('alter', drainLogDir),
   moveSegment: clusterAdmin('alter', moveSegment),
   trimLog: clusterAdmin('alter', trimLog),
   verifyLog: clusterAdmin('alter', verifyLog),

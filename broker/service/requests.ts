@@ -265,6 +265,7 @@ export interface Requests {
   readonly describeLoad: { readonly since?: number | undefined }
   readonly sealLog: NoParams
   readonly moveSegment: { readonly index: number; readonly spec: string }
+  readonly drainLogDir: { readonly dir: string; readonly node: string | undefined }
   readonly trimLog: { readonly lsn: number; readonly force?: boolean | undefined }
   readonly verifyLog: NoParams
   readonly describeCluster: NoParams

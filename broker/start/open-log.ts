@@ -20,6 +20,7 @@ import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { checkBackendOnAllBrokers, serveBackendChecks } from '../cluster/backend-check.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
+import { cordonOnNode } from '../cluster/cordon.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
@@ -30,6 +31,7 @@ import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
 import { checkTierTarget } from '../maintenance/tiering/tier-target.ts'
+import type { Cordon } from '../service/context.ts'
 import { monitorLogDirs } from './log-dir-monitor.ts'
 import { type LogObserver, reportEvent } from './log-observer.ts'
 import { ownershipOf } from './remote-ownership.ts'
@@ -53,6 +55,8 @@ export interface OpenLog {
   readonly log: VirtualLog
   /** Checks that a loglet spec is usable; see the same option of `BrokerOptions`. */
   readonly probe: (spec: string) => Promise<void>
+  /** Absent for a broker that keeps nothing on disk. */
+  readonly cordon?: Cordon
   /** Keeps a standalone log on the right log directories until the signal is aborted. Never rejects. */
   readonly monitor?: (signal: AbortSignal) => Promise<void>
 }
@@ -103,7 +107,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       registry,
       ...commonOptions(options),
       isAlone: true,
-      isDeclaredLost: segment => dirIdsOf(segment).some(id => logDirs?.isLost(id)),
+      isDeclaredLost: segment => dirIdsOf(segment).some(id => file?.dirs.lostIds.has(id)),
       onEvent: event => reportEvent(event, observer, logger),
     },
     logger,
@@ -114,9 +118,26 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
     log.requireOwnership(spec)
     await registry.prove(spec)
   }
-  if (file === undefined) return { log, probe }
-  const monitored = { log, registry, dirs: file.dirs, clock: nodeClock, logger }
-  return { log, probe, monitor: signal => monitorLogDirs(monitored, signal) }
+  if (logDirs === undefined) return { log, probe }
+  const { dirs } = logDirs
+  const cordon: Cordon = async (dir, node) => {
+    if (node !== undefined)
+      throw new LogloomError(
+        'INVALID_REQUEST',
+        'this is a standalone broker',
+        { node },
+        { hint: 'omit the node' },
+      )
+    const { id, path } = await logDirs.cordon(dir)
+    return {
+      id,
+      path,
+      holds: segment => dirIdsOf(segment).includes(id),
+      capacity: spec => dirs.capacity(registry.leaves(spec)),
+    }
+  }
+  const monitored = { log, registry, dirs, clock: nodeClock, logger }
+  return { log, probe, cordon, monitor: signal => monitorLogDirs(monitored, signal) }
 }
 
 async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Promise<OpenLog> {
@@ -167,7 +188,14 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       spec,
     )
   }
-  return { log, probe }
+  const cordon: Cordon = (dir, node = cluster.self) =>
+    cordonOnNode(
+      cluster.net,
+      cluster.members().map(member => member.node),
+      node,
+      dir,
+    )
+  return { log, probe, cordon }
 }
 
 function commonOptions({

@@ -14,6 +14,7 @@ import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
+import { serveCordon } from '../cluster/cordon.ts'
 import { findStandaloneLog } from '../cluster/import-log.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from '../cluster/metastore-kind.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
@@ -172,6 +173,7 @@ async function start(
       onReplicated: ms => observer.replicated('native', ms),
     }))
   if (cluster !== undefined) cleanups.push(() => cluster.close())
+  if (cluster !== undefined && logDirs !== undefined) serveCordon(cluster.net, logDirs)
   const certificates = (): readonly Certificate[] =>
     [certificate, cluster?.certificate].filter(cert => cert !== undefined)
   const reloadCertificates = (): void => {
@@ -180,7 +182,7 @@ async function start(
   onCertificates(reloadCertificates)
   const nodeId = cluster?.self ?? directory?.nodeId ?? 'memory'
   const disk = directory === undefined ? ephemeralDisk() : nodeDisk(directory.path)
-  const { log, probe, monitor } = await openLog({
+  const { log, probe, cordon, monitor } = await openLog({
     settings,
     directory,
     logDirs,
@@ -268,6 +270,7 @@ async function start(
     logger,
     stats: gatewayStats,
     authenticator,
+    cordon,
     openKafka: async context => {
       const { KafkaAdapter } = await import('../kafka/adapter.ts')
       return new KafkaAdapter(context)

@@ -33,6 +33,7 @@ import {
 import type {
   ClusterNodeStatus,
   LogDescription,
+  LogDirDrain,
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
@@ -297,6 +298,19 @@ export class Admin {
    */
   moveSegment(index: number, spec: string, options: AdminOptions = {}): Promise<SegmentMove> {
     return this.#query('moveSegment', { index, spec }, { timeoutMs: longTimeoutMs, ...options })
+  }
+
+  /**
+   * Moves all segments out of the log directory with the absolute path or id `dir`, and keeps new ones out of it. In a
+   * cluster, `node` defaults to the connected broker. Safe to retry. The default timeout is 10 minutes.
+   * @throws INVALID_REQUEST for an unknown directory or the last usable one; LIMIT_EXCEEDED if a segment does not fit
+   */
+  drainLogDir(
+    dir: string,
+    { node, ...options }: AdminOptions & { readonly node?: string | undefined } = {},
+  ): Promise<LogDirDrain> {
+    const fields = { dir, ...(node === undefined ? {} : { node }) }
+    return this.#query('drainLogDir', fields, { timeoutMs: longTimeoutMs, ...options })
   }
 
   /**

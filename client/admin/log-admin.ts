@@ -15,7 +15,7 @@ export interface LogSegment {
   readonly tiered?: true
   /** Approximate size of its untrimmed entries. Older brokers omit it. */
   readonly bytes?: number
-  /** For loglets that are placed on nodes, each leaf's placement: `sequencer@incarnation;server@store,…`. */
+  /** Each leaf's placement: `sequencer@incarnation;server@store,…` for `native`, a log directory's id for `file`. */
   readonly placement?: readonly string[]
   /** Why the segment was opened: `operator` for a switch. Older brokers omit it. */
   readonly reason?: string
@@ -91,6 +91,13 @@ export interface SegmentMove {
   /** The source and destination loglet specs. */
   readonly from: string
   readonly to: string
+}
+
+export interface LogDirDrain {
+  readonly directoryId: string
+  readonly path: string
+  /** The indexes of the segments that this call moved. */
+  readonly moved: readonly number[]
 }
 
 export interface LogVerification {

@@ -74,6 +74,11 @@ export class LogDir {
     return this.isFull || this.problem !== undefined
   }
 
+  /** The bytes that it can take until it is full. */
+  get capacity(): number {
+    return Math.max(0, (this.space?.free ?? Number.POSITIVE_INFINITY) - this.lowBytes)
+  }
+
   /** Accounts for an append, since a fast writer can fill a disk between two checks. */
   consume(bytes: number): void {
     if (this.space === undefined) return

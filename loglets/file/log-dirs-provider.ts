@@ -36,7 +36,7 @@ export class LogDirsProvider implements LogletProvider {
   }
 
   validate(params: LogletParams): void {
-    this.filesOf(this.dirs.get(dataDirId) as LogDir).validate(params)
+    this.filesOf(this.dirs.data).validate(params)
   }
 
   width(): number {
@@ -47,17 +47,14 @@ export class LogDirsProvider implements LogletProvider {
   place(_: LogletParams, { leaf }: Pick<PlaceRequest, 'leaf'>): string {
     const targets = this.dirs.targets()
     const dir = targets[leaf % targets.length]
-    if (dir === undefined)
-      throw new LogletUnavailableError(
-        'all log directories are offline or cordoned: add one to logDirs',
-      )
+    if (dir === undefined) throw noTargetError()
     return targets.length === 1 && dir.id === dataDirId ? '' : dir.id
   }
 
   async create(id: string, params: LogletParams): Promise<FileLoglet> {
     // Nothing may be written to the mount point of a disk that was unmounted since the last check.
     if (params.placement) await this.dirs.get(params.placement)?.refresh()
-    const dir = this.dirOf(id, params)
+    const dir = this.dirOf(id, params.placement)
     try {
       return await this.filesOf(dir).create(id, params)
     } catch (error) {
@@ -67,12 +64,12 @@ export class LogDirsProvider implements LogletProvider {
   }
 
   async open(id: string, params: LogletParams): Promise<FileLoglet> {
-    return this.filesOf(this.dirOf(id, params)).open(id, params)
+    return this.filesOf(this.dirOf(id, params.placement)).open(id, params)
   }
 
   async remove(id: string, params: LogletParams): Promise<void> {
     if (this.dirs.get(params.placement || dataDirId) !== undefined)
-      await this.filesOf(this.dirOf(id, params)).remove(id)
+      await this.filesOf(this.dirOf(id, params.placement)).remove(id)
   }
 
   /**
@@ -80,7 +77,7 @@ export class LogDirsProvider implements LogletProvider {
    * @throws {LogletLostError} if the directory is gone for good
    * @throws {LogletUnavailableError} if it is offline
    */
-  dirOf(id: string, { placement }: LogletParams): LogDir {
+  dirOf(id: string, placement: string | undefined): LogDir {
     const dir = this.dirs.get(placement || dataDirId)
     if (dir === undefined)
       throw new LogletLostError(
@@ -102,4 +99,10 @@ export class LogDirsProvider implements LogletProvider {
       observe: report => observe?.(report, dir),
     })
   }
+}
+
+export function noTargetError(): LogletUnavailableError {
+  return new LogletUnavailableError(
+    'all log directories are offline or cordoned: add one to logDirs',
+  )
 }

@@ -8,9 +8,13 @@ import type { SpaceGuard } from './file-loglet.ts'
 import { dataDirId, type LogDir } from './log-dir.ts'
 
 export class LogDirs {
+  readonly data: LogDir
+  /** The directories that an operator has declared lost. */
+  lostIds: ReadonlySet<string> = new Set()
   private dirs: readonly LogDir[]
 
   constructor(dataDir: LogDir) {
+    this.data = dataDir
     this.dirs = [dataDir]
   }
 
@@ -46,6 +50,14 @@ export class LogDirs {
       : byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
   }
 
+  /** How many bytes a new loglet with this many leaves can take before one of its directories is full. */
+  capacity(leaves: number): number {
+    const usable = this.usable().slice(0, leaves)
+    const leavesOn = (i: number): number => Math.ceil((leaves - i) / usable.length)
+    const limits = usable.map((dir, i) => Math.floor((dir.capacity / leavesOn(i)) * leaves))
+    return limits.length === 0 ? 0 : Math.min(...limits)
+  }
+
   /** Updates the state of each directory. A single data directory has no reserve: its log has nowhere else to go. */
   async refresh(): Promise<void> {
     await Promise.all(this.dirs.map(dir => dir.refresh()))
@@ -53,7 +65,7 @@ export class LogDirs {
     for (const dir of this.dirs)
       if (dir.state === 'online') await dir.fillReserve()
       // A reconfiguration writes to the metastore, which is in the data directory.
-      else if (dir.state === 'full' && dir.id === dataDirId) await dir.releaseReserve()
+      else if (dir.state === 'full' && dir === this.data) await dir.releaseReserve()
   }
 
   /** Refuses appends to `dir` in a way that causes a reconfiguration, but only if another directory can take them. */

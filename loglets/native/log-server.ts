@@ -1,7 +1,7 @@
 // A node's log server: stores replicas and serves the verbs of messages.ts, inside a broker process or standalone.
 //
-//   <root>/<id>/replica.json   {"format":1,"placement","options","cut"?} or {"format":1,"removed":true}
-//                              next to the replica's segment files
+//   <root>/<id>/replica.json   {"format":1,"placement","options","dir"?,"cut"?} or {"format":1,"removed":true}
+//                              next to the replica's segment files, unless they are in the log directory "dir"
 //
 // A replica is created once, by an explicit request. After that a missing replica is reported as unknown, which does
 // not count toward any quorum. A removed replica leaves a tombstone, so that a delayed create cannot bring it back
@@ -10,9 +10,10 @@
 import { setMaxListeners } from 'node:events'
 import type { Slice } from '../contract.ts'
 import { LogletExistsError, LogletLostError, type LogletParams, position } from '../contract.ts'
+import type { FileLoglet } from '../file/file-loglet.ts'
 import type { FileLogletProvider } from '../file/file-provider.ts'
 import { syncIntervalOf } from '../file/sync-interval.ts'
-import { makeDir, readFile, replaceFile } from '../metastore/atomic-file.ts'
+import { makeDir } from '../metastore/atomic-file.ts'
 import type { Message, Net } from '../ports/net.ts'
 import type { Clock, Disk } from '../ports/ports.ts'
 import {
@@ -30,6 +31,13 @@ import {
 } from './messages.ts'
 import { decodePlacement } from './placement.ts'
 import { Replica } from './replica.ts'
+import type { ReplicaDirs } from './replica-dirs.ts'
+import {
+  metadataFileName,
+  type ReplicaMetadata,
+  readMetadata,
+  writeMetadata,
+} from './replica-metadata.ts'
 
 export interface LogServerOptions {
   readonly net: Net
@@ -39,25 +47,14 @@ export interface LogServerOptions {
   readonly store: string
   /** Directory of the replicas; the same as the root of `files`. */
   readonly root: string
-  /** Creates and opens the segment files. */
+  /** Creates and opens the segment files in `root`. */
   readonly files: FileLogletProvider
+  /** Without it, all segment files are in `root`. */
+  readonly dirs?: ReplicaDirs
   /** Called when the disk becomes full, and when it has space again. */
   readonly onFull?: (isFull: boolean) => void
 }
 
-interface ReplicaMetadata {
-  readonly placement?: string
-  readonly options?: Readonly<Record<string, string>>
-  readonly removed?: boolean
-  /**
-   * A power failure may have destroyed acked entries of this replica. Recorded before the replica is opened, since
-   * recovery removes the evidence.
-   */
-  readonly cut?: boolean
-}
-
-const format = 1
-const metadataFileName = 'replica.json'
 const waitMsMax = 5000
 const idPattern = /^[a-z0-9][a-z0-9.-]{0,39}$/
 
@@ -124,26 +121,26 @@ export class LogServer {
   }
 
   private async createReplica(id: string, request: Message): Promise<void> {
-    const { files, disk, root } = this.options
+    const { dirs, disk, root } = this.options
     const placement = stringField(request, 'placement')
     decodePlacement(placement)
     const options = request.options as Readonly<Record<string, string>>
     const params: LogletParams = { kind: 'file', options }
-    let loglet: Awaited<ReturnType<FileLogletProvider['create']>>
-    try {
-      loglet = await files.create(id, params)
-    } catch (error) {
-      if (!(error instanceof LogletExistsError)) throw error
-      // The replica was only half created and never reported, so it is empty.
-      await files.remove(id)
-      loglet = await files.create(id, params)
+    const create = async (files: FileLogletProvider): Promise<FileLoglet> => {
+      try {
+        return await files.create(id, params)
+      } catch (error) {
+        if (!(error instanceof LogletExistsError)) throw error
+        // The replica was only half created and never reported, so it is empty.
+        await files.remove(id)
+        return files.create(id, params)
+      }
     }
-    await replaceFile(
-      disk,
-      `${root}/${id}`,
-      metadataFileName,
-      encodeMetadata({ placement, options }),
-    )
+    const { loglet, ...location } = (await dirs?.create(id, create)) ?? {
+      loglet: await create(this.options.files),
+    }
+    if ('dir' in location) await makeDir(disk, `${root}/${id}`)
+    await this.writeMetadata(id, { placement, options, ...location })
     const { incarnation } = decodePlacement(placement).sequencer
     this.replicas.set(
       id,
@@ -232,7 +229,7 @@ export class LogServer {
   private remove(request: Message): Promise<Message> {
     const id = this.validatedId(request)
     return this.serialize(id, async () => {
-      const { disk, root, files } = this.options
+      const { disk, root, files, dirs } = this.options
       const metadata = await this.readMetadata(id)
       if (metadata?.removed === true) return {}
       const open = this.replicas.get(id)
@@ -240,8 +237,9 @@ export class LogServer {
       await open?.then(replica => replica.close()).catch(() => {})
       // Write the tombstone first: after a crash in between, the files that remain are never opened again.
       await makeDir(disk, `${root}/${id}`)
-      await replaceFile(disk, `${root}/${id}`, metadataFileName, encodeMetadata({ removed: true }))
+      await this.writeMetadata(id, { removed: true })
       await files.clear(id, metadataFileName)
+      await dirs?.remove(id)
       return {}
     })
   }
@@ -271,18 +269,12 @@ export class LogServer {
     const metadata = await this.readMetadata(id)
     if (metadata?.placement === undefined)
       throw new NativeError(nativeErrors.unknownLoglet, `there is no loglet ${id} here`)
-    const { disk, files, root } = this.options
     const params: LogletParams = { kind: 'file', options: metadata.options ?? {} }
     const { incarnation } = decodePlacement(metadata.placement).sequencer
     try {
+      const files = this.filesOf(id, metadata)
       const cut = metadata.cut === true || (await files.lacksTail(id, params))
-      if (cut && metadata.cut !== true)
-        await replaceFile(
-          disk,
-          `${root}/${id}`,
-          metadataFileName,
-          encodeMetadata({ ...metadata, cut }),
-        )
+      if (cut && metadata.cut !== true) await this.writeMetadata(id, { ...metadata, cut })
       const loglet = await files.openCopy(id, params)
       return await Replica.open(loglet, incarnation, { acksEarly: acksEarly(params), cut })
     } catch (error) {
@@ -306,21 +298,20 @@ export class LogServer {
     return id
   }
 
-  private async readMetadata(id: string): Promise<ReplicaMetadata | undefined> {
-    const { disk, root } = this.options
-    const bytes = await readFile(disk, `${root}/${id}/${metadataFileName}`)
-    if (bytes === undefined) return undefined
-    const { format: found, ...metadata } = JSON.parse(
-      new TextDecoder().decode(bytes),
-    ) as ReplicaMetadata & {
-      format: number
-    }
-    if (found !== format)
-      throw new NativeError(
-        nativeErrors.unknownLoglet,
-        `${root}/${id}/${metadataFileName} has format ${found}, this version reads ${format}`,
-      )
-    return metadata
+  private readMetadata(id: string): Promise<ReplicaMetadata | undefined> {
+    return readMetadata(this.options.disk, `${this.options.root}/${id}`)
+  }
+
+  private writeMetadata(id: string, metadata: ReplicaMetadata): Promise<void> {
+    return writeMetadata(this.options.disk, `${this.options.root}/${id}`, metadata)
+  }
+
+  /** @throws {LogletLostError}, {LogletUnavailableError} if its log directory is lost or offline */
+  private filesOf(id: string, { dir }: ReplicaMetadata): FileLogletProvider {
+    const { dirs, files } = this.options
+    if (dir === undefined) return files
+    if (dirs === undefined) throw new LogletLostError(`there is no log directory ${dir}`, 'unknown')
+    return dirs.filesOf(id, dir)
   }
 
   private serialize<T>(id: string, work: () => Promise<T>): Promise<T> {
@@ -338,7 +329,3 @@ export class LogServer {
 }
 
 const acksEarly = (params: LogletParams): boolean => syncIntervalOf(params) !== undefined
-
-function encodeMetadata(metadata: ReplicaMetadata): readonly Uint8Array[] {
-  return [new TextEncoder().encode(JSON.stringify({ format, ...metadata }))]
-}

@@ -13,6 +13,7 @@ import {
   type LogItem,
   LogletRefusedError,
   LogletSealedError,
+  LogletUnavailableError,
   position,
   type Slice,
   type SliceResult,
@@ -126,7 +127,10 @@ export class Replica {
     } catch (error) {
       if (error instanceof LogletSealedError) return 'sealed'
       if (error instanceof LogletRefusedError) return 'full'
-      throw error
+      if (!(error instanceof LogletUnavailableError)) throw error
+      // Another log directory can take the entries. Sealing makes the log continue in a new loglet, which goes there.
+      await this.seal()
+      return 'sealed'
     }
     return this.local.tail >= end ? 'stored' : 'full'
   }

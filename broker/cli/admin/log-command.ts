@@ -25,6 +25,7 @@ interface TrimOptions {
 
 interface VerifyOptions {
   readonly data?: string
+  readonly logDirs?: string
 }
 
 export function addLogCommand(program: Command): void {
@@ -75,6 +76,7 @@ export function addLogCommand(program: Command): void {
     .command('verify')
     .description('read the whole log and report corrupt ranges')
     .option('--data <dir>', "verify a stopped broker's data directory offline")
+    .option('--log-dirs <list>', 'with --data: its log directories, if they are at other paths now')
     .addHelpText('after', examples('logloom log verify', 'logloom log verify --data ./.logloom'))
     .action((o: VerifyOptions, command: Command) => verify({ ...o, ...globalsOf(command) }))
 }
@@ -136,11 +138,16 @@ function trim(lsn: number, o: TrimOptions & GlobalOptions): Promise<void> {
 /** Long enough to read the whole log. */
 const verifyTimeoutMs = 24 * 3600 * 1000
 
-async function verifyDirectory(data: string, o: GlobalOptions): Promise<VerifyResult> {
+async function verifyDirectory(
+  data: string,
+  o: VerifyOptions & GlobalOptions,
+): Promise<VerifyResult> {
   const { verifyOffline } = await import('./verify-offline.ts')
   const line = progressLine(o)
-  return verifyOffline(data, (done, all) =>
-    line.show('verifying', { done, total: all, unit: 'entries' }),
+  return verifyOffline(
+    data,
+    (done, all) => line.show('verifying', { done, total: all, unit: 'entries' }),
+    o.logDirs?.split(','),
   ).finally(() => line.end())
 }
 

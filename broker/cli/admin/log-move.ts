@@ -1,15 +1,24 @@
-// `logloom log move`: copies sealed segments to another loglet, one at a time, and serves them from there.
+// `logloom log move`: copies sealed segments to another loglet, one at a time, and serves them from there. With
+// `--from-dir`, the broker does that for all segments of a log directory.
 
+import { resolve } from 'node:path'
 import type { Command } from 'commander'
 import type { Admin, LogDescription, LogSegment, SegmentMove } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
-import { writeJson, writeText } from '../base/output.ts'
+import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { withProgress } from '../base/progress.ts'
 
 type SegmentSelector = number | 'all'
+
+interface DrainOptions {
+  readonly fromDir?: string
+  readonly node?: string
+}
+
+const logDirIdPattern = /^[0-9a-f]{16}$/
 
 /** Copying a large segment can take hours. The broker continues even if this command exits. */
 const moveTimeoutMs = 24 * 3600 * 1000
@@ -18,17 +27,58 @@ export function addMoveCommand(log: Command): void {
   const index = integer(0)
   log
     .command('move')
-    .description('move sealed segments to another loglet, with no downtime')
-    .argument('<segment>', 'segment index, or all', text => (text === 'all' ? text : index(text)))
-    .argument('<spec>', 'destination, as for `logloom log switch`')
+    .description(
+      'move sealed segments to another loglet, or drain a log directory, with no downtime',
+    )
+    .argument('[segment]', 'segment index, or all', text => (text === 'all' ? text : index(text)))
+    .argument('[spec]', 'destination, as for `logloom log switch`')
+    .option('--from-dir <path>', 'instead, move everything out of this log directory (path or id)')
+    .option('--node <id>', 'the node of that directory; by default the one at --url')
     .addHelpText(
       'after',
-      examples('logloom log move 0 striped:2:file', 'logloom log move all striped:2:file'),
+      examples(
+        'logloom log move 0 striped:2:file',
+        'logloom log move all striped:2:file',
+        'logloom log move --from-dir /mnt/b',
+      ),
     )
-    .action((segment: SegmentSelector, spec: string, _, command: Command) => {
-      const o = globalsOf(command)
-      return withBroker(o.url, client => move(client.admin(), segment, spec, o))
-    })
+    .action(
+      (
+        segment: SegmentSelector | undefined,
+        spec: string | undefined,
+        { fromDir, node }: DrainOptions,
+        command: Command,
+      ) => {
+        const o = globalsOf(command)
+        if (fromDir !== undefined) {
+          if (segment !== undefined) command.error('error: --from-dir takes no segment or spec')
+          return withBroker(o.url, client => drain(client.admin(), fromDir, node, o))
+        }
+        if (node !== undefined) command.error('error: --node needs --from-dir')
+        if (segment === undefined || spec === undefined)
+          command.error(
+            `error: missing required argument '${segment === undefined ? 'segment' : 'spec'}'`,
+          )
+        return withBroker(o.url, client => move(client.admin(), segment, spec, o))
+      },
+    )
+}
+
+async function drain(
+  admin: Admin,
+  dir: string,
+  node: string | undefined,
+  o: GlobalOptions,
+): Promise<void> {
+  const name = logDirIdPattern.test(dir) ? dir : resolve(dir)
+  const request = admin.drainLogDir(name, { node, timeoutMs: moveTimeoutMs })
+  const result = await withProgress(`draining ${name}`, o, request)
+  const moved = pluralize(result.moved.length, 'segment')
+  await writeResult(
+    o.format,
+    result,
+    `drained ${result.path}: moved ${moved}; remove it from logDirs\n`,
+  )
 }
 
 async function move(

@@ -9,7 +9,8 @@ import { join } from 'node:path'
 import { decodeChain } from '../../../loglets/chain.ts'
 import { lsn } from '../../../loglets/contract.ts'
 import { backendOf } from '../../../loglets/durability.ts'
-import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
+import { dirIdsOf } from '../../../loglets/file/log-dirs.ts'
+import { LogDirsProvider } from '../../../loglets/file/log-dirs-provider.ts'
 import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
@@ -19,19 +20,22 @@ import { LogletRegistry } from '../../../loglets/registry.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
-import { openDataDirectory } from '../../host/data-directory.ts'
+import { type DataDirectory, openDataDirectory } from '../../host/data-directory.ts'
+import { inspectLogDirs } from '../../host/log-dir-inspection.ts'
 import { currentBootId } from '../../host/process-liveness.ts'
 
 const readBytes = 4 << 20
 const memoryBytesMax = 1 << 20
 
 /**
- * Verifies a data directory. `onProgress` receives the number of positions read and the total.
+ * Verifies a data directory. `onProgress` receives the number of positions read and the total. `logDirs`
+ * defaults to the paths that the broker used last.
  * @throws INVALID_REQUEST if it contains no log, DATA_DIR_LOCKED, DATA_DIR_NEWER
  */
 export async function verifyOffline(
   data: string,
   onProgress: (done: number, total: number) => void = () => {},
+  logDirs?: readonly string[],
 ): Promise<VerifyResult> {
   if (!existsSync(join(data, 'VERSION')) || !existsSync(join(data, 'metastore'))) {
     const hint = 'use the directory that was passed to `logloom start --data`'
@@ -47,7 +51,7 @@ export async function verifyOffline(
         {},
         { hint: 'start the nodes and run `logloom log verify --url …` against one of them' },
       )
-    const log = await openLog(directory.path)
+    const log = await openLog(directory, logDirs)
     try {
       return await readAll(log, onProgress)
     } finally {
@@ -58,12 +62,17 @@ export async function verifyOffline(
   }
 }
 
-async function openLog(path: string): Promise<VirtualLog> {
+async function openLog(
+  directory: DataDirectory,
+  logDirs: readonly string[] | undefined,
+): Promise<VirtualLog> {
+  const { path } = directory
   const disk = overlayDisk(nodeDisk(path))
   const metaStore = new FileMetaStore({ disk, dir: 'metastore' })
   const { value } = await metaStore.read()
   if (value === undefined) throw new LogloomError('INVALID_REQUEST', `${path} contains no log`)
-  const remote = decodeChain(value).segments.find(({ spec }) => backendOf(spec) !== undefined)
+  const { segments } = decodeChain(value)
+  const remote = segments.find(({ spec }) => backendOf(spec) !== undefined)
   if (remote !== undefined)
     throw new LogloomError(
       'INVALID_REQUEST',
@@ -75,7 +84,8 @@ async function openLog(path: string): Promise<VirtualLog> {
     throw error
   }
   const boot = currentBootId()
-  const file = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock, boot, onFatal })
+  const dirs = inspectLogDirs(directory, logDirs, new Set(segments.flatMap(dirIdsOf)))
+  const file = new LogDirsProvider({ dirs, clock: nodeClock, boot, onFatal })
   return VirtualLog.open({
     metaStore,
     registry: new LogletRegistry([file, new MemoryLogletProvider({ bytesMax: memoryBytesMax })]),

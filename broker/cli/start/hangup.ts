@@ -1,5 +1,5 @@
-// SIGHUP makes a broker reload its certificates (docs/security.md). By default it would kill the process, so this
-// handler is installed first and remembers a signal that arrives during startup. It replaces the handler in
+// SIGHUP makes a broker reload its certificates and log directories (reload.ts). By default it would kill the process,
+// so this handler is installed first and remembers a signal that arrives during startup. It replaces the handler in
 // logloom.cjs.
 
 import { closeSync, openSync } from 'node:fs'

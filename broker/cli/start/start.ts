@@ -16,6 +16,7 @@ import { globalsOf } from '../base/options.ts'
 import { type Format, printStderr, writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import type { Hangup } from './hangup.ts'
+import { reloadOnHangup } from './reload.ts'
 import { unknownVariables } from './unknown-variables.ts'
 
 /** Resolves after a graceful shutdown. @throws PORT_IN_USE, DATA_DIR_LOCKED, INVALID_CONFIG, … */
@@ -40,16 +41,11 @@ export async function start(
   for (const { warning } of unknownVariables(process.env, command)) logger.warn({}, warning)
   const files = lowFileLimit()
   if (files !== undefined) logger.warn({ files, hint: fileLimitHint }, 'the open file limit is low')
-  const hasCertificates = resolved.tlsCertFile !== '' || resolved.peerTlsCertFile !== ''
-  if (!hasCertificates)
-    hangup.listen(() => {
-      if (hangup.isTerminalClosed) hangup.end()
-      else logger.info({}, 'ignoring SIGHUP: there are no certificates to reload')
-    })
+  const reloadWith = reloadOnHangup(hangup, flags, resolved, logger)
   if (settings.node !== '' && !settings.roles.includes('broker')) {
     const server = await startLogServer({ settings: resolved, logger, onFatal })
     const { url, node } = server
-    if (hasCertificates) hangup.listen(() => server.reloadCertificates())
+    reloadWith(server)
     if (format === 'json')
       await writeJson({ event: 'ready', url, pid: process.pid, data: server.data, node })
     else await writeText(`ready ${url} pid=${process.pid} data=${server.data} node=${node}\n`)
@@ -60,7 +56,7 @@ export async function start(
   }
   const starting = startBroker({
     ...settings,
-    ...(hasCertificates ? { onCertificates: reload => hangup.listen(reload) } : {}),
+    onCertificates: reloadCertificates => reloadWith({ reloadCertificates }),
     // A memory loglet uses a data directory only if one was set explicitly.
     ...(hasExplicitData || !isMemory(settings.loglet) ? { data } : {}),
     logger,
@@ -69,6 +65,7 @@ export async function start(
   // A node can wait a long time for its cluster, and has nothing to drain until it is ready.
   const running = await Promise.race([starting, stopped])
   if (running === undefined) process.exit(exitCodes.ok)
+  reloadWith(running)
   await announce(running, format)
   await stopped
   await running.close()

@@ -58,6 +58,7 @@ export const parsers: Parsers = {
   describeLoad: frame => ({ since: optUint(frame, 'since') }),
   sealLog: noFields,
   moveSegment: frame => ({ index: uint(frame, 'index'), spec: str(frame, 'spec') }),
+  drainLogDir: frame => ({ dir: str(frame, 'dir'), node: optStr(frame, 'node') }),
   trimLog: frame => ({ lsn: uint(frame, 'lsn'), force: optBool(frame, 'force') }),
   verifyLog: noFields,
   describeCluster: noFields,

@@ -283,6 +283,12 @@ export const rows: readonly Row[] = [
     fields: () => ({ index: 0, spec: 'memory' }),
     may: ['INVALID_SPEC'],
   },
+  {
+    op: 'drainLogDir',
+    needs: cluster('alter'),
+    fields: () => ({ dir: '/none' }),
+    may: ['INVALID_REQUEST'],
+  },
   { op: 'trimLog', needs: cluster('alter'), fields: () => ({ lsn: 0 }) },
   { op: 'verifyLog', needs: cluster('alter'), fields: nothing },
   { op: 'describeCluster', needs: cluster('describe'), fields: nothing },
