@@ -97,7 +97,7 @@ const storage = {
   ),
   lostLogDirs: list('ids of log directories that are lost for good, with the records in them'),
   loglet: text(
-    'striped:2:file',
+    'striped:auto:file',
     'loglet spec for a new log; change an existing log with `logloom log switch`',
   ),
   metastore: text(

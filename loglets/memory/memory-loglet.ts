@@ -169,7 +169,7 @@ export class MemoryLoglet implements Loglet {
       return new LogletRefusedError(
         'no-space',
         `memory loglets hold ${used} of ${bytesMax} bytes (memoryLogletBytesMax), ${length} more do not fit: ` +
-          `raise the limit, lower retention.bytes, or switch the log to striped:2:file`,
+          `raise the limit, lower retention.bytes, or switch the log to striped:auto:file`,
       )
     return undefined
   }

@@ -40,7 +40,7 @@ export function addLogCommand(program: Command): void {
     .description('seal the open segment and continue on another loglet, with no downtime')
     .argument(
       '<spec>',
-      'file, memory or striped:N:file; in a cluster native, striped:N:native or ' +
+      'file, memory, striped:auto:file or striped:N:file; in a cluster native, striped:N:native or ' +
         'striped:N,servers=disjoint:native; append ,sync=1000ms to fsync periodically; ' +
         'or a zookeeper://, etcd:// or s3:// URL',
     )
@@ -48,7 +48,7 @@ export function addLogCommand(program: Command): void {
     .addHelpText(
       'after',
       examples(
-        'logloom log switch striped:4:file',
+        'logloom log switch striped:auto:file',
         'logloom log switch file,sync=1000ms',
         'logloom log switch striped:3,servers=disjoint:native',
       ),

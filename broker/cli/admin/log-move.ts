@@ -37,8 +37,8 @@ export function addMoveCommand(log: Command): void {
     .addHelpText(
       'after',
       examples(
-        'logloom log move 0 striped:2:file',
-        'logloom log move all striped:2:file',
+        'logloom log move 0 striped:auto:file',
+        'logloom log move all striped:auto:file',
         'logloom log move --from-dir /mnt/b',
       ),
     )

@@ -38,7 +38,7 @@ Settings can also come from the environment (LOGLOOM_PORT, LOGLOOM_NUM_PARTITION
 overrides the file.
 ${examples(
   'logloom start',
-  'logloom start --data /var/lib/logloom --loglet striped:4:file --format json',
+  'logloom start --data /var/lib/logloom --log-dirs /mnt/a,/mnt/b --format json',
   'logloom start --port 0 --loglet memory',
 )}`,
     )

@@ -35,7 +35,7 @@ describe('settings', () => {
       host: '127.0.0.1',
       port: 5640,
       data: './.logloom',
-      loglet: 'striped:2:file',
+      loglet: 'striped:auto:file',
       numPartitions: 1,
       autoCreateTopicsEnable: true,
       insecurePublic: false,

@@ -126,7 +126,7 @@ it('log move all leaves tiered segments where they are, and says so', async () =
   }
   await running.broker.moveSegment(0, s3.spec)
   const { stdout, stderr } = await runCli(['log', 'move', 'all', 'file', '--url', running.url])
-  expect(stdout).toBe('moved segment 1 from striped:2:file to file\n')
+  expect(stdout).toBe('moved segment 1 from striped:auto:file to file\n')
   expect(stderr).toContain('left 1 tiered segment on s3://')
   expect(await read(running)).toEqual(['a', 'b'])
 })

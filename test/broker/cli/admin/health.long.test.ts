@@ -33,7 +33,7 @@ describe('logloom health', () => {
     expect(code).toBe(0)
     expect(JSON.parse(stdout)).toMatchObject({
       status: 'ok',
-      loglet: 'striped:2:file',
+      loglet: 'striped:auto:file',
       problems: [],
     })
     expect((await broker.run(['health'])).stdout).toContain('STATUS    ok')

@@ -28,7 +28,7 @@ describe('logloom start', () => {
     const broker = start(['start', '--data', data, '--port', '0'])
     await broker.until(stdout => stdout.includes('\n'))
     const pattern =
-      /^ready ws:\/\/127\.0\.0\.1:\d+\/? pid=(\d+) data=(\S+) loglet=striped:2:file\n$/
+      /^ready ws:\/\/127\.0\.0\.1:\d+\/? pid=(\d+) data=(\S+) loglet=striped:auto:file\n$/
     const [, pid, shownData] = pattern.exec(broker.stdout()) ?? []
     expect([Number(pid), shownData]).toEqual([broker.pid, data])
     expect(readFileSync(join(data, 'VERSION'), 'utf8')).toMatch(/^\d+\n$/)
@@ -57,7 +57,7 @@ describe('logloom start', () => {
       url: broker.url,
       pid: broker.pid,
       data: broker.data,
-      loglet: 'striped:2:file',
+      loglet: 'striped:auto:file',
     })
   })
 
