@@ -39,6 +39,7 @@ export type {
   ClusterNodeStatus,
   LogDescription,
   LogDirDrain,
+  LogDirStatus,
   LogSegment,
   LogSwitch,
   LogVerification,

@@ -6,6 +6,7 @@ import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
+import { logDirFindings } from '../host/log-dir-status.ts'
 import type { NodeStatus } from '../service/context.ts'
 import type { NodeDescription } from './roster.ts'
 import {
@@ -60,6 +61,7 @@ export function clusterFindings(view: ClusterView): readonly Finding[] {
   return [
     ...nodeFindings(view),
     ...diskFullFindings(view),
+    ...view.members.flatMap(({ node, logDirs = [] }) => logDirFindings(logDirs, node)),
     ...clockFindings(view),
     ...tokenFindings(view),
     ...metaStoreFindings(view),

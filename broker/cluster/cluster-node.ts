@@ -20,6 +20,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
 import type { Finding } from '../host/health.ts'
+import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
 import { Certificate } from '../security/certificate.ts'
@@ -191,6 +192,7 @@ export class ClusterNode {
         finalized: directory.level(),
         peers: Object.fromEntries(peers.all),
         directory: store,
+        logDirs: describeLogDirs(options.logDirs),
         broker: config.roles.has('broker'),
         ...(servesLog ? { store } : {}),
         ...(this.logServer?.isFull === true ? { full: true } : {}),
@@ -358,7 +360,7 @@ export class ClusterNode {
     const up = new Map(this.members().map(member => [member.node, member]))
     return [...this.peers.all].map(([node, peerUrl]) => {
       const member = up.get(node)
-      const { url, version } = member ?? {}
+      const { url, version, logDirs } = member ?? {}
       return {
         node,
         up: member !== undefined,
@@ -368,6 +370,7 @@ export class ClusterNode {
         ...(url === undefined ? {} : { url }),
         ...(version === undefined ? {} : { version }),
         ...(member === undefined ? {} : { logServer: member.store !== undefined }),
+        ...(logDirs === undefined ? {} : { logDirs }),
       }
     })
   }

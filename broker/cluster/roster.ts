@@ -14,6 +14,7 @@ import {
 } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 
+import { type LogDirStatus, parseLogDirs } from '../host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
 
 export const describeVerb = 'cluster.describe'
@@ -46,6 +47,8 @@ export interface NodeDescription {
   readonly finalized?: number
   /** How far its clock is ahead of the observer's, ms; absent while they agree. */
   readonly clockAheadMs?: number
+  /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
+  readonly logDirs?: readonly LogDirStatus[]
   /** The nodes that it knows, with the URLs of their listeners. */
   readonly peers?: Readonly<Record<NodeId, string>>
 }
@@ -181,7 +184,7 @@ export class Roster {
   }
 
   private notifyIfChanged(): void {
-    const now = JSON.stringify(this.members())
+    const now = JSON.stringify(this.members().map(member => ({ ...member, logDirs: undefined })))
     if (now === this.last) return
     this.last = now
     this.options.onChange()
@@ -219,6 +222,7 @@ function parseDescription(message: Message): NodeDescription | undefined {
     ...(madeToken === true ? { madeToken } : {}),
     ...(typeof level === 'number' ? { level } : {}),
     ...(typeof finalized === 'number' ? { finalized } : {}),
+    ...(Array.isArray(message.logDirs) ? { logDirs: parseLogDirs(message.logDirs) } : {}),
     version: typeof version === 'string' ? version : 'unknown',
     peers: parsePeers(peers),
   }

@@ -69,6 +69,7 @@ export interface GatewayOptions {
   readonly cordon?: GatewayContext['cordon']
   readonly nodes?: () => readonly NodeStatus[]
   readonly cluster?: ClusterChanges
+  readonly logDirs?: GatewayContext['logDirs']
 }
 
 const tickMs = 20
@@ -143,6 +144,7 @@ export class Gateway {
       cordon: options.cordon,
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
+      logDirs: options.logDirs ?? (() => []),
       startedAt: performance.now(),
       connections: () => this.connections,
       authorizer: new Authorizer(broker.security, settings.superUsers),

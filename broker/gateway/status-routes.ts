@@ -6,6 +6,7 @@ import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
 import { identityOf } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
+import { healthFor } from '../service/log-admin.ts'
 import { eventSubprotocol, isEventPath } from './cloud-events/event-request.ts'
 import { type ConsoleFile, consoleHeaders, readConsoleFiles } from './console-files.ts'
 import type { InFlightRequests } from './http/in-flight-requests.ts'
@@ -55,7 +56,7 @@ export class StatusRoutes {
   }
 
   private async sendMetrics(request: IncomingMessage, response: ServerResponse, query: string) {
-    const denied = await checkHttpAccess(this.context, request, true)
+    const denied = await checkMetricsAccess(this.context, request)
     if (denied !== undefined) {
       const headers = denied.status === 401 ? { 'www-authenticate': 'Bearer' } : {}
       const { code, message, hint } = denied.error
@@ -78,15 +79,13 @@ export class StatusRoutes {
   }
 
   private async sendHealth(request: IncomingMessage, response: ServerResponse): Promise<void> {
-    const { authenticator, broker, version } = this.context
-    const health = broker.health()
-    const status = this.requests.isDraining ? 'unavailable' : health.status
+    const { authenticator } = this.context
     // Load balancers need only the status; the details require authentication.
-    const isUnauthenticated =
-      bearerOf(request) === undefined
-        ? authenticator.required
-        : (await checkHttpAccess(this.context, request)) !== undefined
-    const body = JSON.stringify(isUnauthenticated ? { status } : { ...health, status, version })
+    const isAnonymous = bearerOf(request) === undefined && authenticator.required
+    const { access, denied } = isAnonymous ? {} : await authenticateHttp(this.context, request)
+    const health = healthFor(this.context, access)
+    const status = this.requests.isDraining ? 'unavailable' : health.status
+    const body = JSON.stringify(isAnonymous || denied ? { status } : { ...health, status })
     // The origin has already been checked.
     const { origin } = request.headers
     const cors =
@@ -109,25 +108,34 @@ interface Denied {
   readonly error: LogloomError
 }
 
-/**
- * Checks access to metrics and health details. Returns the denial, or undefined if access is granted. With `describe`,
- * the principal also needs the describe permission on the cluster.
- */
-async function checkHttpAccess(
+/** Without either field, the broker requires no authentication or the principal has full access. */
+interface Authenticated {
+  readonly access?: Access | undefined
+  readonly denied?: Denied
+}
+
+async function authenticateHttp(
+  { authenticator, authorizer }: GatewayContext,
+  request: IncomingMessage,
+): Promise<Authenticated> {
+  if (!authenticator.required) return {}
+  try {
+    const address = request.socket.remoteAddress ?? ''
+    const principal = await authenticator.authenticate(bearerOf(request), address)
+    return { access: authorizer.accessOf(principal) }
+  } catch (error) {
+    return { denied: { status: 401, error: error as LogloomError } }
+  }
+}
+
+/** Metrics require the describe permission on the cluster. Returns the denial, or undefined if access is granted. */
+async function checkMetricsAccess(
   context: GatewayContext,
   request: IncomingMessage,
-  describe = false,
 ): Promise<Denied | undefined> {
-  const { authenticator, authorizer } = context
-  if (!authenticator.required) return undefined
+  const { access, denied } = await authenticateHttp(context, request)
+  if (access?.may('cluster', clusterName, 'describe') !== false) return denied
   const address = request.socket.remoteAddress ?? ''
-  let access: Access | undefined
-  try {
-    access = authorizer.accessOf(await authenticator.authenticate(bearerOf(request), address))
-  } catch (error) {
-    return { status: 401, error: error as LogloomError }
-  }
-  if (!describe || access?.may('cluster', clusterName, 'describe') !== false) return undefined
   const permission = { operation: 'describe', resource: 'cluster', name: clusterName }
   const identity = identityOf(access.principal)
   context.onDenied({

@@ -3,6 +3,7 @@
 // Guarantees: a configuration that is rejected initializes nothing. Only the listed paths are ever opened, so a copy of
 // the data directory does not reach the original's log directories through its records.
 
+import { setMaxListeners } from 'node:events'
 import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { isNoSpace } from '../../loglets/file/segment-create.ts'
@@ -25,6 +26,7 @@ import {
   writeRecords,
 } from './log-dir-files.ts'
 import { type LogDirPlan, planLogDirs } from './log-dir-plan.ts'
+import { monitorUsage } from './log-dir-usage.ts'
 import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
 import { makeDirectory, unwritable } from './make-directory.ts'
@@ -52,6 +54,8 @@ export class LogDirManager {
   private records: readonly LogDirRecord[]
   /** Releases the lock of each open directory, by id. */
   private readonly locks = new Map<string, () => void>()
+  /** The directories whose usage is monitored. */
+  private readonly measured = new WeakSet<LogDir>()
   private readonly closing = new AbortController()
   /** Serializes changes and refreshes. */
   private queue: Promise<unknown> = Promise.resolve()
@@ -61,6 +65,8 @@ export class LogDirManager {
     const { path } = options.directory
     this.dirs = new LogDirs(dirAt({ id: dataDirId, path }))
     this.records = readRecords(path)
+    // One listener per directory.
+    setMaxListeners(0, this.closing.signal)
   }
 
   /** @throws INVALID_CONFIG, LOG_LOST, DATA_DIR_FOREIGN, DATA_DIR_LOCKED, DATA_DIR_UNWRITABLE, UNSUPPORTED_VERSION */
@@ -166,6 +172,12 @@ export class LogDirManager {
       logger.error({ code: error.code, hint: error.hint }, error.message)
     }
     await this.dirs.refresh()
+    for (const dir of this.dirs.all) {
+      if (!dir.isOpen || this.measured.has(dir)) continue
+      this.measured.add(dir)
+      // Not awaited on close: it only reads, and a failed disk may block it.
+      void monitorUsage(this.dirs, dir, nodeClock, this.closing.signal)
+    }
   }
 
   /** An open directory keeps its path, and can be removed only once it is empty. @throws INVALID_CONFIG */

@@ -13,6 +13,7 @@ import { fetch } from './apis/fetch.ts'
 import * as groups from './apis/groups.ts'
 import { initProducerId } from './apis/init-producer-id.ts'
 import { listOffsets } from './apis/list-offsets.ts'
+import { describeLogDirs } from './apis/log-dirs.ts'
 import { findCoordinator, metadata } from './apis/metadata.ts'
 import { offsetDelete } from './apis/offset-delete.ts'
 import * as offsets from './apis/offsets.ts'
@@ -95,7 +96,7 @@ export const apis: ReadonlyMap<number, AnyApiHandler> = new Map(
     configs.incrementalAlterConfigs,
     configs.listConfigResources,
     brokers.describeCluster,
-    brokers.describeLogDirs,
+    describeLogDirs,
     reassignment.electLeaders,
     reassignment.alterPartitionReassignments,
     reassignment.listPartitionReassignments,

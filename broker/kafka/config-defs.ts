@@ -120,7 +120,7 @@ const brokerConfigs: Readonly<
   'default.replication.factor': ['int', () => '1', ''],
   'min.insync.replicas': ['int', () => '1', ''],
   'log.cleanup.policy': ['list', () => 'delete', ''],
-  'log.dirs': ['string', s => s.data, 'data'],
+  'log.dirs': ['string', s => s.logDirs.join(',') || s.data, 'data'],
   // Removed in Kafka 4.0, but kafka-ui shows it as the version, and offers quotas only if it exists.
   'inter.broker.protocol.version': ['string', () => '4.0', ''],
 }

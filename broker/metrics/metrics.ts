@@ -14,6 +14,7 @@ import type { CanaryStats } from './canary.ts'
 import { Families } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
 import { kafkaExporterPage } from './kafka-exporter.ts'
+import { type LogDirSources, logDirMetrics } from './log-dir-metrics.ts'
 import { logMetrics } from './log-metrics.ts'
 import type { LogStats } from './log-stats.ts'
 import { securityMetrics } from './security-metrics.ts'
@@ -22,7 +23,7 @@ import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
 
-export interface MetricsOptions {
+export interface MetricsOptions extends LogDirSources {
   readonly version: string
   /** The commit of this build, or `unknown`. */
   readonly commit: string
@@ -83,6 +84,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   transactionMetrics(families, broker)
   logMetrics(families, options)
   switchMetrics(families, broker, gateway)
+  logDirMetrics(families, options)
   connectionMetrics(families, gateway)
   securityMetrics(families, options)
   backendMetrics(families, options)

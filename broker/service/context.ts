@@ -4,6 +4,7 @@ import type { Segment } from '../../loglets/chain.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
+import type { LogDirStatus } from '../host/log-dir-status.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import type { GatewayStats } from '../load/stats.ts'
@@ -36,6 +37,8 @@ export interface NodeStatus {
   readonly version?: string
   /** Whether it runs a log server; only known while it is up. */
   readonly logServer?: boolean
+  /** Only known while it is up. */
+  readonly logDirs?: readonly LogDirStatus[]
 }
 
 /**
@@ -98,6 +101,8 @@ export interface GatewayContext {
   readonly brokers: () => readonly BrokerAddress[]
   /** All nodes of the cluster; empty for a standalone broker. */
   readonly nodes: () => readonly NodeStatus[]
+  /** This node's log directories; empty for a broker that keeps nothing on disk. */
+  readonly logDirs: () => readonly LogDirStatus[]
   /** Undefined for a standalone broker. */
   readonly cluster: ClusterChanges | undefined
   /** Monotonic time in ms. */

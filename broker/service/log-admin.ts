@@ -2,20 +2,29 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { Access } from '../security/authorizer.ts'
+import { clusterName } from '../security/grant.ts'
+import type { Caller } from './caller.ts'
 import type { ClusterChanges, GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
+import { locationOf } from './segment-location.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
 
 /** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
-export async function describeLog({ broker }: GatewayContext): Promise<Frame> {
+export async function describeLog(context: GatewayContext): Promise<Frame> {
+  const describe = (): Frame => {
+    const log = context.broker.describeLog()
+    const dirs = context.logDirs()
+    return { ...log, segments: log.segments.map(each => ({ ...each, ...locationOf(each, dirs) })) }
+  }
   try {
-    await broker.fresh()
-    return { ...broker.describeLog() }
+    await context.broker.fresh()
+    return describe()
   } catch (error) {
     if (!(error instanceof LogloomError) || error.code !== 'LOG_UNAVAILABLE') throw error
-    return { ...broker.describeLog(), stale: error.message }
+    return { ...describe(), stale: error.message }
   }
 }
 
@@ -106,6 +115,16 @@ function requireCluster({ cluster }: GatewayContext): ClusterChanges {
   )
 }
 
-export function health(context: GatewayContext): Frame {
-  return { ...context.broker.health(), version: context.version }
+export function health(context: GatewayContext, _: Requests['health'], caller: Caller): Frame {
+  return healthFor(context, caller.access)
+}
+
+/** The log directories require the describe permission on the cluster, as in the metrics and in DescribeLogDirs. */
+export function healthFor(context: GatewayContext, access: Access | undefined): Frame {
+  const mayDescribe = access?.may('cluster', clusterName, 'describe') !== false
+  return {
+    ...context.broker.health(),
+    version: context.version,
+    ...(mayDescribe ? { logDirs: context.logDirs() } : {}),
+  }
 }

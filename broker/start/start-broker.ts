@@ -30,6 +30,7 @@ import { type DataDirectory, openDataDirectory } from '../host/data-directory.ts
 import { diskFindings } from '../host/disk-space.ts'
 import { ephemeralDisk } from '../host/ephemeral-disk.ts'
 import type { LogDirManager, LogDirSettings } from '../host/log-dir-manager.ts'
+import { describeLogDirs, type LogDirStatus, logDirFindings } from '../host/log-dir-status.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { makeDirectory } from '../host/make-directory.ts'
@@ -160,6 +161,7 @@ async function start(
   const sharedToken = config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined
   const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
   cleanups.push(async () => logDirs?.close())
+  const logDirStatus = (): readonly LogDirStatus[] => (logDirs ? describeLogDirs(logDirs.dirs) : [])
   // Check the port first; otherwise the node would join the cluster, fail and leave on every restart.
   if (config !== undefined) await checkAddress(settings.port, settings.host)
   const cluster =
@@ -241,7 +243,7 @@ async function start(
     prove: probe,
     findings: () => [
       ...backends.findings(),
-      ...(cluster?.findings() ?? []),
+      ...(cluster?.findings() ?? logDirFindings(logDirStatus())),
       ...(directory === undefined ? [] : diskFindings(directory.path)),
       ...(certificate?.findings(Date.now()) ?? []),
     ],
@@ -271,6 +273,7 @@ async function start(
     stats: gatewayStats,
     authenticator,
     cordon,
+    logDirs: logDirStatus,
     openKafka: async context => {
       const { KafkaAdapter } = await import('../kafka/adapter.ts')
       return new KafkaAdapter(context)
@@ -293,6 +296,8 @@ async function start(
         broker: () => broker,
         gateway: gatewayStats,
         log: logStats,
+        logDirs: logDirStatus,
+        logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],
         authFailures: authenticator.failures,
         silences: () => backends.unresponsiveTimes(),
         droppedLogLines: () => logger.dropped ?? 0,

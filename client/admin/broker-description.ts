@@ -1,6 +1,7 @@
 // Types for what a broker reports about itself (protocol.md 7.1).
 
 import type { Lsn, PartitionOffset } from '../base/positions.ts'
+import type { LogDirStatus } from './log-admin.ts'
 
 /** Histogram counts: one per bucket bound, plus one for values above the last bound. */
 export type BucketCounts = readonly number[]
@@ -93,4 +94,6 @@ export interface BrokerHealth {
   readonly applied: Lsn
   readonly loglet: string
   readonly problems: readonly string[]
+  /** Requires the describe permission on the cluster. Older brokers omit it. */
+  readonly logDirs?: readonly LogDirStatus[]
 }

@@ -19,6 +19,29 @@ export interface LogSegment {
   readonly placement?: readonly string[]
   /** Why the segment was opened: `operator` for a switch. Older brokers omit it. */
   readonly reason?: string
+  /** The number of leaf loglets; for `striped:auto`, the number that this segment got. Older brokers omit it. */
+  readonly stripes?: number
+  /** For `file`: the paths of the log directories that hold it, or the id of one that the broker does not have. */
+  readonly directories?: readonly string[]
+  /** For `native`: the nodes that were assigned a replica. */
+  readonly nodes?: readonly string[]
+}
+
+/** A directory in which a node stores the log. */
+export interface LogDirStatus {
+  readonly id: string
+  readonly path: string
+  /** Only an `online` directory gets new segments. A `full` or `cordoned` one is still read. */
+  readonly state: 'online' | 'full' | 'cordoned' | 'offline'
+  /** Why it is offline, with the remedy. */
+  readonly problem?: string
+  /** Size of its file system, and the free space on it. Absent while it is offline. */
+  readonly totalBytes?: number
+  readonly freeBytes?: number
+  /** Size of the log's files in it. Deletions show with a delay. Absent while it is offline. */
+  readonly usedBytes?: number
+  /** Bytes that were appended and synced since the node started. */
+  readonly writtenBytes: number
 }
 
 export interface LogDescription {
@@ -56,6 +79,8 @@ export interface ClusterNodeStatus {
   readonly url?: string
   readonly version?: string
   readonly logServer?: boolean
+  /** Absent if the node is down or runs an older version. */
+  readonly logDirs?: readonly LogDirStatus[]
 }
 
 export interface LogSwitch {

@@ -43,6 +43,10 @@ export class LogDir {
   isCordoned = false
   /** As of the last `refresh`, less what was appended since. Undefined if the disk does not report it. */
   space: DiskSpace | undefined
+  /** Size of its loglets' files, as the host last measured it, plus what was synced since. */
+  usedBytes: number | undefined
+  /** Bytes that this process has appended and synced. */
+  writtenBytes = 0
   /** Why it is offline, and the remedy. */
   problem: string | undefined
   /** False if it was already offline when it was added. */
@@ -84,6 +88,11 @@ export class LogDir {
     if (this.space === undefined) return
     this.space = { free: Math.max(0, this.space.free - bytes), total: this.space.total }
     if (this.space.free < this.lowBytes) this.isFull = true
+  }
+
+  onSynced(bytes: number): void {
+    this.writtenBytes += bytes
+    if (this.usedBytes !== undefined) this.usedBytes += bytes
   }
 
   /** Records that the disk refused a write. */

@@ -96,7 +96,10 @@ export class LogDirsProvider implements LogletProvider {
       disk: dir.disk,
       root: logletsRoot,
       guard: dirs.guardOf(dir),
-      observe: report => observe?.(report, dir),
+      observe: report => {
+        dir.onSynced(report.bytes)
+        observe?.(report, dir)
+      },
     })
   }
 }

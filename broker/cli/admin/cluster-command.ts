@@ -6,6 +6,7 @@ import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 import { warnIfStale } from './log-command.ts'
+import { formatLogDirsByNode } from './log-dir-table.ts'
 
 export function addClusterCommand(program: Command): void {
   const cluster = program.command('cluster').description('manage cluster nodes')
@@ -59,7 +60,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     warnIfStale(log, { url, format })
     const { segments } = log
     const last = segments.at(-1)
-    const placement = last?.placement ?? []
+    const placement = last?.directories === undefined ? (last?.placement ?? []) : []
     if (format === 'json') {
       await writeJson({ nodes, segment: last?.index ?? null, placement, lostCopies })
       return
@@ -81,7 +82,8 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
       ]
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
-    await writeText(formatTable(header, rows))
+    const dirs = nodes.map(({ node, logDirs }) => [node, logDirs] as const)
+    await writeText(formatTable(header, rows) + formatLogDirsByNode('NODE', dirs))
     if (lostCopies.length === 0) return
     const lost = lostCopies.map(({ index, copies, wanted, gone }) => [
       index,

@@ -7,6 +7,7 @@ import { writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import type { HealthReport } from './health.ts'
+import { formatLogDirs, formatLogDirsByNode } from './log-dir-table.ts'
 
 interface HealthOptions {
   /** In ms. */
@@ -73,7 +74,7 @@ async function health(o: HealthOptions & GlobalOptions): Promise<void> {
 
 function formatReport({ body }: HealthReport): string {
   const { status, version, tail, applied, loglet, problems } = body
-  return formatFields({
+  const fields = formatFields({
     STATUS: status,
     VERSION: version ?? null,
     TAIL: tail ?? null,
@@ -81,6 +82,7 @@ function formatReport({ body }: HealthReport): string {
     LOGLET: loglet ?? null,
     PROBLEMS: problems.join('; ') || null,
   })
+  return fields + formatLogDirs(body.logDirs)
 }
 
 function formatReports(reports: readonly HealthReport[]): string {
@@ -92,5 +94,7 @@ function formatReports(reports: readonly HealthReport[]): string {
     applied ?? null,
     problems.join('; ') || null,
   ])
-  return formatTable(['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS'], rows)
+  const dirs = reports.map(({ url, body }) => [url, body.logDirs] as const)
+  const header = ['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS']
+  return formatTable(header, rows) + formatLogDirsByNode('URL', dirs)
 }

@@ -5,6 +5,7 @@
 
 import type * as http from 'node:http'
 import { setTimeout as sleep } from 'node:timers/promises'
+import type { LogDirStatus } from '../../../client/index.ts'
 import { tlsHint } from '../../../wire/transport/tls-hint.ts'
 import { currentToken, identity } from '../base/identity.ts'
 
@@ -16,6 +17,7 @@ export interface HealthBody {
   readonly applied?: number
   readonly loglet?: string
   readonly problems: readonly string[]
+  readonly logDirs?: readonly LogDirStatus[]
 }
 
 export interface HealthReport {

@@ -11,8 +11,7 @@ export function formatSegments(segments: readonly LogSegment[]): string {
   const runs: LogSegment[][] = []
   for (const segment of segments) {
     const last = runs.at(-1)
-    const isSimilar = last?.[0]?.spec === segment.spec && stateOf(last[0]) === stateOf(segment)
-    if (segments.length > collapseThreshold && isSimilar) last?.push(segment)
+    if (segments.length > collapseThreshold && isSimilar(last?.[0], segment)) last?.push(segment)
     else runs.push([segment])
   }
   const rows = runs.map((run): Cell[] => {
@@ -22,9 +21,15 @@ export function formatSegments(segments: readonly LogSegment[]): string {
     const range = `${first.start}..${last.end ?? '(tail)'}`
     const bytes = run.reduce((sum, each) => sum + (each.bytes ?? Number.NaN), 0)
     const size = Number.isNaN(bytes) ? null : formatBytes(bytes)
-    return [number, range, first.spec, stateOf(first), size]
+    const holders = new Set(run.flatMap(each => each.directories ?? each.nodes ?? []))
+    const location = [...holders].sort().join(',') || null
+    return [number, range, first.spec, stateOf(first), size, first.stripes ?? null, location]
   })
-  return formatTable(['SEGMENT', 'RANGE', 'SPEC', 'STATE', 'SIZE'], rows)
+  return formatTable(['SEGMENT', 'RANGE', 'SPEC', 'STATE', 'SIZE', 'STRIPES', 'LOCATION'], rows)
+}
+
+function isSimilar(a: LogSegment | undefined, b: LogSegment): boolean {
+  return a?.spec === b.spec && a.stripes === b.stripes && stateOf(a) === stateOf(b)
 }
 
 function stateOf({ state, volatile }: LogSegment): string {

@@ -245,7 +245,7 @@ describe('logloom log', () => {
       segments: { index: number; start: number; end: number | null; spec: string; state: string }[]
     }
     expect(segments.map(({ spec, state }) => [spec, state])).toEqual([
-      ['striped:2:file', 'sealed'],
+      ['striped:auto:file', 'sealed'],
       ['file', 'sealed'],
       ['striped:3:file', 'sealed'],
       ['striped:2:file', 'open'],
@@ -259,7 +259,7 @@ describe('logloom log', () => {
     const { stdout } = await broker.run(['log', 'describe'])
     expect(stdout).toMatch(/^VERSION {2}\d+\nTAIL {5}\d+\nAPPLIED {2}\d+\nTRIM {5}\d+\n\nSEGMENT/)
     expect(stdout).toMatch(
-      / 0 {2}0\.\.\d+ +striped:2:file {2}sealed {2}\d+ B\n +1 {2}\d+\.\.\(tail\) +striped:2:file {2}open {4}0 B\n$/,
+      / 0 {2}0\.\.\d+ +striped:auto:file {2}sealed {2}\d+ B +1 {2}\/\S+\n +1 {2}\d+\.\.\(tail\) +striped:auto:file {2}open {4}0 B +1 {2}\/\S+\n$/,
     )
   })
 
@@ -310,7 +310,7 @@ describe('logloom log', () => {
     expect(moved).toEqual({
       code: 0,
       stdout:
-        'moved segment 0 from striped:2:file to file\nmoved segment 1 from striped:2:file to file\n',
+        'moved segment 0 from striped:auto:file to file\nmoved segment 1 from striped:auto:file to file\n',
       stderr: '',
     })
     expect((await broker.run(['consume', 't', '-e'])).stdout).toBe('a\nb\nc\n')

@@ -1,0 +1,30 @@
+// Formats log directories, for `logloom health` and `logloom cluster describe`.
+
+import type { LogDirStatus } from '../../../client/index.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
+import { type Cell, formatTable } from '../base/table.ts'
+
+const header = ['LOG DIRECTORY', 'STATE', 'USED', 'FREE', 'TOTAL', 'WRITTEN']
+
+/** A blank line and the table; empty if there are no directories. */
+export function formatLogDirs(dirs: readonly LogDirStatus[] = []): string {
+  return dirs.length === 0 ? '' : `\n${formatTable(header, dirs.map(cellsOf))}`
+}
+
+/** Like {@link formatLogDirs}, for several nodes. `title` heads the column of their names. */
+export function formatLogDirsByNode(
+  title: string,
+  nodes: readonly (readonly [name: string, dirs: readonly LogDirStatus[] | undefined])[],
+): string {
+  const rows = nodes.flatMap(([name, dirs = []]) => dirs.map(dir => [name, ...cellsOf(dir)]))
+  return rows.length === 0 ? '' : `\n${formatTable([title, ...header], rows)}`
+}
+
+function cellsOf(dir: LogDirStatus): Cell[] {
+  const sizes = [dir.usedBytes, dir.freeBytes, dir.totalBytes, dir.writtenBytes]
+  return [
+    dir.path,
+    dir.state,
+    ...sizes.map(bytes => (bytes === undefined ? null : formatBytes(bytes))),
+  ]
+}

@@ -1,0 +1,67 @@
+// What a node reports about its log directories: in health, in the metrics, to Kafka clients and to other nodes.
+
+import { dataDirId, type LogDirState } from '../../loglets/file/log-dir.ts'
+import type { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { degraded, type Finding } from './health.ts'
+
+export type LogDirStatus = {
+  readonly id: string
+  readonly path: string
+  readonly state: LogDirState
+  /** Why it is offline, with the remedy. */
+  readonly problem?: string
+  /** Size of its file system, and the free space on it. Absent while it is offline. */
+  readonly totalBytes?: number
+  readonly freeBytes?: number
+  /** Size of the log's files in it; see log-dir-usage.ts. Absent while it is offline or not measured yet. */
+  readonly usedBytes?: number
+  /** Bytes that were appended and synced since the node started. */
+  readonly writtenBytes: number
+}
+
+const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
+
+/** The directories' last known figures. Accesses no disk. */
+export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
+  return dirs.all.map(({ id, path, state, problem, space, usedBytes, writtenBytes }) => {
+    const status = { id, path, state, writtenBytes }
+    if (problem !== undefined) return { ...status, problem }
+    return {
+      ...status,
+      ...(space === undefined ? {} : { totalBytes: space.total, freeBytes: space.free }),
+      ...(usedBytes === undefined ? {} : { usedBytes }),
+    }
+  })
+}
+
+/** Full and offline directories. `node` names their cluster node. */
+export function logDirFindings(dirs: readonly LogDirStatus[], node?: string): readonly Finding[] {
+  const suffix = node === undefined ? '' : ` (node ${node})`
+  return dirs.flatMap(({ id, path, state, problem }) => {
+    if (problem !== undefined) return [degraded(problem + suffix)]
+    // The data directory has findings of its own, since it also holds the state.
+    if (state !== 'full' || id === dataDirId) return []
+    return [degraded(`free up space in the log directory ${path}: it is full${suffix}`)]
+  })
+}
+
+/** Reads another node's report. Skips what it does not understand. */
+export function parseLogDirs(values: readonly unknown[]): readonly LogDirStatus[] {
+  return values.filter((value): value is LogDirStatus => {
+    const dir = Object(value) as Record<keyof LogDirStatus, unknown>
+    const {
+      id,
+      path,
+      problem = '',
+      writtenBytes,
+      totalBytes = 0,
+      freeBytes = 0,
+      usedBytes = 0,
+    } = dir
+    return (
+      states.includes(dir.state) &&
+      [id, path, problem].every(text => typeof text === 'string') &&
+      [writtenBytes, totalBytes, freeBytes, usedBytes].every(Number.isFinite)
+    )
+  })
+}

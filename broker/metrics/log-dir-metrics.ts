@@ -1,0 +1,63 @@
+// Log directory metrics. A node without a broker serves no metrics, so the job leader exports them for it.
+
+import type { Broker } from '../broker.ts'
+import type { LogDirStatus } from '../host/log-dir-status.ts'
+import type { Families } from './families.ts'
+
+interface NodeLogDirs {
+  readonly node: string
+  readonly logDirs?: readonly LogDirStatus[]
+}
+
+export interface LogDirSources {
+  readonly nodeId: string
+  readonly broker: () => Broker | undefined
+  readonly logDirs?: () => readonly LogDirStatus[]
+  /** The live nodes that run no broker. */
+  readonly logServers?: () => readonly NodeLogDirs[]
+}
+
+const labels = ['node', 'path'] as const
+type Row = readonly [Record<(typeof labels)[number], string>, number]
+
+export function logDirMetrics(families: Families, sources: LogDirSources): void {
+  const { nodeId, broker, logDirs = () => [], logServers = () => [] } = sources
+  const rows = (valueOf: (dir: LogDirStatus) => number | undefined) => (): readonly Row[] =>
+    [{ node: nodeId, logDirs: logDirs() }, ...(broker()?.isOldest ? logServers() : [])].flatMap(
+      ({ node, logDirs: dirs = [] }) =>
+        dirs.flatMap((dir): Row[] => {
+          const value = valueOf(dir)
+          return value === undefined ? [] : [[{ node, path: dir.path }, value]]
+        }),
+    )
+  families.gauge(
+    'logloom_log_dir_online',
+    '0 if the log directory is missing or has failed, otherwise 1',
+    labels,
+    rows(dir => (dir.state === 'offline' ? 0 : 1)),
+  )
+  families.gauge(
+    'logloom_log_dir_free_bytes',
+    "Free space on the log directory's disk",
+    labels,
+    rows(dir => dir.freeBytes),
+  )
+  families.gauge(
+    'logloom_log_dir_total_bytes',
+    "Size of the log directory's disk",
+    labels,
+    rows(dir => dir.totalBytes),
+  )
+  families.gauge(
+    'logloom_log_dir_used_bytes',
+    "Size of the log's files in the log directory",
+    labels,
+    rows(dir => dir.usedBytes),
+  )
+  families.counter(
+    'logloom_log_dir_written_bytes_total',
+    'Bytes appended to the log directory and synced',
+    labels,
+    rows(dir => dir.writtenBytes),
+  )
+}
