@@ -54,7 +54,7 @@ import {
 } from './engine/reader.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
-import { TailCache } from './engine/tail-cache.ts'
+import { nearTailMs, TailCache } from './engine/tail-cache.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
 import type { TimedOffset } from './engine/time-search.ts'
@@ -170,6 +170,8 @@ export class Broker {
       topics: machine.topics,
       history: machine.transactions.history,
       cache: this.cache,
+      // Other readers near the tail would fetch the same batches from another node.
+      cachesAfter: settings.shared ? () => machine.logTime - nearTailMs : undefined,
       onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
       sync: () => this.sync(),
       defer,

@@ -19,6 +19,8 @@ import { readWithRefresh } from './read-with-refresh.ts'
 
 export interface PlannedReadsOptions extends PlanSources {
   readonly log: VirtualLog
+  /** See `ReaderOptions.cachesAfter`. */
+  readonly cachesAfter?: (() => number) | undefined
   /** Reads a batch that was not at its planned location. Undefined if it is gone or corrupt. */
   readonly recover: (state: PartitionState, entry: IndexEntry) => Promise<Uint8Array | undefined>
 }
@@ -72,10 +74,26 @@ export class PlannedReads {
       const result = results[i]
       const bytes = result instanceof Uint8Array ? result : noBytes
       const missing = missingBatches(plan, extent, bytes)
-      if (missing.length === 0) extent.content = bytes
-      else recoveries.push(this.recover(extent, bytes, missing))
+      if (missing.length > 0) recoveries.push(this.recover(extent, bytes, missing))
+      else {
+        extent.content = bytes
+        this.cacheRecent(plan, extent, bytes)
+      }
     })
     await Promise.all(recoveries)
+  }
+
+  private cacheRecent({ uncached }: ReadPlan, extent: Extent, bytes: Uint8Array): void {
+    const after = this.options.cachesAfter?.()
+    if (after === undefined) return
+    for (let n = extent.from; n < extent.to; n++) {
+      const entry = (uncached.reads[n] as PlannedRead).entries.entryOf(
+        uncached.indexes[n] as number,
+      )
+      if (entry.timestamp <= after) return
+      const at = entry.start - extent.start
+      this.options.cache.putBatch(entry, bytes.subarray(at, at + entry.length))
+    }
   }
 
   private async recover(extent: Extent, bytes: Uint8Array, missing: Missing): Promise<void> {

@@ -224,7 +224,7 @@ class IndexScan {
     this.start = read.entries.startOf(i)
     this.length = read.entries.lengthOf(i)
     if (this.length === 0) this.head = 'gap'
-    else this.head = this.sources.cache.has(this.lsn) ? 'cached' : 'uncached'
+    else this.head = this.sources.cache.has(this.lsn, this.start) ? 'cached' : 'uncached'
   }
 
   private loadPage(): void {

@@ -75,6 +75,8 @@ export interface ReaderOptions {
   readonly topics: TopicRegistry
   readonly history: TransactionHistory
   readonly cache: TailCache
+  /** Batches that were appended after this log time are cached when they are read. Default: none. */
+  readonly cachesAfter?: (() => number) | undefined
   readonly onCorruption: (lsn: number, detail: string) => void
   /** Resolves when all writes that any broker has acknowledged so far are applied locally. */
   readonly sync: () => Promise<void>
@@ -241,7 +243,7 @@ export class Reader {
   /** The first batch from this offset on, unless it is in the tail cache. */
   uncachedAt(state: PartitionState, offset: number): IndexEntry | undefined {
     const [first] = this.options.topics.entriesFrom(state, offset)
-    return first === undefined || this.options.cache.has(first.lsn) ? undefined : first
+    return first === undefined || this.options.cache.has(first.lsn, first.start) ? undefined : first
   }
 
   private entriesFrom(
@@ -322,7 +324,7 @@ export class Reader {
 
   /** Reads uncached batches. A batch that is relocated concurrently is read again from its new location. */
   private async readCold(state: PartitionState, entries: readonly IndexEntry[]): Promise<ColdRead> {
-    const { onCorruption, sync } = this.options
+    const { cache, cachesAfter, onCorruption, sync } = this.options
     const found: ColdRead = { batches: new Map(), gone: new Map() }
     let pending = entries.map(entry => ({ requested: entry, current: entry }))
     for (let moves = 0; pending.length > 0; moves++) {
@@ -333,6 +335,7 @@ export class Reader {
         const slice = slices[i] as Uint8Array | MissingBatch
         if (!isMissing(slice)) {
           found.batches.set(requested, slice)
+          if (current.timestamp > (cachesAfter?.() ?? Infinity)) cache.putBatch(current, slice)
           return []
         }
         const { topicId, start } = state

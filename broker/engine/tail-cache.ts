@@ -1,28 +1,39 @@
-// Caches the newest log entries for readers near the tail. Bounded in bytes; the oldest slab is evicted first.
+// Caches the newest records for readers near the tail: this broker's entries, and the batches of other brokers that a
+// reader has fetched. Bounded in bytes; the oldest slab is evicted first.
 //
 // Entries are copied into a ring of reusable slabs. Retaining the socket buffers instead would make the garbage
 // collector repeatedly trace 64 MiB of external memory (measured at 130 MB/s: 38 major GCs in 3 s, a sixth of the CPU
 // time). A copy costs about 10 µs per 64 KiB.
+
+import type { Location } from './batch-reads.ts'
 
 interface Slab {
   readonly bytes: Uint8Array
   used: number
   /** Positions of the entries stored in it. */
   lsns: number[]
+  /** The single batches stored in it. */
+  batches: Location[]
 }
 
-interface CachedEntry {
+interface Cached {
   readonly slab: Slab
   readonly start: number
   readonly length: number
 }
 
+/** Older batches are not cached when they are read, so that a replay evicts nothing. */
+export const nearTailMs = 10_000
 const slabBytesMax = 4 << 20
 /** The oldest 1/`copyShare` of the slabs return copies, because they may be reused while a view is still needed. */
 const copyShare = 4
+/** A single batch takes at least this much of a slab, which bounds the size of the maps. */
+const batchBytesMin = 1024
 
 export class TailCache {
-  private readonly entries = new Map<number, CachedEntry>()
+  private readonly entries = new Map<number, Cached>()
+  /** By position, then by start within the entry. */
+  private readonly batches = new Map<number, Map<number, Cached>>()
   /** Oldest first, which is the order of reuse. */
   private readonly slabs: Slab[] = []
   private readonly slabBytes: number
@@ -51,15 +62,31 @@ export class TailCache {
     this.entries.set(lsn, { slab, start, length })
   }
 
-  has(lsn: number): boolean {
-    return this.entries.has(lsn)
+  /** Copies one verified batch into the cache, unless it is larger than a slab. */
+  putBatch(location: Location, batch: Uint8Array): void {
+    const { lsn, start, length } = location
+    const size = Math.max(length, batchBytesMin)
+    if (size > this.slabBytes || this.slabsMax === 0 || this.has(lsn, start)) return
+    const slab = this.slabFor(size)
+    const batches = this.batches.get(lsn) ?? new Map<number, Cached>()
+    this.batches.set(lsn, batches.set(start, { slab, start: slab.used, length }))
+    slab.bytes.set(batch, slab.used)
+    slab.used += size
+    slab.batches.push(location)
   }
 
-  /** A byte range of the entry, if it is cached. It is valid only in the current event loop iteration. */
+  /** Whether the batch at this byte of the entry is cached. */
+  has(lsn: number, start: number): boolean {
+    return this.entries.has(lsn) || this.batches.get(lsn)?.has(start) === true
+  }
+
+  /** The batch at this byte of the entry, if it is cached. It is valid only in the current event loop iteration. */
   slice(lsn: number, start: number, length: number): Uint8Array | undefined {
-    const entry = this.entries.get(lsn)
-    if (entry === undefined || start + length > entry.length) return undefined
-    const from = entry.start + start
+    const whole = this.entries.get(lsn)
+    const entry = whole ?? this.batches.get(lsn)?.get(start)
+    const offset = whole === undefined ? 0 : start
+    if (entry === undefined || offset + length > entry.length) return undefined
+    const from = entry.start + offset
     const isOld = this.slabs.indexOf(entry.slab) < Math.ceil(this.slabs.length / copyShare)
     return isOld
       ? entry.slab.bytes.slice(from, from + length)
@@ -70,13 +97,18 @@ export class TailCache {
     const newest = this.slabs.at(-1)
     if (newest !== undefined && newest.used + length <= this.slabBytes) return newest
     if (this.slabs.length < this.slabsMax) {
-      const slab = { bytes: new Uint8Array(this.slabBytes), used: 0, lsns: [] }
+      const slab = { bytes: new Uint8Array(this.slabBytes), used: 0, lsns: [], batches: [] }
       this.slabs.push(slab)
       return slab
     }
     const oldest = this.slabs.shift() as Slab
     for (const lsn of oldest.lsns) this.entries.delete(lsn)
+    for (const { lsn, start } of oldest.batches) {
+      const batches = this.batches.get(lsn)
+      if (batches?.delete(start) === true && batches.size === 0) this.batches.delete(lsn)
+    }
     oldest.lsns = []
+    oldest.batches = []
     oldest.used = 0
     this.slabs.push(oldest)
     return oldest

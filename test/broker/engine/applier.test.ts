@@ -14,7 +14,7 @@ function applierOf(errors: readonly Error[]) {
   const left = [...errors]
   const log = {
     chain: { segments: [{ start: 0, index: 0 }] },
-    readNext: async (from: number, to: number) => {
+    readHeads: async (from: number, to: number) => {
       const error = left.shift()
       if (error !== undefined) throw error
       return [{ kind: 'gap', gap: 'filler', from, to }]

@@ -9,7 +9,7 @@ import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { ManualMachine } from './manual-machine.ts'
 
 /** One entry with a batch for each of five topics, of which all but the fourth are read. */
-function setUp() {
+function setUp(cachesAfter?: () => number) {
   const fed = new ManualMachine()
   const topics = Array.from({ length: 5 }, () => fed.createTopic())
   const batches = topics.map(id => encodeBatch([{ value: `${id}`.repeat(100) }], { now: 1 }))
@@ -23,7 +23,13 @@ function setUp() {
   const readSlices = vi.spyOn(log, 'readSlices')
   const recover = vi.fn<() => Promise<Uint8Array | undefined>>()
   const sources = { topics: machine.topics, history: machine.transactions.history }
-  const reads = new PlannedReads({ ...sources, cache: new TailCache(0), log, recover })
+  const reads = new PlannedReads({
+    ...sources,
+    cache: new TailCache(1 << 20),
+    cachesAfter,
+    log,
+    recover,
+  })
   const read = async (): Promise<unknown[]> => {
     const wanted = topics
       .toSpliced(3, 1)
@@ -43,6 +49,15 @@ it('reads neighbors as one slice, but no batch of another partition', async () =
   expect(await read()).toEqual(expected)
   expect(readSlices.mock.calls.map(([slices]) => slices.length)).toEqual([2])
   expect(recover).not.toHaveBeenCalled()
+})
+
+it.each([
+  { age: 'recent', after: -1, reads: 1 },
+  { age: 'old', after: 0, reads: 2 },
+])('needs $reads reads of the log to deliver $age batches twice', async ({ after, reads }) => {
+  const { read, readSlices, expected } = setUp(() => after)
+  expect([await read(), await read()]).toEqual([expected, expected])
+  expect(readSlices).toHaveBeenCalledTimes(reads)
 })
 
 it('recovers only the corrupt batch of a slice', async () => {
