@@ -1,13 +1,14 @@
 // `logloom log …`: inspect and reconfigure the shared log.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import type { LogDescription, LogSwitch } from '../../../client/index.ts'
+import { windowSecondsMax } from '../../../wire/load-history.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import type { VerifyResult } from '../../engine/verify-log.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { exitCodes } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
-import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
+import { duration, examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
 import { writeJson, writeResult, writeText } from '../base/output.ts'
 import { progressLine, withProgress } from '../base/progress.ts'
 import { formatFields, formatTable } from '../base/table.ts'
@@ -17,6 +18,13 @@ import { formatSegments } from './segment-table.ts'
 
 interface SwitchOptions {
   readonly expectedIndex?: number
+}
+
+interface TryFlags {
+  /** In ms. */
+  readonly for: number
+  readonly keep?: boolean
+  readonly yes?: boolean
 }
 
 interface TrimOptions {
@@ -57,6 +65,34 @@ export function addLogCommand(program: Command): void {
       switchTo(spec, { ...o, ...globalsOf(command) }),
     )
   log
+    .command('try')
+    .description('measure the live load, switch, measure again, and switch back')
+    .argument('<spec>', 'loglet spec, as for `logloom log switch`')
+    .addOption(
+      new Option('--for <time>', 'how long to measure each loglet: 60, 90s, up to 5m')
+        .argParser(duration('s', 1000, windowSecondsMax * 1000))
+        .default(60_000, '60s'),
+    )
+    .option('--keep', 'stay on the new loglet')
+    .option('--yes', 'accept weaker durability without a prompt')
+    .addHelpText(
+      'after',
+      examples(
+        'logloom log try striped:4:file --for 60s',
+        'logloom log try file,sync=1000ms --yes --keep',
+      ),
+    )
+    .action(async (spec: string, o: TryFlags, command: Command) => {
+      const { logTry } = await import('./log-try.ts')
+      const seconds = Math.ceil(o.for / 1000)
+      await logTry(spec, {
+        ...o,
+        ...globalsOf(command),
+        seconds,
+        addressFlags: addressFlagsOf(command),
+      })
+    })
+  log
     .command('seal')
     .description('seal the open segment and start a new one with the same spec')
     .addHelpText('after', examples('logloom log seal'))
@@ -79,6 +115,13 @@ export function addLogCommand(program: Command): void {
     .option('--log-dirs <list>', 'with --data: its log directories, if they are at other paths now')
     .addHelpText('after', examples('logloom log verify', 'logloom log verify --data ./.logloom'))
     .action((o: VerifyOptions, command: Command) => verify({ ...o, ...globalsOf(command) }))
+}
+
+function addressFlagsOf(command: Command): readonly string[] {
+  const values = command.optsWithGlobals<Record<string, string>>()
+  return ['url', 'profile']
+    .filter(name => command.getOptionValueSourceWithGlobals(name) === 'cli')
+    .flatMap(name => [`--${name}`, values[name] as string])
 }
 
 /** Warns if the broker could not verify that the description is current. */

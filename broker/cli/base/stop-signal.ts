@@ -24,6 +24,35 @@ export function onStopSignal(stop: (signal: NodeJS.Signals) => void): () => void
   }
 }
 
+/** npm passes on a Ctrl-C that the terminal has already delivered. */
+const duplicateSignalMs = 1000
+
+/**
+ * Like {@link onStopSignal}, for a command that must undo something before it exits. It also handles SIGHUP, and only a
+ * deliberate second signal exits at once.
+ */
+export function onInterrupt(stop: (signal: NodeJS.Signals) => void): () => void {
+  const all = [...signals, 'SIGHUP'] as const
+  let firstAt: number | undefined
+  const handle = (signal: NodeJS.Signals): void => {
+    // Node aborts at a normal exit once its terminal is gone, so end with the signal's default action.
+    if (signal === 'SIGHUP') process.once('exit', () => process.kill(process.pid, signal))
+    if (firstAt === undefined) {
+      firstAt = performance.now()
+      stop(signal)
+    } else if (signal !== 'SIGHUP' && performance.now() - firstAt > duplicateSignalMs)
+      reallyExit(exitCodes.error)
+  }
+  for (const signal of all) process.on(signal, handle)
+  const release = onParentExit(() => {
+    if (firstAt === undefined) handle('SIGTERM')
+  })
+  return () => {
+    release()
+    for (const signal of all) process.off(signal, handle)
+  }
+}
+
 /** Exits immediately, skipping exit hooks, which could block on the state store's native thread. */
 function reallyExit(code: number): never {
   return (process as unknown as { reallyExit(code: number): never }).reallyExit(code)

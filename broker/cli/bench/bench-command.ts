@@ -1,6 +1,6 @@
-// Declares `logloom bench …`. The implementation in bench.ts is loaded on demand.
+// Declares `logloom bench …`. The implementation is loaded on demand.
 
-import type { Command } from 'commander'
+import { type Command, Option } from 'commander'
 import { UsageError } from '../base/exit-codes.ts'
 import { duration, examples, globalsOf, integer, size } from '../base/options.ts'
 import type { LatencyOptions } from './bench.ts'
@@ -47,16 +47,24 @@ export function addBenchCommand(program: Command): void {
   subcommand(
     bench,
     'switch',
-    'measure latency while switching the log to each spec and back; --seconds is per spec',
+    'run a load while switching the log to each spec and back; --seconds is per spec',
   )
     .argument('<spec...>', 'loglet specs, as for `logloom log switch`')
     .option('--rate <n>', 'records per second', integer(1), 1000)
+    .addOption(
+      new Option('--saturate', 'send as fast as acks arrive, to compare throughput').conflicts(
+        'rate',
+      ),
+    )
     .addHelpText(
       'after',
-      examples('logloom bench switch striped:2:file striped:4:file --rate 4000'),
+      examples(
+        'logloom bench switch striped:2:file striped:4:file --rate 4000',
+        'logloom bench switch file,sync=1000ms --saturate',
+      ),
     )
     .action(async (specs: readonly string[], _, command: Command) => {
-      const { benchSwitch } = await import('./bench.ts')
+      const { benchSwitch } = await import('./bench-switch.ts')
       await benchSwitch(specs, optionsOf(command))
     })
 }

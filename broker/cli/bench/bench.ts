@@ -7,10 +7,10 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { identity } from '../base/identity.ts'
 import type { GlobalOptions } from '../base/options.ts'
-import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
+import { printStderr, writeResult } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
-import { formatFields, formatTable } from '../base/table.ts'
-import { closedLoad, OpenLoad, quantile } from './bench-load.ts'
+import { formatFields } from '../base/table.ts'
+import { closedLoad, type Load, OpenLoad, quantile } from './bench-load.ts'
 
 interface BenchOptions extends GlobalOptions {
   readonly topic: string
@@ -119,49 +119,8 @@ export async function benchLatency(o: LatencyOptions): Promise<void> {
   })
 }
 
-export async function benchSwitch(specs: readonly string[], o: LatencyOptions): Promise<void> {
-  await withTopic(o, async clients => {
-    const admin = (clients[0] as Client).admin()
-    const originalSpec = (await admin.describeLog()).segments.at(-1)?.spec ?? ''
-    const load = new OpenLoad(clients, { topic: o.topic, bytes: o.size, rate: o.rate })
-    const phases: { spec: string; from: number; pauseMs: number | null }[] = []
-    const bar = new ProgressBar(o.seconds * (specs.length + 2), () => {})
-    const runPhase = async (spec: string, pauseMs: number | null): Promise<void> => {
-      phases.push({ spec, from: load.second, pauseMs })
-      await bar.untilDone(() => load.samples.length, o.seconds)
-    }
-    try {
-      await runPhase(originalSpec, null)
-      for (const spec of specs)
-        if (!bar.isStopped) await runPhase(spec, (await admin.switchLog(spec)).pauseMs)
-    } finally {
-      // Restore the original spec even after a failure.
-      if (phases.length > 1)
-        await runPhase(originalSpec, (await admin.switchLog(originalSpec)).pauseMs)
-      bar.end()
-      // Stop sending before the topic is deleted.
-      await load.stop()
-    }
-    const rows = phases.map(({ spec, from, pauseMs }, i) => {
-      const to = phases[i + 1]?.from ?? load.second
-      const times = load.samples
-        .filter(({ at }) => at >= from * 1000 && at < to * 1000)
-        .map(({ ms }) => ms)
-      return { spec, pauseMs, p50Ms: quantile(times, 0.5), p99Ms: quantile(times, 0.99) }
-    })
-    const total = { sent: load.sent, acked: load.samples.length, errors: load.errors }
-    if (o.format === 'json') await writeJson({ ...machine(o), ...total, protocols: rows })
-    else {
-      const cells = rows.map(r => [r.spec, r.pauseMs, r.p50Ms, r.p99Ms])
-      await writeText(formatTable(['SPEC', 'PAUSE-MS', 'P50-MS', 'P99-MS'], cells))
-      await writeText(`\n${formatFields({ ...machine(o), ...total })}`)
-    }
-    assertAllAcked(load)
-  })
-}
-
 /** Opens the requested number of connections. If the topic is missing, creates it and deletes it afterwards. */
-async function withTopic(
+export async function withTopic(
   o: BenchOptions,
   work: (clients: readonly Client[]) => Promise<void>,
 ): Promise<void> {
@@ -185,7 +144,7 @@ async function withTopic(
   })
 }
 
-function machine({ size, clients }: BenchOptions): Record<string, string | number> {
+export function machine({ size, clients }: BenchOptions): Record<string, string | number> {
   const [cpu] = cpus()
   return {
     cpu: `${cpus().length} x ${cpu?.model.trim() ?? '?'}`,
@@ -203,15 +162,15 @@ async function printResult(
   await writeResult(o.format, all, formatFields(all))
 }
 
-function assertAllAcked({ errors }: OpenLoad): void {
+export function assertAllAcked({ errors }: Load): void {
   if (errors > 0) throw new LogloomError('INTERNAL', `${errors} records were not acked`, { errors })
 }
 
-const rounded = (value: number): number => Math.round(value * 10) / 10
+export const rounded = (value: number): number => Math.round(value * 10) / 10
 
 /** A progress bar on stderr (terminals only). Calls `onDone` when the time is up or a signal arrives. */
 class ProgressBar {
-  isStopped = false
+  private isStopped = false
   private readonly startedMs = performance.now()
   private readonly seconds: number
   private readonly label: string
@@ -235,9 +194,9 @@ class ProgressBar {
     this.records += records
   }
 
-  /** Resolves after `seconds` (default: the whole duration), or on a signal. */
-  async untilDone(records: () => number, seconds = this.seconds): Promise<void> {
-    const end = performance.now() + seconds * 1000
+  /** Resolves when the time is up, or on a signal. */
+  async untilDone(records: () => number): Promise<void> {
+    const end = performance.now() + this.seconds * 1000
     while (performance.now() < end && !this.isStopped) {
       await sleep(50)
       this.records = records()

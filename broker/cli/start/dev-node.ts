@@ -8,6 +8,7 @@ import { createInterface } from 'node:readline'
 import { fileURLToPath } from 'node:url'
 import { type Failure, formatFailureOf } from '../base/failure.ts'
 import { type Format, printStderr } from '../base/output.ts'
+import { shellCommand } from '../base/shell-quote.ts'
 import { nodeFlags } from './node-flags.ts'
 
 export interface DevNode {
@@ -102,9 +103,5 @@ function flagsOf(settings: Readonly<Record<string, string>>): readonly string[] 
 function commandOf(settings: Readonly<Record<string, string>>): string {
   const [node = 'node', script = 'logloom'] = process.argv
   const program = script.endsWith('.cjs') ? [node, script] : [script]
-  return [...program, 'start', ...flagsOf(settings)].map(quoted).join(' ')
-}
-
-function quoted(text: string): string {
-  return /^[\w./:=,@+-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`
+  return shellCommand([...program, 'start', ...flagsOf(settings)])
 }

@@ -107,7 +107,7 @@ function loadNotes(before: LoadWindow, after: LoadWindow): readonly string[] {
   return [
     isFaster === gain > 1
       ? 'throughput followed the latency, as it does when producers wait for acks; both loglets can take more'
-      : 'the load itself changed, and saturated neither loglet: compare the latencies',
+      : 'the load saturated neither loglet, so the change in throughput comes from the producers or the CPU',
   ]
 }
 

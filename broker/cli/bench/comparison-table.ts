@@ -1,0 +1,35 @@
+// Formats the load before and after a switch for a terminal.
+
+import type { LoadWindow, SwitchComparison } from '../../../client/index.ts'
+import { printableLine } from '../base/printable.ts'
+import { type Cell, formatTable } from '../base/table.ts'
+
+const header = ['', 'SPEC', 'SECONDS', 'RECORDS/S', 'MB/S', 'P50-MS', 'P99-MS', 'SATURATED']
+const firstNumericColumn = 2
+
+/** A row for each window, a row with their ratios, and the notes. */
+export function formatComparison({ from, to, before, after, notes }: SwitchComparison): string {
+  const ratios = (['recordsPerSecond', 'bytesPerSecond', 'p50Ms', 'p99Ms'] as const).map(key =>
+    ratioOf(before[key], after[key]),
+  )
+  const rows = [
+    ['before', from, ...cellsOf(before)],
+    ['after', to, ...cellsOf(after)],
+    ...(before.seconds > 0 && after.seconds > 0 ? [['ratio', '', '', ...ratios, '']] : []),
+  ]
+  const lines = notes.map(note => `note: ${printableLine(note)}\n`)
+  return formatTable(header, rows, firstNumericColumn) + lines.join('')
+}
+
+function cellsOf(load: LoadWindow): readonly Cell[] {
+  if (load.seconds === 0) return [0, null, null, null, null, null]
+  const { seconds, recordsPerSecond: records, bytesPerSecond, p50Ms, p99Ms, saturated } = load
+  const rate = records < 100 ? records : Math.round(records)
+  return [seconds, rate, (bytesPerSecond / 1e6).toFixed(2), p50Ms, p99Ms, saturated ? 'yes' : 'no']
+}
+
+function ratioOf(before: number | null, after: number | null): Cell {
+  return before === null || after === null || before === 0
+    ? null
+    : `${(after / before).toFixed(2)}x`
+}
