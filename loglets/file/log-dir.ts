@@ -7,7 +7,6 @@
 // file holds the space that sealing needs if another program fills the disk.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
-import { replaceFile } from '../metastore/atomic-file.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
 import { isNoSpace } from './segment-create.ts'
 
@@ -121,18 +120,26 @@ export class LogDir {
     }
   }
 
-  /** Writes the reserve file, unless it exists. */
+  /** Writes the reserve file, unless it is complete. */
   async fillReserve(): Promise<void> {
     if (this.hasReserve) return
+    const bytes = Math.min(reserveBytesMax, this.lowBytes >> 2)
     try {
-      const zeros = new Uint8Array(Math.min(reserveBytesMax, this.lowBytes >> 2))
-      if (!(await this.disk.exists(reserveName)))
-        await replaceFile(this.disk, '.', reserveName, [zeros])
+      const file = await this.disk.open(reserveName, {
+        create: !(await this.disk.exists(reserveName)),
+      })
+      try {
+        if ((await file.size()) < bytes) {
+          await file.write([new Uint8Array(bytes)], 0)
+          await file.datasync()
+        }
+      } finally {
+        await file.close()
+      }
       this.hasReserve = true
     } catch (error) {
       if (!isNoSpace(error)) throw error
       this.onNoSpace()
-      await this.disk.remove(`${reserveName}.new`)
     }
   }
 

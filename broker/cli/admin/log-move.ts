@@ -77,7 +77,7 @@ async function drain(
   await writeResult(
     o.format,
     result,
-    `drained ${result.path}: moved ${moved}; remove it from logDirs\n`,
+    `drained ${result.path}: moved ${moved}; it can be removed from logDirs\n`,
   )
 }
 
