@@ -10,6 +10,8 @@ import { logDirFindings } from '../host/log-dir-status.ts'
 import type { NodeStatus } from '../service/context.ts'
 import type { NodeDescription } from './roster.ts'
 import {
+  corruptNodes,
+  describeMissingQuorum,
   hasFewerReplicas,
   lacksQuorum,
   leafReplicas,
@@ -68,6 +70,7 @@ export function clusterFindings(view: ClusterView): readonly Finding[] {
     ...openSegmentFindings(view),
     ...lostReplicaFindings(view, lost),
     ...underReplicatedFindings(view, lost),
+    ...corruptReplicaFindings(view),
   ]
 }
 
@@ -133,8 +136,12 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
       `${rejection.hint}: node ${node} (${peerUrl}) is running, but the connection is rejected: ${rejection.message}`
     )
   }
+  const open = view.segments.at(-1)
+  const stalled = open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
+  const isNeeded = (node: NodeId): boolean =>
+    stalled.some(({ servers }) => servers.some(server => server.node === node))
   const describeDown = ({ node, peerUrl }: NodeStatus): string => {
-    const isRemovable = votes === undefined || canRemove(votes, node)
+    const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
     return isRemovable
       ? `start node ${node} (${peerUrl}), or run \`logloom cluster remove ${node}\` ` +
           `if it will not come back: it is down`
@@ -255,15 +262,9 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
       `nothing can be appended`
     return [{ ...unavailable(manualRecovery(replaced, lost)), alone: true }]
   }
-  const withoutQuorum = leaves.find(lacksQuorum)
+  const withoutQuorum = describeMissingQuorum(membershipView(view), last)
   if (withoutQuorum !== undefined)
-    return [
-      unavailable(
-        `start the nodes that are down: nothing can be appended, ` +
-          `${withoutQuorum.up.length} of ${withoutQuorum.servers.length} log servers ` +
-          `of the open segment ${last.index} are up and ${majority(withoutQuorum.servers.length)} are needed`,
-      ),
-    ]
+    return [unavailable(`start the nodes that are down: nothing can be appended, ${withoutQuorum}`)]
   const withoutSequencer = leaves.find(
     ({ sequencer }) =>
       !view.members.some(
@@ -310,6 +311,19 @@ function lostReplicaFindings(
       ? [degraded(`${pluralize(more, 'more segment has', 'more segments have')} lost replicas`)]
       : []),
   ]
+}
+
+function corruptReplicaFindings({ members, segments }: ClusterView): readonly Finding[] {
+  return segments
+    .map(segment => ({ index: segment.index, nodes: corruptNodes(members, segment) }))
+    .filter(({ nodes }) => nodes.length > 0)
+    .slice(0, segmentsShown)
+    .map(({ index, nodes }) =>
+      degraded(
+        `check the disks of ${nodes.join(', ')}: segment ${index} has a corrupt replica there, ` +
+          `and is re-replicated if the other replicas are intact`,
+      ),
+    )
 }
 
 function membershipView({ members, nodes }: ClusterView): MembershipView {

@@ -43,8 +43,8 @@ import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import { PeerNet } from './rpc/peer-net.ts'
 import {
-  lacksQuorum,
-  leafReplicas,
+  dependsOn,
+  describeMissingQuorum,
   type MembershipView,
   type ReplicaCount,
   replicaCounts,
@@ -138,6 +138,11 @@ export class ClusterNode {
           'disk space is available: this node stores replicas again',
         )
     }
+    const onCorrupt = (loglet: string): void =>
+      this.logger.error(
+        { node: config.self, loglet },
+        'a replica has a corrupt entry: reads use the other replicas; check the disk',
+      )
     this.logServer = servesLog
       ? new LogServer({
           net,
@@ -148,6 +153,7 @@ export class ClusterNode {
           files: dirs.dataFiles,
           dirs,
           onFull,
+          onCorrupt,
         })
       : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
@@ -197,6 +203,7 @@ export class ClusterNode {
         ...(servesLog ? { store } : {}),
         ...(this.logServer?.isFull === true ? { full: true } : {}),
         lostReplicas: dirs.lost(),
+        ...(servesLog ? { corruptReplicas: this.logServer?.corruptReplicas ?? [] } : {}),
         ...(this.pendingImport === undefined ? {} : { brings: true }),
         ...(this.url === undefined ? {} : { url: this.url }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
@@ -214,6 +221,7 @@ export class ClusterNode {
       sequencers: this.sequencers,
       members: () => this.roster.hosts(),
       serversTotal: () => this.roster.logServersTotal(),
+      sealProblem: () => this.missingQuorum(),
     })
     const onMembership = (isMember: boolean): void => {
       // Paxos voters reject a removed node's connections. A storage backend does not, so check the member list.
@@ -331,9 +339,12 @@ export class ClusterNode {
     const { isVoted, members } = this.metaStore
     const votes = votesOf(members, this.members())
     if (isVoted && votes.up.length < votes.needed) return false
+    return this.missingQuorum() === undefined
+  }
+
+  private missingQuorum(): string | undefined {
     const open = this.log?.chain.segments.at(-1)
-    const leaves = open === undefined ? [] : leafReplicas(this.membershipView(), open)
-    return !leaves.some(lacksQuorum)
+    return open && describeMissingQuorum(this.membershipView(), open)
   }
 
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */
@@ -414,7 +425,15 @@ export class ClusterNode {
     return addNode(this.membership(), node, url)
   }
 
-  removeNode(node: NodeId): Promise<void> {
+  /** @throws TOO_FEW_NODES if the open segment could then never be sealed; see also {@link removeNode} */
+  async removeNode(node: NodeId): Promise<void> {
+    const open = this.log?.chain.segments.at(-1)
+    if (open !== undefined && dependsOn(this.membershipView(), open, node))
+      throw new LogloomError(
+        'TOO_FEW_NODES',
+        `without ${node} the log could not continue: ${this.missingQuorum()}`,
+        { node },
+      )
     return removeNode(this.membership(), node)
   }
 

@@ -1,6 +1,6 @@
 // Keeps the log fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was removed or
-// was lost, the log continues in a loglet with a new placement. Sealed segments that permanently lost a replica, or
-// were created while a node was down, are relocated. A sealed segment keeps its stripe count when nodes join.
+// was lost, the log continues in a loglet with a new placement. Sealed segments that permanently lost a replica, have
+// a corrupt one, or were created with too few, are relocated. Adding stripes is no reason to copy a sealed segment.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. It never acts on a loss that the loglet tolerates while no
@@ -15,8 +15,8 @@ import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import {
+  corruptNodes,
   hasFewerReplicas,
-  lacksQuorum,
   leafReplicas,
   type MembershipView,
   possibleAt,
@@ -42,7 +42,7 @@ const checkIntervalMs = 500
 const checksNeeded = 4
 /** Delay before the next sealed segment is copied: losing one node may affect hundreds of segments. */
 const nextCopyMs = 10
-/** Backoff after a failed relocation. */
+/** Backoff between attempts to relocate one segment. */
 const relocationBackoff = { baseMs: 10_000, maxMs: 30 * 60_000 }
 
 /** Runs until the signal is aborted. Never rejects. */
@@ -55,8 +55,13 @@ export async function monitorPlacement(
   let checks = 0
   // After a relocation, other sealed segments that lost a replica with it do not wait for `checksNeeded` checks.
   let hasCopied = false
-  const failed = new Map<string, { readonly until: number; readonly attempts: number }>()
-  const isBackingOff = ({ id }: Segment): boolean => (failed.get(id)?.until ?? 0) > clock.now()
+  const backoffs = new Map<number, { readonly until: number; readonly attempts: number }>()
+  const isBackingOff = ({ index }: Segment): boolean => (backoffs.get(index)?.until ?? 0) > clock.now()
+  const backOff = ({ index }: Segment): void => {
+    const attempts = backoffs.get(index)?.attempts ?? 0
+    const until = clock.now() + backoffMs(relocationBackoff, attempts)
+    backoffs.set(index, { until, attempts: attempts + 1 })
+  }
   while (!signal.aborted) {
     await clock.sleep(hasCopied ? nextCopyMs : checkIntervalMs, signal).catch(() => {})
     const problem = findProblem(options, isBackingOff)
@@ -67,6 +72,8 @@ export async function monitorPlacement(
     if (problem === undefined || !isPersistent || signal.aborted) continue
     checks = 0
     const { segment, reason } = problem
+    // A failing disk may corrupt each new copy too.
+    if (segment.end !== undefined && corruptNodes(options.members(), segment).length > 0) backOff(segment)
     try {
       if (segment.index === log.chain.segments.at(-1)?.index)
         await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`)
@@ -79,9 +86,7 @@ export async function monitorPlacement(
         { segment: segment.index, reason, error: (error as Error).message },
         'a segment could not be relocated',
       )
-      const attempts = failed.get(segment.id)?.attempts ?? 0
-      const until = clock.now() + backoffMs(relocationBackoff, attempts)
-      failed.set(segment.id, { until, attempts: attempts + 1 })
+      backOff(segment)
     }
   }
 }
@@ -96,14 +101,13 @@ function findProblem(
   if (brokers.map(({ node }) => node).sort()[0] !== self) return undefined
   const { segments } = log.chain
   const last = segments.at(-1)
-  // A segment that cannot be sealed cannot be replaced either.
-  if (last === undefined || leafReplicas(options, last).some(lacksQuorum)) return undefined
+  if (last === undefined) return undefined
   const reason =
-    missingServers(options, last) ?? lostReplicas(options, last) ?? changedWidth(options, last)
+    missingServers(options, last) ?? lostReplicas(options, last) ?? changedWidth(options, last) ?? corruptReplicas(options, last)
   if (reason !== undefined) return { segment: last, reason }
   for (const segment of segments.slice(0, -1)) {
     if (isBackingOff(segment)) continue
-    const reason = lostReplicas(options, segment) ?? tooFewReplicas(options, segment)
+    const reason = lostReplicas(options, segment) ?? tooFewReplicas(options, segment) ?? corruptReplicas(options, segment)
     if (reason !== undefined) return { segment, reason }
   }
   return undefined
@@ -148,6 +152,14 @@ function lostReplicas(options: PlacementMonitorOptions, segment: Segment): strin
       return `${gone.map(({ node }) => node).join(', ')} of segment ${segment.index} was removed`
   }
   return undefined
+}
+
+/** Reports a corrupt replica if there is another one to copy from. */
+function corruptReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
+  const nodes = corruptNodes(options.members(), segment)
+  if (nodes.length === 0 || possibleServers(options.place, segment).length === 0) return undefined
+  if (leafReplicas(options, segment).some(({ servers }) => servers.length === 1)) return undefined
+  return `segment ${segment.index} has a corrupt replica on ${nodes.join(', ')}`
 }
 
 /** Reports a segment that was created while log servers were unreachable, and so has fewer replicas than possible. */

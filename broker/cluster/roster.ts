@@ -30,6 +30,8 @@ export interface NodeDescription {
   readonly full?: boolean
   /** The ids of its replicas in log directories that are offline or lost. */
   readonly lostReplicas?: readonly string[]
+  /** Ids of the loglets whose replica on its log server has a corrupt entry. */
+  readonly corruptReplicas?: readonly string[]
   /** True while it has a standalone log to import into the cluster. */
   readonly brings?: boolean
   /** False when it runs no broker. */
@@ -204,7 +206,7 @@ function stepsAhead(theirs: MessageValue | undefined, ours: number): number {
 /** Undefined if the message is invalid. */
 function parseDescription(message: Message): NodeDescription | undefined {
   const { node, incarnation, directory, store, full, brings, broker, url, version, peers } = message
-  const { adminToken, madeToken, level, finalized, lostReplicas } = message
+  const { adminToken, madeToken, level, finalized, lostReplicas, corruptReplicas } = message
   if (typeof node !== 'string' || typeof incarnation !== 'string') return undefined
   return {
     node,
@@ -215,6 +217,7 @@ function parseDescription(message: Message): NodeDescription | undefined {
     ...(Array.isArray(lostReplicas)
       ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
       : {}),
+    ...(Array.isArray(corruptReplicas) ? { corruptReplicas: corruptReplicas.map(String) } : {}),
     ...(brings === true ? { brings } : {}),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),

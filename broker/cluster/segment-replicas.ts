@@ -88,6 +88,35 @@ export function lacksQuorum({ servers, up }: LeafReplicas): boolean {
   return up.length < majority(servers.length)
 }
 
+/** Describes the first leaf of the open segment that lacks a quorum, if there is one. */
+export function describeMissingQuorum(view: MembershipView, open: Segment): string | undefined {
+  const leaves = leafReplicas(view, open)
+  const stripe = leaves.findIndex(lacksQuorum)
+  if (stripe < 0) return undefined
+  const { servers, up } = leaves[stripe] as LeafReplicas
+  const nodes = servers.map(({ node }) => node).join(', ')
+  return (
+    `${up.length} of ${servers.length} log servers ` +
+    (leaves.length > 1 ? `of stripe ${stripe} (${nodes}) ` : '') +
+    `of the open segment ${open.index} are up and ${majority(servers.length)} are needed`
+  )
+}
+
+/** Whether the open segment is waiting for a quorum that it could never reach without `node`. */
+export function dependsOn(view: MembershipView, open: Segment, node: NodeId): boolean {
+  return leafReplicas(view, open).some(leaf => {
+    const remaining = leaf.servers.filter(server => !leaf.gone.includes(server))
+    const isLast = remaining.length === majority(leaf.servers.length)
+    return lacksQuorum(leaf) && isLast && remaining.some(server => server.node === node)
+  })
+}
+
+/** The nodes that have found a corrupt entry in a replica of the segment. */
+export function corruptNodes(members: readonly NodeDescription[], { id }: Segment): readonly NodeId[] {
+  const isLeaf = (leafId: string): boolean => leafId === id || leafId.startsWith(`${id}.`)
+  return members.filter(member => member.corruptReplicas?.some(isLeaf)).map(({ node }) => node)
+}
+
 const sum = (counts: readonly number[]): number => counts.reduce((total, n) => total + n, 0)
 
 /** The segments that permanently lost replicas, in chain order. */

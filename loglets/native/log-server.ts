@@ -53,6 +53,8 @@ export interface LogServerOptions {
   readonly dirs?: ReplicaDirs
   /** Called when the disk becomes full, and when it has space again. */
   readonly onFull?: (isFull: boolean) => void
+  /** Called once for each replica in which a read finds a corrupt entry. */
+  readonly onCorrupt?: (id: string) => void
 }
 
 const waitMsMax = 5000
@@ -61,6 +63,7 @@ const idPattern = /^[a-z0-9][a-z0-9.-]{0,39}$/
 export class LogServer {
   private readonly options: LogServerOptions
   private readonly replicas = new Map<string, Promise<Replica>>()
+  private readonly corrupt = new Map<string, Replica>()
   private readonly closing = new AbortController()
   private readonly unregisters: readonly (() => void)[]
   /** Serializes creates and removes per loglet id. */
@@ -92,6 +95,11 @@ export class LogServer {
   /** True while it refuses entries because its disk is full, so that its replicas fall behind. */
   get isFull(): boolean {
     return this.isDiskFull
+  }
+
+  /** Ids of the replicas in which reads have found a corrupt entry since this server started. */
+  get corruptReplicas(): readonly string[] {
+    return [...this.corrupt].flatMap(([id, replica]) => (replica.isCorrupt ? [id] : []))
   }
 
   /** Stops serving and closes every replica. */
@@ -209,7 +217,14 @@ export class LogServer {
     const items = await (request.headOffset === undefined
       ? replica.read(from, to, maxBytes)
       : replica.readHeads(from, to, maxBytes, countField(request, 'headOffset')))
+    if (replica.isCorrupt) this.markCorrupt(stringField(request, 'id'), replica)
     return { items: itemsMessage(items), ...stateMessage(replica.state) }
+  }
+
+  private markCorrupt(id: string, replica: Replica): void {
+    if (this.corrupt.has(id) || !this.replicas.has(id)) return
+    this.corrupt.set(id, replica)
+    this.options.onCorrupt?.(id)
   }
 
   private async slices(request: Message): Promise<Message> {
@@ -234,6 +249,7 @@ export class LogServer {
       if (metadata?.removed === true) return {}
       const open = this.replicas.get(id)
       this.replicas.delete(id)
+      this.corrupt.delete(id)
       await open?.then(replica => replica.close()).catch(() => {})
       // Write the tombstone first: after a crash in between, the files that remain are never opened again.
       await makeDir(disk, `${root}/${id}`)

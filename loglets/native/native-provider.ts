@@ -53,6 +53,8 @@ export interface NativeProviderOptions {
    * continue on its own.
    */
   readonly serversTotal: () => number
+  /** Why the log's open segment cannot be sealed now, if so. A loglet created to replace it would only be discarded. */
+  readonly sealProblem?: () => string | undefined
 }
 
 /** The default for rotating servers, at any cluster size: more replicas would cancel what more servers gain. */
@@ -102,6 +104,8 @@ export class NativeLogletProvider implements LogletProvider {
       throw new LogletUnavailableError(
         `${hosts.length} of ${serversTotal()} log servers are up, a new native loglet needs ${needed}`,
       )
+    const problem = this.options.sealProblem?.()
+    if (problem !== undefined) throw new LogletUnavailableError(problem)
     if (servers === 'rotating') {
       const first = hosts[leaf % hosts.length] as ClusterMember
       const replicas = parseReplicas(params) ?? rotatingReplicas

@@ -14,6 +14,7 @@ import {
   LogletRefusedError,
   LogletSealedError,
   LogletUnavailableError,
+  type Position,
   position,
   type Slice,
   type SliceResult,
@@ -54,6 +55,8 @@ export class Replica {
   private sealing = false
   /** Set once a reader has said where the heads start, and until the seal. */
   private heads: HeadCache | undefined
+  /** The highest position whose entry failed its checksum. */
+  private corruptAt = -1
   private waiters: (() => void)[] = []
 
   private readonly options: ReplicaOptions
@@ -177,7 +180,16 @@ export class Replica {
   async read(from: number, to: number, maxBytes: number): Promise<readonly LogItem[]> {
     const limit = Math.min(to, this.local.tail)
     if (from >= limit) return [{ kind: 'gap', gap: 'lost', from: position(from), to: position(to) }]
-    return this.loglet.readNext(position(from), position(limit), maxBytes)
+    const items = await this.loglet.readNext(position(from), position(limit), maxBytes)
+    for (const item of items)
+      if (item.kind === 'gap' && item.gap === 'lost' && (await this.isStored(item.from)))
+        this.corruptAt = Math.max(this.corruptAt, item.from)
+    return items
+  }
+
+  /** True while it has an entry that a read found to be corrupt. */
+  get isCorrupt(): boolean {
+    return this.corruptAt >= this.loglet.trimPoint
   }
 
   /** Like `read`, but cuts entries after their heads. Heads that are not cached come from verified whole entries. */
@@ -227,6 +239,12 @@ export class Replica {
     const closed = new LogletSealedError('the log server is closing', 'unknown')
     this.known.end(closed)
     this.local.end(closed)
+  }
+
+  /** Tells a corrupt entry from a skipped one: slices are not verified. */
+  private async isStored(at: Position): Promise<boolean> {
+    const [slice] = await this.loglet.readSlices([{ position: at, start: 0, length: 1 }])
+    return slice instanceof Uint8Array
   }
 
   /** Starts writing the entries that are not staged yet. */

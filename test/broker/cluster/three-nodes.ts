@@ -1,4 +1,4 @@
-// Three complete in-process nodes, each with its own directory under a temporary root.
+// Complete in-process nodes, usually three, each with its own directory under a temporary root.
 
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
@@ -10,52 +10,57 @@ import { freePort } from './free-port.ts'
 export const nodeNames = ['n1', 'n2', 'n3'] as const
 export type NodeName = (typeof nodeNames)[number]
 
-export class ThreeNodes {
+export type ThreeNodes = LocalNodes<NodeName>
+export const ThreeNodes = { prepare: (): Promise<ThreeNodes> => LocalNodes.prepare(nodeNames) }
+
+export class LocalNodes<Name extends string> {
+  readonly names: readonly Name[]
   readonly root: string
-  readonly running = new Map<NodeName, RunningBroker>()
+  readonly running = new Map<Name, RunningBroker>()
   private readonly peers: readonly string[]
 
-  private constructor(root: string, peers: readonly string[]) {
+  private constructor(names: readonly Name[], root: string, peers: readonly string[]) {
+    this.names = names
     this.root = root
     this.peers = peers
   }
 
   /** Nothing is started yet. */
-  static async prepare(): Promise<ThreeNodes> {
+  static async prepare<Name extends string>(names: readonly Name[]): Promise<LocalNodes<Name>> {
     const root = await mkdtemp(join(tmpdir(), 'logloom-nodes-'))
     const peers = await Promise.all(
-      nodeNames.map(async node => `${node}=ws://127.0.0.1:${await freePort()}`),
+      names.map(async node => `${node}=ws://127.0.0.1:${await freePort()}`),
     )
-    return new ThreeNodes(root, peers)
+    return new LocalNodes(names, root, peers)
   }
 
   /** The node's directory unless `options` name another. */
-  data(node: NodeName): string {
+  data(node: Name): string {
     return join(this.root, node)
   }
 
   /** `--peers` with these nodes only. */
-  peersOf(...names: readonly NodeName[]): readonly string[] {
+  peersOf(...names: readonly Name[]): readonly string[] {
     return this.peers.filter(peer => names.some(name => peer.startsWith(`${name}=`)))
   }
 
   /** URL of the node's peer listener. */
-  peerUrl(node: NodeName): string {
+  peerUrl(node: Name): string {
     return this.peersOf(node)[0]?.slice(node.length + 1) as string
   }
 
-  async start(node: NodeName, options: StartBrokerOptions = {}): Promise<void> {
+  async start(node: Name, options: StartBrokerOptions = {}): Promise<void> {
     const clusterSecret = 'a secret that the tests share'
     const { peers } = this
     const own = { node, peers, clusterSecret, data: this.data(node), port: 0 }
     this.running.set(node, await startBroker({ ...own, ...options }))
   }
 
-  async startAll(optionsOf: (node: NodeName) => StartBrokerOptions = () => ({})): Promise<void> {
-    await Promise.all(nodeNames.map(node => this.start(node, optionsOf(node))))
+  async startAll(optionsOf: (node: Name) => StartBrokerOptions = () => ({})): Promise<void> {
+    await Promise.all(this.names.map(node => this.start(node, optionsOf(node))))
   }
 
-  async stop(node: NodeName): Promise<void> {
+  async stop(node: Name): Promise<void> {
     await this.running.get(node)?.close()
     this.running.delete(node)
   }
@@ -65,7 +70,7 @@ export class ThreeNodes {
   }
 
   /** A client of all running nodes, or of one of them. */
-  connect(node?: NodeName): Promise<Client> {
+  connect(node?: Name): Promise<Client> {
     const brokers = [...this.running].flatMap(([name, { url }]) =>
       node === undefined || node === name ? [url] : [],
     )
