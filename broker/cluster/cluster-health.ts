@@ -137,7 +137,8 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     )
   }
   const open = view.segments.at(-1)
-  const stalled = open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
+  const stalled =
+    open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
   const isNeeded = (node: NodeId): boolean =>
     stalled.some(({ servers }) => servers.some(server => server.node === node))
   const describeDown = ({ node, peerUrl }: NodeStatus): string => {

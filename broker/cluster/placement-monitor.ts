@@ -56,7 +56,8 @@ export async function monitorPlacement(
   // After a relocation, other sealed segments that lost a replica with it do not wait for `checksNeeded` checks.
   let hasCopied = false
   const backoffs = new Map<number, { readonly until: number; readonly attempts: number }>()
-  const isBackingOff = ({ index }: Segment): boolean => (backoffs.get(index)?.until ?? 0) > clock.now()
+  const isBackingOff = ({ index }: Segment): boolean =>
+    (backoffs.get(index)?.until ?? 0) > clock.now()
   const backOff = ({ index }: Segment): void => {
     const attempts = backoffs.get(index)?.attempts ?? 0
     const until = clock.now() + backoffMs(relocationBackoff, attempts)
@@ -73,7 +74,8 @@ export async function monitorPlacement(
     checks = 0
     const { segment, reason } = problem
     // A failing disk may corrupt each new copy too.
-    if (segment.end !== undefined && corruptNodes(options.members(), segment).length > 0) backOff(segment)
+    if (segment.end !== undefined && corruptNodes(options.members(), segment).length > 0)
+      backOff(segment)
     try {
       if (segment.index === log.chain.segments.at(-1)?.index)
         await log.reconfigure(segment.index, segment.spec, `placement: ${reason}`)
@@ -103,11 +105,17 @@ function findProblem(
   const last = segments.at(-1)
   if (last === undefined) return undefined
   const reason =
-    missingServers(options, last) ?? lostReplicas(options, last) ?? changedWidth(options, last) ?? corruptReplicas(options, last)
+    missingServers(options, last) ??
+    lostReplicas(options, last) ??
+    changedWidth(options, last) ??
+    corruptReplicas(options, last)
   if (reason !== undefined) return { segment: last, reason }
   for (const segment of segments.slice(0, -1)) {
     if (isBackingOff(segment)) continue
-    const reason = lostReplicas(options, segment) ?? tooFewReplicas(options, segment) ?? corruptReplicas(options, segment)
+    const reason =
+      lostReplicas(options, segment) ??
+      tooFewReplicas(options, segment) ??
+      corruptReplicas(options, segment)
     if (reason !== undefined) return { segment, reason }
   }
   return undefined

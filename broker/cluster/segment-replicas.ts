@@ -112,7 +112,10 @@ export function dependsOn(view: MembershipView, open: Segment, node: NodeId): bo
 }
 
 /** The nodes that have found a corrupt entry in a replica of the segment. */
-export function corruptNodes(members: readonly NodeDescription[], { id }: Segment): readonly NodeId[] {
+export function corruptNodes(
+  members: readonly NodeDescription[],
+  { id }: Segment,
+): readonly NodeId[] {
   const isLeaf = (leafId: string): boolean => leafId === id || leafId.startsWith(`${id}.`)
   return members.filter(member => member.corruptReplicas?.some(isLeaf)).map(({ node }) => node)
 }

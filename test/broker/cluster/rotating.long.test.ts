@@ -3,13 +3,13 @@
 
 import { randomBytes } from 'node:crypto'
 import { open, readdir, readFile } from 'node:fs/promises'
+import { connect } from 'node:net'
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
 import type { RunningBroker } from '../../../broker/index.ts'
 import { scaleOutLevel } from '../../../broker/state/feature-level.ts'
-import type { Client } from '../../../client/index.ts'
-import type { Segment } from '../../../loglets/chain.ts'
+import type { Client, LogSegment } from '../../../client/index.ts'
 import { decodePlacement } from '../../../loglets/native/placement.ts'
 import { ReadOrder, SuspectedNodes } from '../../../loglets/native/read-order.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
@@ -22,8 +22,6 @@ const timeout = 120_000
 let nodes: LocalNodes<string>
 
 const running = (node: string): RunningBroker => nodes.running.get(node) as RunningBroker
-const segments = (): readonly Segment[] => running('n1').broker.log.chain.segments
-const openSegment = (): Segment => segments().at(-1) as Segment
 const eventually = (check: () => unknown): Promise<unknown> =>
   vi.waitFor(check, { timeout: 40_000, interval: 50 })
 
@@ -36,13 +34,18 @@ async function through<T>(node: string, use: (client: Client) => Promise<T>): Pr
   }
 }
 
+const segments = (): Promise<readonly LogSegment[]> =>
+  through('n1', async client => (await client.admin().describeLog()).segments)
+const segmentIds = async (): Promise<readonly string[]> => (await segments()).map(({ id }) => id)
+const openSegment = async (): Promise<LogSegment> => (await segments()).at(-1) as LogSegment
 const problems = (): Promise<readonly string[]> =>
   through('n1', async client => (await client.admin().health()).problems)
 
 /** Waits until the open segment has a stripe for each of these nodes. */
 const stripesOn = (expected: readonly string[]): Promise<unknown> =>
-  eventually(() => {
-    const sequencers = openSegment().placement?.map(text => decodePlacement(text).sequencer.node)
+  eventually(async () => {
+    const { placement } = await openSegment()
+    const sequencers = placement?.map(text => decodePlacement(text).sequencer.node)
     expect(sequencers?.sort()).toEqual(expected)
   })
 
@@ -61,7 +64,6 @@ function readWithSdk(node: string, topic: string): Promise<string[]> {
 /** Sends all requests to one node, whichever leads the partition. Reads one record. */
 async function readWithKafka(node: string, topic: string): Promise<string[]> {
   const { port } = running(node)
-  const { connect } = await import('node:net')
   const consumer = new Kafka({
     brokers: [`127.0.0.1:${port}`],
     logLevel: logLevel.NOTHING,
@@ -69,7 +71,9 @@ async function readWithKafka(node: string, topic: string): Promise<string[]> {
   }).consumer({ groupId: topic, maxWaitTimeInMs: 50 })
   const values: string[] = []
   await consumer.subscribe({ topic, fromBeginning: true })
-  await consumer.run({ eachMessage: async ({ message }) => void values.push(String(message.value)) })
+  await consumer.run({
+    eachMessage: async ({ message }) => void values.push(String(message.value)),
+  })
   await eventually(() => expect(values).not.toEqual([]))
   await consumer.disconnect()
   return values
@@ -124,7 +128,7 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
 })
 
 it('reads around corrupt replicas, reports them and replaces them', { timeout }, async () => {
-  const { index, id, placement = [] } = openSegment()
+  const { index, id, placement = [] } = await openSegment()
   const cases = [readWithSdk, readWithKafka].flatMap(read =>
     [true, false].map(hasReplica => ({ read, hasReplica, topic: `${read.name}-${hasReplica}` })),
   )
@@ -142,7 +146,8 @@ it('reads around corrupt replicas, reports them and replaces them', { timeout },
       let reader = ''
       await eventually(async () => {
         for (const [i, stripe] of stripes.entries()) {
-          reader = names.slice(1).find(node => orderOf(stripe, node).includes(node) === hasReplica) ?? ''
+          reader =
+            names.slice(1).find(node => orderOf(stripe, node).includes(node) === hasReplica) ?? ''
           const [first = ''] = orderOf(stripe, reader)
           if (await corrupt(first, `${id}.${i}`, value)) return damaged.add(`${first} ${id}.${i}`)
         }
@@ -157,25 +162,24 @@ it('reads around corrupt replicas, reports them and replaces them', { timeout },
     expect(problem).toContain(`segment ${index} has a corrupt replica`)
   })
   await eventually(async () => expect(await problems()).toEqual([]))
-  expect(segments().map(segment => segment.id)).not.toContain(id)
+  expect(await segmentIds()).not.toContain(id)
   expect(await through('n2', client => client.admin().verifyLog())).toMatchObject({ ok: true })
 })
 
 it('follows a node that stops and returns, and copies no segment', { timeout }, async () => {
-  const before = segments().map(({ id }) => id)
+  const before = await segmentIds()
   await nodes.stop('n4')
   await stripesOn(['n1', 'n2', 'n3', 'n5', 'n6'])
   await produce('n2', 'events', 'without n4')
-  const narrow = openSegment().id
+  const narrow = await openSegment()
   await nodes.start('n4')
   await stripesOn(names)
   await eventually(async () => expect(await problems()).toEqual([]))
-  expect(segments().map(({ id }) => id)).toEqual([...before, narrow, openSegment().id])
+  expect(await segmentIds()).toEqual([...before, narrow.id, (await openSegment()).id])
   expect(await readWithSdk('n4', 'events')).toEqual(['without n4'])
 })
 
 it('reports two neighbors that are down, and recovers when one returns', { timeout }, async () => {
-  // A node that shuts down writes to the log, which would reconfigure it between the two.
   await Promise.all(['n3', 'n4'].map(node => nodes.stop(node)))
   const pending = produce('n2', 'events', 'during the outage')
   await eventually(async () =>
@@ -192,6 +196,6 @@ it('reports two neighbors that are down, and recovers when one returns', { timeo
   await pending
   await stripesOn(['n1', 'n2', 'n3', 'n5', 'n6'])
   await eventually(async () => expect(await problems()).toEqual([]))
-  expect(segments().flatMap(({ placement }) => placement).join()).not.toContain('n4@')
+  expect((await segments()).flatMap(({ placement }) => placement).join()).not.toContain('n4@')
   expect(await readWithSdk('n3', 'events')).toEqual(['without n4', 'during the outage'])
 })

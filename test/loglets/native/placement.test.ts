@@ -1,4 +1,4 @@
-// The default replication factor of a new loglet depends on the cluster size.
+// The replicas and sequencers of a new loglet depend on its spec and on the cluster size.
 
 import { describe, expect, it } from 'vitest'
 import { decodePlacement } from '../../../loglets/native/placement.ts'
@@ -18,5 +18,32 @@ describe('a new native loglet', () => {
     const [placement] = cluster.at(0).registry.place(spec) ?? []
     expect(decodePlacement(placement).servers).toHaveLength(replicas)
     await cluster.close()
+  })
+})
+
+describe('striped:auto:native', () => {
+  const layoutOf = async (nodes: number, spec: string): Promise<readonly string[]> => {
+    const cluster = await TestCluster.of(nodes)
+    const placement = cluster.at(0).registry.place(spec) ?? []
+    await cluster.close()
+    return placement
+      .map(decodePlacement)
+      .map(({ sequencer, servers }) => `${sequencer.node}: ${servers.map(s => s.node).join(' ')}`)
+  }
+
+  it('has a stripe per server, with three replicas in rotation', async () => {
+    expect(await layoutOf(5, 'striped:auto:native')).toEqual([
+      'n1: n1 n2 n3',
+      'n2: n2 n3 n4',
+      'n3: n3 n4 n5',
+      'n4: n4 n5 n1',
+      'n5: n5 n1 n2',
+    ])
+  })
+
+  it('takes the replica count from the spec, up to the number of servers', async () => {
+    expect(await layoutOf(2, 'striped:auto:native,replicas=1')).toEqual(['n1: n1', 'n2: n2'])
+    expect(await layoutOf(6, 'striped:auto:native,replicas=5')).toContain('n4: n4 n5 n6 n1 n2')
+    expect(await layoutOf(1, 'striped:auto:native')).toEqual(['n1: n1'])
   })
 })
