@@ -43,7 +43,7 @@ export class HeadCache {
     for (let at = from; at < to && (at === from || bytes < maxBytes); at++) {
       const head = this.heads.get(at)
       if (head === undefined) break
-      items.push({ kind: 'entry', position: position(at), bytes: head.slice() })
+      items.push({ kind: 'entry', position: position(at), bytes: Buffer.from(head) })
       bytes += head.length
     }
     return items
@@ -61,19 +61,13 @@ export class HeadCache {
 
 function copyHead(entry: Entry, offset: number): Uint8Array | undefined {
   const total = entryBytes(entry)
-  const declared = headLength(copyPrefix(entry, Math.min(total, offset + headPrefixBytes)), offset)
+  const declared = headLength(
+    Buffer.concat(entry, Math.min(total, offset + headPrefixBytes)),
+    offset,
+  )
   const length = declared === undefined ? total : offset + declared
   if (length > Math.min(total, headBytesMax)) return undefined
-  const copy = copyPrefix(entry, length)
-  return declared === undefined || headOf(copy, offset) !== undefined ? copy : undefined
-}
-
-function copyPrefix(entry: Entry, length: number): Uint8Array {
-  const prefix = new Uint8Array(length)
-  for (let i = 0, at = 0; at < length; i++) {
-    const part = (entry[i] as Uint8Array).subarray(0, length - at)
-    prefix.set(part, at)
-    at += part.length
-  }
-  return prefix
+  const pooled = Buffer.concat(entry, length)
+  if (declared !== undefined && headOf(pooled, offset) === undefined) return undefined
+  return new Uint8Array(pooled)
 }

@@ -7,7 +7,6 @@
 // not count toward any quorum. A removed replica leaves a tombstone, so that a delayed create cannot bring it back
 // empty and unsealed.
 
-import { setMaxListeners } from 'node:events'
 import type { Slice } from '../contract.ts'
 import { LogletExistsError, LogletLostError, type LogletParams, position } from '../contract.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
@@ -23,7 +22,6 @@ import {
   NativeError,
   nativeErrors,
   parseEntry,
-  type ReplicaState,
   slicesMessage,
   stateMessage,
   stringField,
@@ -38,6 +36,7 @@ import {
   readMetadata,
   writeMetadata,
 } from './replica-metadata.ts'
+import { SharedTimeouts } from './shared-timeouts.ts'
 
 export interface LogServerOptions {
   readonly net: Net
@@ -65,6 +64,7 @@ export class LogServer {
   private readonly replicas = new Map<string, Promise<Replica>>()
   private readonly corrupt = new Map<string, Replica>()
   private readonly closing = new AbortController()
+  private readonly timeouts: SharedTimeouts
   private readonly unregisters: readonly (() => void)[]
   /** Serializes creates and removes per loglet id. */
   private readonly queues = new Map<string, Promise<unknown>>()
@@ -72,8 +72,7 @@ export class LogServer {
 
   constructor(options: LogServerOptions) {
     this.options = options
-    // One listener per long poll.
-    setMaxListeners(0, this.closing.signal)
+    this.timeouts = new SharedTimeouts(options.clock, this.closing.signal)
     const serve = (verb: string, handle: (request: Message) => Promise<Message>): (() => void) =>
       options.net.handle(verb, async (_, request) => handle(request))
     this.unregisters = [
@@ -178,35 +177,19 @@ export class LogServer {
     const replica = await this.replica(request)
     const which = request.known === undefined ? 'local' : 'known'
     const beyond = countField(request, which)
-    const state = await this.withTimeout(request, signal => replica.wait(which, beyond, signal))
-    if (request.headOffset === undefined) return state
-    const committed = countField(state, 'knownTail')
-    const heads = replica.cachedHeads(beyond, committed, countField(request, 'headOffset'))
-    return { ...state, heads: itemsMessage(heads) }
+    const state = await replica.wait(which, beyond, this.timeoutOf(request))
+    if (request.headOffset === undefined) return stateMessage(state)
+    const heads = replica.cachedHeads(beyond, state.knownTail, countField(request, 'headOffset'))
+    return { heads: itemsMessage(heads), ...stateMessage(state) }
   }
 
   private async sync(request: Message): Promise<Message> {
     const replica = await this.replica(request)
-    const upTo = countField(request, 'upTo')
-    return this.withTimeout(request, signal => replica.sync(upTo, signal))
+    return stateMessage(await replica.sync(countField(request, 'upTo'), this.timeoutOf(request)))
   }
 
-  /** Ends a wait after the request's `timeoutMs`. */
-  private async withTimeout(
-    request: Message,
-    wait: (signal: AbortSignal) => Promise<ReplicaState>,
-  ): Promise<Message> {
-    const controller = new AbortController()
-    const stop = (): void => controller.abort()
-    this.closing.signal.addEventListener('abort', stop, { once: true })
-    const timeoutMs = Math.min(countField(request, 'timeoutMs'), waitMsMax)
-    this.options.clock.sleep(timeoutMs, controller.signal).then(stop, () => {})
-    try {
-      return stateMessage(await wait(controller.signal))
-    } finally {
-      this.closing.signal.removeEventListener('abort', stop)
-      controller.abort()
-    }
+  private timeoutOf(request: Message): AbortSignal {
+    return this.timeouts.signal(Math.min(countField(request, 'timeoutMs'), waitMsMax))
   }
 
   private async read(request: Message): Promise<Message> {

@@ -63,6 +63,8 @@ export interface VirtualLogOptions extends OpenChainOptions {
 }
 
 const sealTakeoverMsDefault = 1000
+/** An abort without a reason would capture a stack trace for each advance of the tail. */
+const waitEnded = new Error('the wait for the tail has ended')
 
 export class VirtualLog {
   private readonly view: ChainView
@@ -447,7 +449,7 @@ export class VirtualLog {
         this.view.closing.signal,
       )
     } finally {
-      controller.abort()
+      controller.abort(waitEnded)
       tail.catch(() => {})
       moved.catch(() => {})
     }

@@ -78,7 +78,7 @@ it('gets no head with a wait before its entry is committed', async () => {
   const wait = { ...fields, known: 1, timeoutMs: 1, headOffset: 0 }
   expect(await net.call('n2', verbs.wait, wait, options)).toMatchObject({ tail: 2, heads: [] })
   const committed = await net.call('n2', verbs.wait, { ...wait, knownTail: 2 }, options)
-  expect(committed.heads).toEqual([[1, entryOf(1).slice(0, headBytes)]])
+  expect(committed.heads).toEqual([[1, Buffer.from(entryOf(1).slice(0, headBytes))]])
 })
 
 it('gets whole entries from a server that does not know heads', async () => {
@@ -97,7 +97,7 @@ it('asks the next replica for a head that fails its CRC', async () => {
   await Promise.all([log.reader.waitTail(position(1)), log.writer.append([entryOf(1)])])
   log.requests.length = 0
   const [item] = await log.reader.readHeads(position(1), position(2), 1, 0)
-  expect(item).toMatchObject({ bytes: entryOf(1).slice(0, headBytes) })
+  expect(item).toMatchObject({ bytes: Buffer.from(entryOf(1).slice(0, headBytes)) })
   expect(log.requests).toEqual([`${verbs.read} n2`, `${verbs.read} n3`])
 })
 
