@@ -3,16 +3,17 @@
 
 import { randomBytes } from 'node:crypto'
 import { open, readdir, readFile } from 'node:fs/promises'
-import { connect } from 'node:net'
 import { join } from 'node:path'
-import { Kafka, logLevel } from 'kafkajs'
 import { afterAll, beforeAll, expect, it, vi } from 'vitest'
+import { PeerNet } from '../../../broker/cluster/rpc/peer-net.ts'
 import type { RunningBroker } from '../../../broker/index.ts'
+import { fetch } from '../../../broker/kafka/messages/records.ts'
 import { scaleOutLevel } from '../../../broker/state/feature-level.ts'
 import type { Client, LogSegment } from '../../../client/index.ts'
 import { decodePlacement } from '../../../loglets/native/placement.ts'
 import { ReadOrder, SuspectedNodes } from '../../../loglets/native/read-order.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { sideOf } from '../kafka/side-of.ts'
 import { measureTraffic } from './peer-traffic.ts'
 import { LocalNodes } from './three-nodes.ts'
 
@@ -20,9 +21,10 @@ const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
 const spec = 'striped:auto:native'
 const timeout = 120_000
 let nodes: LocalNodes<string>
+const listen = vi.spyOn(PeerNet, 'listen')
 
 const running = (node: string): RunningBroker => nodes.running.get(node) as RunningBroker
-const eventually = (check: () => unknown): Promise<unknown> =>
+const eventually = <T>(check: () => T | Promise<T>): Promise<T> =>
   vi.waitFor(check, { timeout: 40_000, interval: 50 })
 
 async function through<T>(node: string, use: (client: Client) => Promise<T>): Promise<T> {
@@ -61,26 +63,18 @@ function readWithSdk(node: string, topic: string): Promise<string[]> {
   })
 }
 
-/** Sends all requests to one node, whichever leads the partition. Reads one record. */
+/** The topic's first batch, as text. */
 async function readWithKafka(node: string, topic: string): Promise<string[]> {
-  const { port } = running(node)
-  const consumer = new Kafka({
-    brokers: [`127.0.0.1:${port}`],
-    logLevel: logLevel.NOTHING,
-    socketFactory: ({ onConnect }) => connect({ host: '127.0.0.1', port }, onConnect),
-  }).consumer({ groupId: topic, maxWaitTimeInMs: 50 })
-  const values: string[] = []
-  await consumer.subscribe({ topic, fromBeginning: true })
-  await consumer.run({
-    eachMessage: async ({ message }) => void values.push(String(message.value)),
-  })
-  await eventually(() => expect(values).not.toEqual([]))
-  await consumer.disconnect()
-  return values
+  const side = sideOf({ broker: running(node) })
+  const topics = [{ name: topic, partitions: [{ index: 0, fetchOffset: 0, maxBytes: 1 << 20 }] }]
+  const request = { maxWaitMs: 0, minBytes: 1, maxBytes: 1 << 20, sessionEpoch: -1, topics }
+  const response = await side.request(fetch, request, 12).finally(() => side.close())
+  const records = response.topics[0]?.partitions[0]?.records as unknown as Uint8Array
+  return [Buffer.from(records).toString('latin1')]
 }
 
-/** Flips a byte of `value` in the node's replica of a loglet. Returns false if it is not there. */
-async function corrupt(node: string, loglet: string, value: string): Promise<boolean> {
+/** Overwrites a byte of `value` in the node's replica of a loglet. Returns false if it is not there. */
+async function overwrite(node: string, loglet: string, value: string): Promise<boolean> {
   const directory = join(nodes.data(node), 'loglets', loglet)
   for (const name of await readdir(directory)) {
     const at = (await readFile(join(directory, name))).indexOf(value)
@@ -90,6 +84,23 @@ async function corrupt(node: string, loglet: string, value: string): Promise<boo
     return true
   }
   return false
+}
+
+/** Picks a reader with or without a replica of `value`, and corrupts the replica that it asks first. */
+async function corruptFor(
+  value: string,
+  hasReplica: boolean,
+): Promise<{ reader: string; server: string }> {
+  const { id, placement = [] } = await openSegment()
+  for (const [i, stripe] of placement.map(decodePlacement).entries()) {
+    const holds = (node: string): boolean => stripe.servers.some(server => server.node === node)
+    // n1 wrote the record, and has it in its tail cache.
+    const reader = names.find(node => node !== 'n1' && holds(node) === hasReplica) as string
+    const order = new ReadOrder(stripe, reader, new SuspectedNodes(nodeClock, () => true))
+    const server = order.servers[0]?.node as string
+    if (await overwrite(server, `${id}.${i}`, value)) return { reader, server }
+  }
+  throw new Error('the replica does not have the record yet')
 }
 
 beforeAll(async () => {
@@ -108,7 +119,7 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
   const value = randomBytes(128 << 10)
   const records = 48
   await produce('n1', 'large', 'first')
-  const { received, sent, requests } = await measureTraffic(async () => {
+  const { received, sent } = await measureTraffic(async () => {
     await Promise.all(
       names.map(node =>
         through(node, async client => {
@@ -121,45 +132,28 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
   })
   const fromClients = records * value.length
   const produced = names.length * fromClients
-  console.log(received, sent, requests, produced)
   expect((Math.max(...received.values()) + fromClients) / produced).toBeLessThanOrEqual(0.7)
   expect(Math.max(...sent.values()) / produced).toBeLessThanOrEqual(0.6)
   expect(Math.min(...sent.values()) / produced).toBeGreaterThan(0.3)
 })
 
 it('reads around corrupt replicas, reports them and replaces them', { timeout }, async () => {
-  const { index, id, placement = [] } = await openSegment()
-  const cases = [readWithSdk, readWithKafka].flatMap(read =>
-    [true, false].map(hasReplica => ({ read, hasReplica, topic: `${read.name}-${hasReplica}` })),
-  )
-  const stripes = placement.map(decodePlacement)
-  const damaged = new Set<string>()
-  await Promise.all(
-    cases.map(async ({ read, hasReplica, topic }) => {
+  const { index, id } = await openSegment()
+  const cases = []
+  for (const read of [readWithSdk, readWithKafka])
+    for (const hasReplica of [true, false]) {
+      const topic = `${read.name}-${hasReplica}`
       const value = randomBytes(32).toString('hex')
-      // The writer has the record in its tail cache, so another node reads it.
       await produce('n1', topic, value)
-      const orderOf = (stripe: (typeof stripes)[number], node: string): string[] =>
-        new ReadOrder(stripe, node, new SuspectedNodes(nodeClock, () => true)).servers.map(
-          server => server.node,
-        )
-      let reader = ''
-      await eventually(async () => {
-        for (const [i, stripe] of stripes.entries()) {
-          reader =
-            names.slice(1).find(node => orderOf(stripe, node).includes(node) === hasReplica) ?? ''
-          const [first = ''] = orderOf(stripe, reader)
-          if (await corrupt(first, `${id}.${i}`, value)) return damaged.add(`${first} ${id}.${i}`)
-        }
-        throw new Error('the replica does not have the record yet')
-      })
-      expect(await read(reader, topic)).toEqual([value])
-    }),
-  )
+      cases.push({ read, topic, value, ...(await eventually(() => corruptFor(value, hasReplica))) })
+    }
+  const found = await Promise.all(cases.map(({ read, reader, topic }) => read(reader, topic)))
+  expect(found).toEqual(cases.map(({ value }) => [expect.stringContaining(value)]))
+  const servers = cases.map(({ server }) => server)
   await eventually(async () => {
-    const [problem] = await problems()
-    for (const each of damaged) expect(problem).toContain(each.slice(0, 2))
+    const problem = (await problems()).join()
     expect(problem).toContain(`segment ${index} has a corrupt replica`)
+    for (const server of servers) expect(problem).toContain(server)
   })
   await eventually(async () => expect(await problems()).toEqual([]))
   expect(await segmentIds()).not.toContain(id)
@@ -180,7 +174,11 @@ it('follows a node that stops and returns, and copies no segment', { timeout }, 
 })
 
 it('reports two neighbors that are down, and recovers when one returns', { timeout }, async () => {
-  await Promise.all(['n3', 'n4'].map(node => nodes.stop(node)))
+  // Disconnect both at once, before the log can move away from the first.
+  const nets = await Promise.all(listen.mock.results.map(({ value }) => value as Promise<PeerNet>))
+  const down = ['n3', 'n4']
+  await Promise.all(nets.filter(net => down.includes(net.self)).map(net => net.close()))
+  await Promise.all(down.map(node => nodes.stop(node)))
   const pending = produce('n2', 'events', 'during the outage')
   await eventually(async () =>
     expect(await problems()).toContainEqual(
