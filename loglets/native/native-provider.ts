@@ -92,8 +92,8 @@ export class NativeLogletProvider implements LogletProvider {
 
   /**
    * With shared servers, all leaves use the same servers and sequencers are assigned round-robin. With disjoint
-   * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has its sequencer
-   * on server `i` and its replicas on the servers from there on, so that all servers have the same load.
+   * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has
+   * its sequencer on server `i` and its replicas on the servers from there on, which balances the load.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
     const { members, serversTotal, net } = this.options
