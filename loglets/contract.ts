@@ -74,6 +74,12 @@ export interface Slice {
 /** The bytes of a slice, or the reason why they cannot be read. */
 export type SliceResult = Uint8Array | { readonly gap: GapKind; readonly detail?: string }
 
+/** The result of a conditional append that had no effect. */
+export interface Conflict {
+  /** The first position that is not taken. Those below it will commit, unless the loglet fails or is sealed first. */
+  readonly next: Position
+}
+
 /** Which processes can reach the store. A spec that some log members cannot reach is rejected before any seal. */
 export type Scope = 'process' | 'node' | 'cluster'
 
@@ -95,6 +101,12 @@ export interface Loglet {
    * LOGLET_REFUSED.
    */
   append(entry: Entry): Promise<Position>
+
+  /**
+   * A conditional `append`, for loglets with several writers: if all positions below `limit` are taken, it SHOULD have
+   * no effect and resolve with a {@link Conflict}, without waiting for those positions to commit. It MAY append anyway.
+   */
+  appendBelow?(entry: Entry, limit: Position): Promise<Position | Conflict>
 
   /** Linearizable with appends: the tail is past every position acked before the call. Never decreases or unseals. */
   checkTail(signal?: AbortSignal): Promise<TailState>

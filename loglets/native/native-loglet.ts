@@ -6,6 +6,7 @@
 
 import { setMaxListeners } from 'node:events'
 import {
+  type Conflict,
   type Entry,
   type LogItem,
   type Loglet,
@@ -86,6 +87,10 @@ export class NativeLoglet implements Loglet {
   }
 
   append(entry: Entry): Promise<Position> {
+    return this.appendBelow(entry, undefined) as Promise<Position>
+  }
+
+  appendBelow(entry: Entry, limit: Position | undefined): Promise<Position | Conflict> {
     if (this.closed !== undefined) return Promise.reject(this.closedError('refused'))
     const sizeError = entrySizeError(entryBytes(entry))
     if (sizeError !== undefined) return Promise.reject(sizeError)
@@ -94,11 +99,13 @@ export class NativeLoglet implements Loglet {
     return new Promise((resolve, reject) => {
       const request = this.nextRequest++
       this.inFlight.set(request, { reject })
-      this.send(request, entry).then(
+      this.send(request, entry, limit).then(
         at => {
           this.inFlight.delete(request)
-          this.heads?.add(at, entry)
-          this.commit(at + 1)
+          if (typeof at === 'number') {
+            this.heads?.add(at, entry)
+            this.commit(at + 1)
+          }
           resolve(at)
         },
         error => {
@@ -246,19 +253,25 @@ export class NativeLoglet implements Loglet {
     this.watch.merge(this.committed, false)
   }
 
-  private async send(request: number, entry: Entry): Promise<Position> {
+  private async send(
+    request: number,
+    entry: Entry,
+    limit: Position | undefined,
+  ): Promise<Position | Conflict> {
     const { sequencer, client } = this.options
     if (sequencer !== undefined) {
       this.watching ??= this.watchSequencer(sequencer)
-      return sequencer.append(entry)
+      return sequencer.appendBelow(entry, limit)
     }
     const { id, net, placement } = this.context
     const [settled = request] = this.inFlight.keys()
     const { incarnation, node } = placement.sequencer
-    const fields = { id, incarnation, client, request, settled, entry }
+    const fields = { id, incarnation, client, request, settled, entry, limit }
     try {
       const options = { timeoutMs: appendTimeoutMs, signal: this.closer.signal }
-      return position(countField(await net.call(node, verbs.append, fields, options), 'position'))
+      const reply = await net.call(node, verbs.append, fields, options)
+      if (reply.next !== undefined) return { next: position(countField(reply, 'next')) }
+      return position(countField(reply, 'position'))
     } catch (error) {
       if (error instanceof RemoteError) throw decodeAppendError(error.code, error.message)
       if (error instanceof NetError)

@@ -7,6 +7,7 @@
 // no election and no successor.
 
 import {
+  type Conflict,
   type Entry,
   LogletClosedError,
   LogletRefusedError,
@@ -105,6 +106,12 @@ export class Sequencer implements StreamSource {
       this.waitingBytes += bytes
       this.scheduleSend()
     })
+  }
+
+  /** See the contract's `appendBelow`. Without a limit it is `append`. */
+  appendBelow(entry: Entry, limit: number | undefined): Promise<Position | Conflict> {
+    const isTaken = limit !== undefined && this.next >= limit && this.ended === undefined
+    return isTaken ? Promise.resolve({ next: position(this.next) }) : this.append(entry)
   }
 
   take(at: number, bytesMax: number): readonly Entry[] {

@@ -2,9 +2,10 @@
 // a reconfiguration (architecture.md 4.4).
 //
 //   log.sequence   starts a sequencer whose placement names this node and this incarnation
-//   log.append     an append from another node; duplicate requests are executed once
+//   log.append     an append from another node; duplicate requests are executed once. With `limit` it is conditional
 
 import {
+  type Conflict,
   type Entry,
   LogletClosedError,
   LogletRefusedError,
@@ -28,7 +29,7 @@ import { Sequencer } from './sequencer.ts'
 
 interface Running {
   readonly sequencer: Sequencer
-  readonly requests: RequestDeduplicator<Position>
+  readonly requests: RequestDeduplicator<Position | Conflict>
 }
 
 export class Sequencers {
@@ -57,7 +58,10 @@ export class Sequencers {
         )
         return {}
       }),
-      net.handle(verbs.append, async (_, request) => ({ position: await this.serve(request) })),
+      net.handle(verbs.append, async (_, request) => {
+        const result = await this.serve(request)
+        return typeof result === 'number' ? { position: result } : { next: result.next }
+      }),
     ]
   }
 
@@ -108,7 +112,7 @@ export class Sequencers {
     for (const id of this.running.keys()) this.stop(id)
   }
 
-  private async serve(request: Message): Promise<Position> {
+  private async serve(request: Message): Promise<Position | Conflict> {
     const id = stringField(request, 'id')
     const running = this.running.get(id)
     if (running === undefined || request.incarnation !== this.self.incarnation)
@@ -122,8 +126,10 @@ export class Sequencers {
       request: number,
       settled: countField(request, 'settled'),
     }
+    const limit = request.limit === undefined ? undefined : countField(request, 'limit')
+    const append = (entry: Entry) => running.sequencer.appendBelow(entry, limit)
     const done = running.requests.run(numbered, () =>
-      appendForPeer(running.sequencer, parseEntry(request.entry)),
+      appendForPeer({ append }, parseEntry(request.entry)),
     )
     if (done === undefined)
       throw new NativeError(nativeErrors.refused, `request ${number} was already settled`)
@@ -136,10 +142,10 @@ const createTimeoutMs = 3000
 const startedMax = 1_000_000
 
 /** Appends on behalf of another node, and encodes errors for {@link decodeAppendError}. */
-export async function appendForPeer(
-  sequencer: { append(entry: Entry): Promise<Position> },
+export async function appendForPeer<T>(
+  sequencer: { append(entry: Entry): Promise<T> },
   entry: Entry,
-): Promise<Position> {
+): Promise<T> {
   try {
     return await sequencer.append(entry)
   } catch (error) {

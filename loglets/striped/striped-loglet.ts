@@ -7,6 +7,10 @@
 // It meets the Loglet contract if its stripes do, and is available while every stripe is. Appends go to the stripe
 // whose next position is lowest, so a single writer leaves no holes. Holes left by failed appends or other writers are
 // filled by the handle that waits on them.
+//
+// Two writers may aim at the same position, and the second would land S positions later, after S - 1 holes. On stripes
+// that have `appendBelow`, a lone small append is therefore conditional, and moves on to the next position if its own
+// is taken. Fillers are conditional too, so that a hole is filled once, however many writers wait for it.
 
 import { setMaxListeners } from 'node:events'
 import { abortable } from '../../wire/async/abortable.ts'
@@ -34,7 +38,8 @@ import { dataFrame, fillerFrame, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { PendingAcks } from './pending-acks.ts'
 import { readStripedSlices } from './read-slices.ts'
-import { firstOpenStripe, globalOf, localBelow, openTail } from './stripe-map.ts'
+import { globalOf, localBelow, localOf, openTail, stripeOf } from './stripe-map.ts'
+import { StripeTails } from './stripe-tails.ts'
 
 export interface StripedPorts {
   readonly clock: Pick<Clock, 'sleep'>
@@ -50,6 +55,10 @@ export class LogletStalledError extends LogletError {
 const fillBackoff = { baseMs: 2, maxMs: 128 }
 /** Attempts to fill one hole before its waiters settle as unknown: about 2 s. */
 const fillRoundsMax = 24
+/** Attempts that rely on `appendBelow` and `waitTail` alone, without a tail check: about 250 ms. */
+const uncheckedRoundsMax = 12
+/** A larger entry is never conditional, because sending it again would cost more than the fillers. */
+const conditionalBytesMax = 16 << 10
 const fillersPerRoundMax = 1024
 const windowMin = 256
 const windowMax = 1 << 20
@@ -59,29 +68,37 @@ const noDelayPorts: StripedPorts = {
   random: { next: () => 0 },
 }
 
+/** An append to one stripe. */
+interface Append {
+  readonly frame: Entry
+  /** Absent for a filler, which no caller waits for. */
+  readonly caller?: Caller
+  /** Makes it conditional: the local position at and after which it must not land. */
+  readonly limit?: number
+  /** How often its position was taken. */
+  readonly conflicts?: number
+}
+
+interface Caller {
+  readonly resolve: (at: Position) => void
+  readonly reject: (error: Error) => void
+}
+
 export class StripedLoglet implements Loglet {
   readonly kind = 'striped'
   readonly copyBytes: number
   readonly stripeCount: number
   private readonly stripes: readonly Loglet[]
   private readonly ports: StripedPorts
-  /** Committed tail of each stripe, including appends of other writers. */
-  private readonly knownTails: number[]
-  /**
-   * Like `knownTails`, but never past this handle's appends in flight. Acks follow these tails, so that they are in
-   * position order.
-   */
-  private readonly tails: number[]
-  /** Where the next append to each stripe will land, as far as this handle knows. */
-  private readonly next: number[]
-  private readonly inFlight: number[]
-  private inFlightTotal = 0
+  private readonly tails: StripeTails
   private readonly pending = new PendingAcks()
   private readonly watch: TailWatch
   private readonly watching: boolean[]
   private readonly closing = new AbortController()
   private drained: (() => void)[] = []
   private filling: Promise<void> | undefined
+  /** Attempts to fill holes since the tail last advanced. */
+  private fillRounds = 0
   private sealing: Promise<TailState> | undefined
   /** One stripe is sealed, so the whole loglet is about to be. */
   private sealSeen = false
@@ -102,12 +119,9 @@ export class StripedLoglet implements Loglet {
     this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
-    this.tails = states.map(committedTail)
-    this.knownTails = [...this.tails]
-    this.next = [...this.tails]
-    this.inFlight = this.tails.map(() => 0)
-    this.watching = this.tails.map(() => false)
-    this.watch = new TailWatch(openTail(this.tails))
+    this.tails = new StripeTails(states.map(committedTail))
+    this.watching = stripes.map(() => false)
+    this.watch = new TailWatch(this.tails.tail)
     this.sealSeen = states.some(s => s.sealed)
   }
 
@@ -121,10 +135,15 @@ export class StripedLoglet implements Loglet {
   }
 
   append(entry: Entry): Promise<Position> {
-    const error = this.validateAppend(entry)
+    const bytes = entryBytes(entry)
+    // The frame would make an empty entry acceptable to the stripe.
+    const error = this.refusal() ?? entrySizeError(bytes)
     if (error !== undefined) return Promise.reject(error)
+    const isLone = this.tails.isIdle && bytes <= conditionalBytesMax
+    const stripe = this.tails.choose()
     return new Promise((resolve, reject) => {
-      this.send(firstOpenStripe(this.next), dataFrame(entry), resolve, reject)
+      const append = { frame: dataFrame(entry), caller: { resolve, reject } }
+      this.send(stripe, isLone ? { ...append, limit: this.tails.nextOn(stripe) + 1 } : append)
     })
   }
 
@@ -227,84 +246,83 @@ export class StripedLoglet implements Loglet {
     if (failure !== undefined) throw failure.reason
   }
 
-  private validateAppend(entry: Entry): LogletError | undefined {
+  /** Why no append can start. */
+  private refusal(): LogletError | undefined {
     if (this.closed !== undefined) return closedError('refused')
     if (this.sealSeen) {
       this.sealInBackground()
       return new LogletSealedError('this striped loglet is sealed', 'refused')
     }
-    // The frame would make an empty entry acceptable to the stripe.
-    return entrySizeError(entryBytes(entry))
+    return undefined
   }
 
-  /** Appends a frame to one stripe. Without `resolve` it is a filler, which no caller waits for. */
-  private send(
-    stripe: number,
-    frame: Entry,
-    resolve?: (at: Position) => void,
-    reject?: (error: Error) => void,
-  ): void {
-    ;(this.next[stripe] as number)++
-    ;(this.inFlight[stripe] as number)++
-    this.inFlightTotal++
-    ;(this.stripes[stripe] as Loglet).append(frame).then(
-      local => this.onAppended(stripe, local, resolve, reject),
-      error => this.onAppendFailed(stripe, error, reject),
+  private send(stripe: number, append: Append): void {
+    const loglet = this.stripes[stripe] as Loglet
+    const { frame, limit, caller } = append
+    this.tails.onSent(stripe)
+    const conditional =
+      limit === undefined ? undefined : loglet.appendBelow?.(frame, position(limit))
+    void (conditional ?? loglet.append(frame)).then(
+      result => {
+        if (typeof result === 'number') this.onAppended(stripe, result, caller)
+        else this.onConflict(stripe, result.next, append)
+        this.onAppendSettled(stripe)
+      },
+      error => {
+        this.onAppendFailed(stripe, error, caller)
+        this.onAppendSettled(stripe)
+      },
     )
   }
 
-  private onAppended(
-    stripe: number,
-    local: number,
-    resolve?: (at: Position) => void,
-    reject?: (error: Error) => void,
-  ): void {
+  private onAppended(stripe: number, local: number, caller: Caller | undefined): void {
     const at = globalOf(stripe, local, this.stripes.length)
-    if (resolve !== undefined && reject !== undefined) this.pending.add(at, resolve, reject)
-    // Appends to one stripe are stored in call order, so those still in flight follow immediately.
-    this.next[stripe] = local + (this.inFlight[stripe] as number)
-    this.tails[stripe] = Math.max(this.tails[stripe] as number, local + 1)
+    if (caller !== undefined) this.pending.add(at, caller.resolve, caller.reject)
+    this.tails.onAppended(stripe, local)
     this.observeTail(stripe, local + 1)
-    this.onAppendSettled(stripe)
   }
 
-  private onAppendFailed(stripe: number, error: unknown, reject?: (error: Error) => void): void {
-    if ((this.inFlight[stripe] as number) === 1)
-      this.next[stripe] = this.knownTails[stripe] as number
-    else if (error instanceof LogletError && error.outcome === 'refused')
-      (this.next[stripe] as number)--
-    reject?.(asError(error))
+  /** Another writer took the position. A filler is then needless, and an entry tries the position after it. */
+  private onConflict(stripe: number, next: number, append: Append): void {
+    const { frame, caller, limit, conflicts = 0 } = append
+    this.tails.onFailed(stripe, true)
+    this.tails.observeAssigned(stripe, next)
+    if (caller === undefined) return
+    const error = this.refusal()
+    if (error !== undefined) return caller.reject(error)
+    const count = this.stripes.length
+    const at = globalOf(stripe, next - 1, count) + 1
+    // If the stripe is further ahead, the log is busy: the entry would keep losing, and others will fill the holes.
+    const isQuiet = next === limit && conflicts + 1 < count
+    const condition = isQuiet ? { limit: localOf(at, count) + 1, conflicts: conflicts + 1 } : {}
+    this.send(stripeOf(at, count), { frame, caller, ...condition })
+  }
+
+  private onAppendFailed(stripe: number, error: unknown, caller: Caller | undefined): void {
+    this.tails.onFailed(stripe, error instanceof LogletError && error.outcome === 'refused')
+    caller?.reject(asError(error))
     if (error instanceof LogletSealedError) this.sealInBackground()
     else if (error instanceof LogletFailedError || error instanceof LogletClosedError)
       this.pending.rejectAll(blockedError(error))
-    this.onAppendSettled(stripe)
   }
 
   /** After each append to a stripe: acks what is complete, and starts filling holes. */
   private onAppendSettled(stripe: number): void {
-    const left = --(this.inFlight[stripe] as number)
-    this.inFlightTotal--
-    if (left === 0) this.tails[stripe] = this.knownTails[stripe] as number
-    this.pending.ackBelow(openTail(this.tails))
-    if (this.inFlightTotal === 0 && this.drained.length > 0)
-      for (const wake of this.drained.splice(0)) wake()
-    if (this.pending.size > 0 && !this.sealSeen && this.filling === undefined && this.hasHoles())
-      this.filling = this.fill().finally(() => {
-        this.filling = undefined
-      })
+    this.tails.onSettled(stripe)
+    this.pending.ackBelow(this.tails.ackableTail)
+    if (this.tails.isIdle) for (const wake of this.drained.splice(0)) wake()
+    if (this.filling === undefined && this.isBlocked) this.filling = this.fill()
   }
 
   /** Merges a stripe's committed tail. */
-  private observeTail(stripe: number, tail: number): void {
-    if (tail <= (this.knownTails[stripe] as number)) return
-    this.knownTails[stripe] = tail
-    if (tail > (this.next[stripe] as number)) this.next[stripe] = tail
-    if (this.inFlight[stripe] === 0) {
-      this.tails[stripe] = tail
-      this.pending.ackBelow(openTail(this.tails))
-    }
+  private observeTail(stripe: number, committed: number): void {
+    this.tails.observeCommitted(stripe, committed)
+    this.pending.ackBelow(this.tails.ackableTail)
+    const { tail } = this.tails
     // Entries past the sealed tail are zombies.
-    if (!this.watch.sealed) this.watch.merge(openTail(this.knownTails), false)
+    if (tail <= this.watch.tail || this.watch.sealed) return
+    this.fillRounds = 0
+    this.watch.merge(tail, false)
   }
 
   /** Checks the tail of every stripe. Returns true if one of them is sealed. */
@@ -314,46 +332,46 @@ export class StripedLoglet implements Loglet {
     return states.some(state => state.sealed)
   }
 
-  /** True when an append waits for a position that nothing in flight will fill. */
-  private hasHoles(): boolean {
-    const { highest } = this.pending
-    return this.tails.some((_, i) => this.missing(i, highest) > 0)
+  /** True when an append waits for a position that none of this handle's appends will fill. */
+  private get isBlocked(): boolean {
+    if (this.pending.size === 0 || this.sealSeen) return false
+    return this.stripes.some((_, i) => this.tails.holes(i, this.pending.highest) > 0)
   }
 
-  private missing(stripe: number, below: number): number {
-    const afterInFlight = (this.tails[stripe] as number) + (this.inFlight[stripe] as number)
-    const expectedTail = Math.max(afterInFlight, this.knownTails[stripe] as number)
-    return localBelow(stripe, below, this.stripes.length) - expectedTail
-  }
-
-  /**
-   * Fills the holes that appends of this handle wait for, after a short delay and a fresh tail check, since the other
-   * writer may only be slow.
-   */
+  /** Fills the holes that appends of this handle wait for, after a short delay: the other writer may only be slow. */
   private async fill(): Promise<void> {
     const { clock, random } = this.ports
     const { signal } = this.closing
+    const isConditional = this.stripes.every(loglet => loglet.appendBelow !== undefined)
     try {
-      for (let round = 0; this.pending.size > 0 && this.hasHoles() && !this.sealSeen; round++) {
-        const delayMs = backoffMs(fillBackoff, Math.floor(round / 2))
+      do {
+        if (isConditional) this.watchStripes()
+        const delayMs = backoffMs(fillBackoff, Math.floor(this.fillRounds / 2))
         await clock.sleep(delayMs * (0.5 + random.next()), signal)
-        if (round >= fillRoundsMax) {
+        if (!this.isBlocked) break
+        if (++this.fillRounds > fillRoundsMax) {
+          this.fillRounds = 0
           this.pending.rejectAll(stalledError())
-          return
+          break
         }
-        if (await this.checkStripes(signal)) {
+        const needsCheck = !isConditional || this.fillRounds > uncheckedRoundsMax
+        if (needsCheck && (await this.checkStripes(signal))) {
           this.sealInBackground()
-          return
+          break
         }
-        const { highest } = this.pending
-        for (let i = 0; i < this.tails.length; i++) {
-          const count = Math.min(this.missing(i, highest), fillersPerRoundMax)
-          for (let n = 0; n < count; n++) this.send(i, fillerFrame())
-        }
-        await this.idle(signal)
-      }
+        this.sendFillers(this.pending.highest)
+      } while (this.isBlocked)
     } catch (error) {
       this.pending.rejectAll(blockedError(error))
+    }
+    this.filling = undefined
+  }
+
+  private sendFillers(below: number): void {
+    for (let i = 0; i < this.stripes.length; i++) {
+      const filler = { frame: fillerFrame(), limit: localBelow(i, below, this.stripes.length) }
+      const count = Math.min(this.tails.unassignedHoles(i, below), fillersPerRoundMax)
+      for (let n = 0; n < count; n++) this.send(i, filler)
     }
   }
 
@@ -385,7 +403,7 @@ export class StripedLoglet implements Loglet {
     let states: readonly TailState[]
     do states = await Promise.all(this.stripes.map(loglet => loglet.checkTail()))
     while (!states.every(state => state.sealed))
-    while (this.inFlightTotal > 0) await this.idle()
+    while (!this.tails.isIdle) await new Promise<void>(resolve => this.drained.push(resolve))
     // Provisional, like each stripe's own "sealed at": another client may find a lower tail, and the chain decides. So
     // nothing is acked because of it.
     this.lostFrom = firstLost(states)
@@ -399,13 +417,7 @@ export class StripedLoglet implements Loglet {
     return lostFrom === undefined ? watch.state : { ...watch.state, lostFrom }
   }
 
-  /** Resolves once nothing is in flight. */
-  private idle(signal?: AbortSignal): Promise<void> {
-    if (this.inFlightTotal === 0) return Promise.resolve()
-    return abortable(new Promise<void>(resolve => this.drained.push(resolve)), signal)
-  }
-
-  /** Follows each stripe while there are waiters for the tail: other handles may append and seal. */
+  /** Follows each stripe while readers or acks wait for the tail: other handles may append and seal. */
   private watchStripes(): void {
     this.stripes.forEach((loglet, i) => {
       if (this.watching[i] === true) return
@@ -417,9 +429,9 @@ export class StripedLoglet implements Loglet {
   /** Never rejects. */
   private async watchStripe(loglet: Loglet, i: number): Promise<void> {
     try {
-      while (this.watch.watched) {
+      while (this.watch.watched || this.pending.size > 0) {
         const state = await loglet.waitTail(
-          position(this.knownTails[i] as number),
+          position(this.tails.committedOn(i)),
           this.closing.signal,
         )
         this.observeTail(i, committedTail(state))

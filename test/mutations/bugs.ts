@@ -129,8 +129,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'striped: acks without waiting for earlier positions',
     file: 'loglets/striped/striped-loglet.ts',
-    find: `if (resolve !== undefined && reject !== undefined) this.pending.add(at, resolve, reject)`,
-    replace: `resolve?.(position(at))`,
+    find: `if (caller !== undefined) this.pending.add(at, caller.resolve, caller.reject)`,
+    replace: `caller?.resolve(position(at))`,
     scenario: 'log',
   },
   {

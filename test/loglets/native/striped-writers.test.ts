@@ -1,0 +1,91 @@
+// Several writers on one striped native loglet: how many fillers their appends cost, and how they spread.
+
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { type Loglet, position } from '../../../loglets/contract.ts'
+import { ports } from '../fixture.ts'
+import { TestCluster } from './cluster.ts'
+
+const nodes = 5
+const spec = 'striped:auto:native'
+const id = '000001-abcdef'
+
+/** A handle on each node. */
+async function writersOn(cluster: TestCluster): Promise<readonly Loglet[]> {
+  const placement = cluster.at(0).registry.place(spec)
+  await (await cluster.at(0).registry.create(id, spec, ports, placement)).close()
+  const writers = await Promise.all(
+    cluster.nodes.map(({ registry }) => registry.open(id, spec, ports, placement)),
+  )
+  onTestFinished(async () => {
+    for (const writer of writers) await writer.close()
+    await cluster.close()
+  })
+  return writers
+}
+
+const entryOf = (bytes: number, mark: number): Uint8Array[] => [new Uint8Array(bytes).fill(mark)]
+const sorted = (values: readonly number[]): number[] => [...values].sort((a, b) => a - b)
+
+/** Each position's first byte, or its kind of gap. */
+async function contentOf(loglet: Loglet): Promise<readonly (number | string)[]> {
+  const { tail } = await loglet.checkTail()
+  const content: (number | string)[] = []
+  while (content.length < tail)
+    for (const item of await loglet.readNext(position(content.length), tail, 1 << 20))
+      if (item.kind === 'entry') content.push(item.bytes[0] as number)
+      else content.push(...Array<string>(item.to - item.from).fill(item.gap))
+  return content
+}
+
+describe('writers on the same stripes', () => {
+  it('need no filler for small appends that aim at the same position', async () => {
+    const writers = await writersOn(await TestCluster.of(nodes))
+    const positions = await Promise.all(writers.map((writer, i) => writer.append(entryOf(100, i))))
+    expect(sorted(positions)).toEqual([0, 1, 2, 3, 4])
+    const content = await contentOf(writers[0] as Loglet)
+    expect(positions.map(at => content[at])).toEqual([0, 1, 2, 3, 4])
+    expect(content).toHaveLength(nodes)
+  })
+
+  it('fill each hole once when large appends collide', async () => {
+    const writers = await writersOn(await TestCluster.of(nodes))
+    const positions = await Promise.all(
+      writers.map((writer, i) => writer.append(entryOf(20_000, i))),
+    )
+    expect(sorted(positions)).toEqual([0, 5, 10, 15, 20])
+    // A duplicate filler would have taken one of these positions.
+    const last = writers[positions.indexOf(position(20))] as Loglet
+    for (const at of [21, 22, 23, 24]) expect(await last.append(entryOf(20_000, 9))).toBe(at)
+  })
+
+  it('still get their acks from sequencers that ignore the condition', async () => {
+    const cluster = await TestCluster.of(nodes)
+    for (const { net } of cluster.nodes) {
+      const call = net.call.bind(net)
+      net.call = (to, verb, request, options) =>
+        call(to, verb, { ...request, limit: undefined }, options)
+    }
+    const writers = await writersOn(cluster)
+    const positions = await Promise.all(writers.map((writer, i) => writer.append(entryOf(100, i))))
+    const content = await contentOf(writers[0] as Loglet)
+    expect(positions.map(at => content[at])).toEqual([0, 1, 2, 3, 4])
+    expect(content).toContain('filler')
+    expect(content.filter(item => item !== 'filler')).toHaveLength(nodes)
+  })
+
+  it('spread a sustained load evenly, with few fillers', async () => {
+    const writers = await writersOn(await TestCluster.of(nodes))
+    const [pipelined, rounds] = [8, 10]
+    await Promise.all(
+      writers.flatMap(writer =>
+        Array.from({ length: pipelined }, async () => {
+          for (let n = 0; n < rounds; n++) await writer.append(entryOf(100, 1))
+        }),
+      ),
+    )
+    const content = await contentOf(writers[0] as Loglet)
+    const entries = nodes * pipelined * rounds
+    expect(content.filter(item => item === 1)).toHaveLength(entries)
+    expect(content.length).toBeLessThan(1.2 * entries)
+  })
+})
