@@ -10,6 +10,7 @@ import {
   NetError,
   type NodeId,
 } from '../../../loglets/ports/net.ts'
+import { onAbort } from '../../../wire/async/on-abort.ts'
 
 interface PendingCall {
   readonly to: NodeId
@@ -59,7 +60,7 @@ export class CallTable {
         removeAbortListener: () => signal?.removeEventListener('abort', abort),
         unsent: undefined,
       }
-      signal?.addEventListener('abort', abort, { once: true })
+      onAbort(signal, abort)
       this.pending.set(id, call)
       try {
         call.unsent = begin(id)
