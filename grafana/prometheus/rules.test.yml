@@ -364,6 +364,41 @@ tests:
             exp_annotations:
               summary: 'queue new dropped 2 records without a dead letter'
               runbook_url: docs/metrics.md#logloomqueuegivesup
+  # Each directory alerts on its own, and the data directory only once.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_storage_disk_free_bytes{instance="a:1"}'
+        values: '1048576x90'
+      - series: 'logloom_log_dir_free_bytes{instance="a:1",node="n1",path="/data"}'
+        values: '1048576x90'
+      - series: 'logloom_log_dir_free_bytes{instance="a:1",node="n1",path="/mnt/a"}'
+        values: '20000000000-100000000x90'
+      - series: 'logloom_log_dir_online{instance="a:1",node="n1",path="/mnt/a"}'
+        values: '1x90'
+      - series: 'logloom_log_dir_online{instance="a:1",node="n1",path="/mnt/b"}'
+        values: '0x90'
+    alert_rule_test:
+      - alertname: LogloomDiskFull
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /data }
+            exp_annotations:
+              summary: 'the disk of /data on node n1 has 1MiB free'
+              runbook_url: docs/metrics.md#logloomdiskfull
+      - alertname: LogloomDiskWillFill
+        eval_time: 80m
+        exp_alerts:
+          - exp_labels: { severity: warning, instance: 'a:1', node: n1, path: /mnt/a }
+            exp_annotations:
+              summary: 'the disk of /mnt/a on node n1 will be full within four hours'
+              runbook_url: docs/metrics.md#logloomdiskwillfill
+      - alertname: LogloomLogDirOffline
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/b }
+            exp_annotations:
+              summary: 'the log directory /mnt/b on node n1 is offline'
+              runbook_url: docs/metrics.md#logloomlogdiroffline
   # Nothing fires on a healthy broker.
   - interval: 1m
     input_series:

@@ -79,21 +79,29 @@ groups:
           summary: '{{ $labels.instance }} is failing {{ $value }} requests per second'
           runbook_url: docs/metrics.md#logloomrequesterrors
       - alert: LogloomDiskFull
-        expr: 'logloom_storage_disk_free_bytes < 1e9'
+        expr: '(logloom_log_dir_free_bytes or on (job, instance) logloom_storage_disk_free_bytes) < 1e9'
         for: 1m
         labels:
           severity: critical
         annotations:
-          summary: 'the data disk on {{ $labels.instance }} has {{ $value | humanize1024 }}B free'
+          summary: '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}{{ else }}the data disk on {{ $labels.instance }}{{ end }} has {{ $value | humanize1024 }}B free'
           runbook_url: docs/metrics.md#logloomdiskfull
       - alert: LogloomDiskWillFill
-        expr: 'predict_linear(logloom_storage_disk_free_bytes[1h], 4 * 3600) < 0'
+        expr: '(predict_linear(logloom_log_dir_free_bytes[1h], 4 * 3600) or on (job, instance) predict_linear(logloom_storage_disk_free_bytes[1h], 4 * 3600)) < 0'
         for: 15m
         labels:
           severity: warning
         annotations:
-          summary: 'the data disk on {{ $labels.instance }} will be full within four hours'
+          summary: '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}{{ else }}the data disk on {{ $labels.instance }}{{ end }} will be full within four hours'
           runbook_url: docs/metrics.md#logloomdiskwillfill
+      - alert: LogloomLogDirOffline
+        expr: 'logloom_log_dir_online == 0'
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'the log directory {{ $labels.path }} on node {{ $labels.node }} is offline'
+          runbook_url: docs/metrics.md#logloomlogdiroffline
       - alert: LogloomCertExpiring
         expr: 'logloom_tls_cert_expiry_timestamp_seconds - time() < 7 * 86400'
         for: 10m

@@ -23,6 +23,7 @@ export type Unit =
   | 'ops'
   | 'reqps'
   | 'percentunit'
+  | 'bool_yes_no'
   | 'dateTimeAsIso'
   | 'suffix:×'
 
@@ -47,7 +48,7 @@ export function graph(
     .title(title)
     .description(description)
     .datasource(datasource)
-    .targets(Object.entries(series).map(([legend, expr], i) => query(expr, i).legendFormat(legend)))
+    .targets(queries(series))
     .unit(unit)
     .min(0)
     .span(8)
@@ -97,13 +98,19 @@ export function usageGraph(
     .thresholdsStyle(new common.GraphThresholdsStyleConfigBuilder().mode(dashed))
 }
 
-/** A current value that is neither good nor bad. */
-export function stat(title: string, description: string, unit: Unit, expr: string): StatBuilder {
+/** Current values that are neither good nor bad. */
+export function stat(
+  title: string,
+  description: string,
+  unit: Unit,
+  values: string | Series,
+): StatBuilder {
+  const series = typeof values === 'string' ? { [title]: values } : values
   return new StatBuilder()
     .title(title)
     .description(description)
     .datasource(datasource)
-    .withTarget(query(expr).instant())
+    .targets(queries(series).map(each => each.instant()))
     .unit(unit)
     .span(4)
     .height(4)
@@ -157,7 +164,11 @@ export function table(
   return panel
 }
 
-export function query(expr: string, index = 0): DataqueryBuilder {
+export function queries(series: Series): DataqueryBuilder[] {
+  return Object.entries(series).map(([legend, expr], i) => query(expr, i).legendFormat(legend))
+}
+
+function query(expr: string, index: number): DataqueryBuilder {
   return new DataqueryBuilder().refId(refId(index)).expr(expr).range()
 }
 

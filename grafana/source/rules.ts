@@ -33,6 +33,14 @@ const restarts = onlyBrokers(
   `present_over_time(${openSegmentIndex}[10m])`,
 )
 const dropped = 'logloom_share_group_archived_total'
+const disk =
+  '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}' +
+  '{{ else }}the data disk on {{ $labels.instance }}{{ end }}'
+
+/** Applies `of` to the free space of each directory. Older brokers report only their data directory. */
+function perDisk(of: (freeBytes: string) => string): string {
+  return `(${of('logloom_log_dir_free_bytes')} or on (job, instance) ${of('logloom_storage_disk_free_bytes')})`
+}
 
 export const recordings: readonly Recording[] = [
   {
@@ -130,19 +138,27 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomDiskFull',
-    value: 'logloom_storage_disk_free_bytes',
+    value: perDisk(free => free),
     condition: '< 1e9',
     for: '1m',
     severity: 'critical',
-    summary: 'the data disk on {{ $labels.instance }} has {{ $value | humanize1024 }}B free',
+    summary: `${disk} has {{ $value | humanize1024 }}B free`,
   },
   {
     name: 'LogloomDiskWillFill',
-    value: 'predict_linear(logloom_storage_disk_free_bytes[1h], 4 * 3600)',
+    value: perDisk(free => `predict_linear(${free}[1h], 4 * 3600)`),
     condition: '< 0',
     for: '15m',
     severity: 'warning',
-    summary: 'the data disk on {{ $labels.instance }} will be full within four hours',
+    summary: `${disk} will be full within four hours`,
+  },
+  {
+    name: 'LogloomLogDirOffline',
+    value: 'logloom_log_dir_online',
+    condition: '== 0',
+    for: '1m',
+    severity: 'critical',
+    summary: 'the log directory {{ $labels.path }} on node {{ $labels.node }} is offline',
   },
   {
     name: 'LogloomCertExpiring',

@@ -125,8 +125,13 @@ describe.skipIf(!hasPrometheus)(
       )
       const clients = await Promise.all(cluster.urls.map(url => connect(url)))
       const admins = clients.map(client => client.admin())
-      for (const [i, spec] of [striped, 'native', striped, 'native'].entries())
-        await admins[i % 3]?.switchLog(spec)
+      for (const [i, spec] of [striped, 'native', striped].entries())
+        await admins[i]?.switchLog(spec)
+      // The comparison panels need load before the last switch.
+      await eventually(
+        async () => (await admins[0]?.describeLoad())?.switches.at(-1)?.after.seconds,
+      ).toBeGreaterThan(0)
+      await admins[0]?.switchLog('native')
       // On a busy machine, the cluster may add reconfigurations of its own.
       await eventually(async () => {
         const last = (await admins[0]?.describeLog())?.segments.at(-1)?.index ?? 0
@@ -160,11 +165,15 @@ describe.skipIf(!hasPrometheus)(
       const firing: string[] = []
       for (const { by, expr } of alertConditions)
         if ((await prometheus.query(expr)).length > 0) firing.push(by)
-      // A short run says little about trends and a noisy disk.
-      const trends = ['LogloomDiskWillFill', 'LogloomFsyncSlow', 'LogloomLagKeepsIncreasing']
-      expect(
-        firing.filter(name => !trends.includes(name) && name !== 'LogloomEventLoopBlocked'),
-      ).toEqual([])
+      // A short run with four switches on a busy machine says nothing about these.
+      const noisy = [
+        'LogloomDiskWillFill',
+        'LogloomFsyncSlow',
+        'LogloomLagKeepsIncreasing',
+        'LogloomEventLoopBlocked',
+        'LogloomReconfigurationLoop',
+      ]
+      expect(firing.filter(name => !noisy.includes(name))).toEqual([])
     })
 
     it('counts replicated state once', async () => {

@@ -1,11 +1,16 @@
 // Checks what the panels show after known events on a standalone broker. The tests are steps of one scenario.
 // Its job is not named `logloom` and also has another program, and a second job has another broker.
 
-import { mkdtemp, rm } from 'node:fs/promises'
+import { mkdtemp, realpath, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { type Client, connect, type LogloomError } from '../../client/index.ts'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import {
+  type Client,
+  connect,
+  type LogloomError,
+  type SwitchComparison,
+} from '../../client/index.ts'
 import { type BrokerProcess, startBrokerProcess } from '../acceptance/broker-process.ts'
 import { until } from '../until.ts'
 import { DashboardView } from './dashboard.ts'
@@ -23,8 +28,13 @@ describe.skipIf(!hasPrometheus)(
     let client: Client
     let prometheus: Prometheus
     const view = (name: string): DashboardView => new DashboardView(prometheus, name)
+    const logDirs = (): readonly [string, string] => [join(directory, 'a'), join(directory, 'b')]
     const start = (port = 0): Promise<BrokerProcess> =>
-      startBrokerProcess({ data: join(directory, 'data'), port })
+      startBrokerProcess({
+        data: join(directory, 'data'),
+        port,
+        args: ['--log-dirs', logDirs().join()],
+      })
 
     async function firing(alert: string): Promise<readonly Readonly<Record<string, string>>[]> {
       const expr = alertConditions.find(({ by }) => by === alert)?.expr ?? ''
@@ -32,7 +42,7 @@ describe.skipIf(!hasPrometheus)(
     }
 
     beforeAll(async () => {
-      directory = await mkdtemp(join(tmpdir(), 'logloom-'))
+      directory = await realpath(await mkdtemp(join(tmpdir(), 'logloom-')))
       ;[broker, neighbor] = await Promise.all([
         start(),
         startBrokerProcess({ data: join(directory, 'neighbor') }),
@@ -72,7 +82,7 @@ describe.skipIf(!hasPrometheus)(
 
     it('count four switches as four', async () => {
       const sinceMs = Date.now()
-      for (const spec of ['file', 'file,sync=1000ms', 'striped:3:file', 'striped:2:file'])
+      for (const spec of ['file', 'file,sync=1000ms', 'striped:3:file', 'striped:auto:file'])
         await client.admin().switchLog(spec)
       await eventually(() => view('overview').stat('Reconfigurations (1 h)')).toMatchObject({
         value: 4,
@@ -167,10 +177,111 @@ describe.skipIf(!hasPrometheus)(
 
     it('turn green after a restart, and still count four switches', async () => {
       broker = await start(Number(new URL(broker.url).port))
+      client = await connect(broker.url)
       const overview = view('overview')
       await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
       await eventually(() => overview.stat('Brokers down')).toEqual({ value: 0, color: 'green' })
       await eventually(() => overview.stat('Reconfigurations (1 h)')).toMatchObject({ value: 4 })
+    })
+
+    it('show what each log directory receives', async () => {
+      const producer = client.producer({ lingerMs: 0 })
+      for (let n = 0; n < 20; n++) await producer.send('idle', { value: 'x'.repeat(100_000) })
+      await producer.close()
+      // Each has half of the 2 MB, and so half of the write rate.
+      await eventually(async () => {
+        const rows = await view('log').table('Log directories')
+        const writes = rows.reduce((sum, row) => sum + Number(row['Writes']), 0)
+        return Object.fromEntries(
+          rows.map(row => [
+            row['Path'],
+            [
+              row['Online'],
+              Math.round(Number(row['Log files']) / 1e6),
+              Math.round((10 * Number(row['Writes'])) / writes),
+            ],
+          ]),
+        )
+      }).toEqual({
+        [logDirs()[0]]: [1, 1, 5],
+        [logDirs()[1]]: [1, 1, 5],
+        [join(directory, 'data')]: [1, 0, 0],
+      })
+    })
+
+    it('show the figures of `log try` for a switch under load', async () => {
+      const admin = client.admin()
+      const producer = client.producer({ lingerMs: 0 })
+      const comparison = async (): Promise<SwitchComparison> =>
+        (await admin.describeLoad()).switches.at(-1) as SwitchComparison
+      const produceUntil = (bytes: number, isDone: () => Promise<boolean>): Promise<boolean> =>
+        until(async () => {
+          await producer.send('idle', { value: 'x'.repeat(bytes) })
+          return isDone()
+        })
+      const startMs = Date.now()
+      await produceUntil(
+        100,
+        async () => (await admin.describeLoad({ since: startMs })).points.length >= 2,
+      )
+      await admin.switchLog('file,sync=1000ms')
+      await produceUntil(1000, async () => (await comparison()).after.seconds > 0)
+      await producer.close()
+      const log = view('log')
+      const ms = (value: number | null): unknown =>
+        expect.closeTo(Number(((value ?? 0) / 1000).toPrecision(3)), 9)
+      // The figures change until the windows include the last writes.
+      await vi.waitFor(
+        async () => {
+          const { before, after, at } = await comparison()
+          const gain = after.bytesPerSecond / before.bytesPerSecond
+          expect((await log.table('Switches'))[0]).toMatchObject({
+            From: 'striped:auto:file',
+            To: 'file,sync=1000ms',
+            'Switched at': expect.closeTo(at),
+            Gain: gain,
+            'Records before': before.recordsPerSecond,
+            'Records after': after.recordsPerSecond,
+            'p99 before': ms(before.p99Ms),
+            'p99 after': ms(after.p99Ms),
+          })
+          expect(await log.graph('Throughput')).toEqual({
+            before: before.bytesPerSecond,
+            after: after.bytesPerSecond,
+          })
+          expect(await log.graph('p50')).toEqual({
+            before: ms(before.p50Ms),
+            after: ms(after.p50Ms),
+          })
+          expect(await log.graph('Log saturated')).toEqual({ before: 0, after: 0 })
+          expect(await view('overview').stat('Gain of the last switch')).toMatchObject({
+            value: gain,
+          })
+        },
+        { timeout: 45_000, interval: 100 },
+      )
+      expect(Object.keys(await log.graph('Last switch'))).toEqual([
+        'striped:auto:file → file,sync=1000ms',
+      ])
+    })
+
+    it('turn red for an offline log directory', async () => {
+      const overview = view('overview')
+      await eventually(() => overview.stat('Directories offline')).toEqual({
+        value: 0,
+        color: 'green',
+      })
+      await client.admin().switchLog('memory')
+      const [, path] = logDirs()
+      await rename(path, `${path}-unmounted`)
+      await eventually(() => overview.stat('Directories offline')).toEqual({
+        value: 1,
+        color: 'red',
+      })
+      await eventually(() => firing('LogloomLogDirOffline')).toMatchObject([{ path }])
+      await eventually(() => view('log').table('Log directories')).toContainEqual(
+        expect.objectContaining({ Path: path, Online: 0 }),
+      )
     })
   },
 )

@@ -1,4 +1,4 @@
-// The dashboard for loglets, the segment chain, cleaning and tiered storage.
+// The dashboard for switches, loglets, log directories, the segment chain, cleaning and tiered storage.
 
 import { VisibilityMode } from '@grafana/grafana-foundation-sdk/common'
 import {
@@ -8,7 +8,7 @@ import {
 } from '@grafana/grafana-foundation-sdk/dashboard'
 import { PanelBuilder as TimelineBuilder } from '@grafana/grafana-foundation-sdk/statetimeline'
 import { baseDashboard } from '../base-dashboard.ts'
-import { datasource, eventGraph, graph, query, stackedGraph, table } from '../presets.ts'
+import { datasource, eventGraph, graph, queries, stackedGraph, table } from '../presets.ts'
 import {
   aggregate,
   mean,
@@ -21,6 +21,16 @@ import {
   rateFromZero,
   reconfigurations,
 } from '../queries.ts'
+import { directoryTable, directoryUsage, directoryWrites } from './log-dirs.ts'
+import {
+  lastGain,
+  lastP50,
+  lastP99,
+  lastSaturated,
+  lastSwitch,
+  lastThroughput,
+  switchTable,
+} from './switches.ts'
 
 /** All brokers report the log's state, so it is not summed. */
 const max = (metric: string, by = ''): string => aggregate('max', ofCluster(metric), by)
@@ -29,10 +39,10 @@ const openSegment = new TimelineBuilder()
   .title('Open segment')
   .description('The loglet that receives appends.')
   .datasource(datasource)
-  .withTarget(
-    query(
-      `max by (loglet_kind) (${ofCluster('logloom_log_segments', 'state="open"')})`,
-    ).legendFormat('{{loglet_kind}}'),
+  .targets(
+    queries({
+      '{{loglet_kind}}': `max by (loglet_kind) (${ofCluster('logloom_log_segments', 'state="open"')})`,
+    }),
   )
   .colorScheme(new FieldColorBuilder().mode(FieldColorModeId.PaletteClassic))
   .showValue(VisibilityMode.Never)
@@ -44,6 +54,15 @@ export const log = baseDashboard(
   'Log',
   'The segment chain, and the effect of switching loglets.',
 )
+  .withRow(new RowBuilder('Before and after a switch'))
+  .withPanel(lastSwitch)
+  .withPanel(lastGain())
+  .withPanel(lastThroughput)
+  .withPanel(lastP50)
+  .withPanel(lastP99)
+  .withPanel(lastSaturated)
+  .withPanel(switchTable)
+
   .withRow(new RowBuilder('Performance by loglet'))
   .withPanel(
     stackedGraph('Bytes appended by loglet', 'Purple lines mark switches.', 'Bps', {
@@ -80,6 +99,11 @@ export const log = baseDashboard(
       '{{loglet_kind}} fdatasync': quantile(0.99, 'logloom_fsync_duration_seconds', 'loglet_kind'),
     }),
   )
+
+  .withRow(new RowBuilder('Log directories'))
+  .withPanel(directoryWrites.span(12))
+  .withPanel(directoryUsage.span(12))
+  .withPanel(directoryTable)
 
   .withRow(new RowBuilder('Segment chain'))
   .withPanel(openSegment)

@@ -24,11 +24,14 @@ import {
   recentBrokers,
   reconfigurations,
 } from '../queries.ts'
+import { directoryDiskUsed, directoryOnline, diskUsedMax } from './log-dirs.ts'
+import { lastGain } from './switches.ts'
 
 const buildInfo = ofCluster('logloom_build_info')
 /** 1 or 0 for each broker. In a job named `logloom`, a target counts even if it has never responded. */
 const up = onlyBrokers(ofCluster('up'), `(${recentBrokers(buildInfo)} or up{job="logloom"})`)
 const openReplicas = (metric: string): string => ofCluster(metric, 'state="open"')
+const dataDiskUsed = `1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${ofCluster('logloom_storage_disk_total_bytes')}`
 const needsCanary = 'Requires --canary-interval-ms'
 
 export const overview = baseDashboard(
@@ -86,11 +89,20 @@ export const overview = baseDashboard(
   )
   .withPanel(
     healthStat(
+      'Directories offline',
+      'Log directories that are missing or have failed.',
+      'short',
+      orZero(`sum(1 - ${directoryOnline})`),
+      redFrom(1),
+    ),
+  )
+  .withPanel(
+    healthStat(
       'Disk used',
-      'The fullest data directory.',
+      'The fullest disk with a data or log directory.',
       'percentunit',
-      `max(1 - ${ofCluster('logloom_storage_disk_free_bytes')} / ${ofCluster('logloom_storage_disk_total_bytes')})`,
-      redFrom(0.85),
+      `max(${directoryDiskUsed} or ${dataDiskUsed})`,
+      redFrom(diskUsedMax),
     ),
   )
   .withPanel(
@@ -100,6 +112,15 @@ export const overview = baseDashboard(
       'short',
       reconfigurations('1h'),
     ),
+  )
+  .withPanel(lastGain())
+  .withPanel(
+    stat(
+      'Highest lag',
+      'The age of the oldest record that a group has not committed.',
+      's',
+      `max(${ofCluster('logloom_consumer_group_lag_seconds')})`,
+    ).noValue('No groups'),
   )
   .withPanel(
     stat(

@@ -1,0 +1,44 @@
+// Panels for log directories. They group by node, because one broker also reports the nodes that run no broker.
+
+import { stackedGraph, table, usageGraph } from '../presets.ts'
+import { aggregate, ofCluster, rate } from '../queries.ts'
+
+const by = 'node, path'
+const legend = '{{node}} {{path}}'
+const perDirectory = (metric: string): string => aggregate('max', ofCluster(metric), by)
+
+const free = perDirectory('logloom_log_dir_free_bytes')
+const total = perDirectory('logloom_log_dir_total_bytes')
+const written = rate(ofCluster('logloom_log_dir_written_bytes_total'), by)
+
+export const directoryOnline = perDirectory('logloom_log_dir_online')
+export const directoryDiskUsed = `1 - ${free} / ${total}`
+/** The fraction from which a disk's usage is red. */
+export const diskUsedMax = 0.85
+
+export const directoryWrites = stackedGraph(
+  'Bytes written by directory',
+  'Appended and synced. Stripes on several disks add up.',
+  'Bps',
+  { [legend]: written },
+)
+
+export const directoryUsage = usageGraph(
+  'Disk used by directory',
+  'Includes the files of other programs on the same disk.',
+  diskUsedMax,
+  { [legend]: directoryDiskUsed },
+)
+
+export const directoryTable = table(
+  'Log directories',
+  'The data directory is always listed. An offline directory has no sizes.',
+  { node: 'Node', path: 'Path' },
+  [
+    { header: 'Online', unit: 'bool_yes_no', expr: directoryOnline },
+    { header: 'Log files', unit: 'bytes', expr: perDirectory('logloom_log_dir_used_bytes') },
+    { header: 'Free', unit: 'bytes', expr: free },
+    { header: 'Disk size', unit: 'bytes', expr: total },
+    { header: 'Writes', unit: 'Bps', expr: written },
+  ],
+)

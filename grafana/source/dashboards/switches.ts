@@ -1,0 +1,95 @@
+// Panels for the load before and after each switch. The broker computes the figures, so they equal those of `log try`
+// and the console; quantiles from Prometheus's histograms would be coarser.
+
+import { BigValueTextMode, VizOrientation } from '@grafana/grafana-foundation-sdk/common'
+import type { PanelBuilder as StatBuilder } from '@grafana/grafana-foundation-sdk/stat'
+import { type Column, stat, table, type Unit } from '../presets.ts'
+import { aggregate, ofCluster } from '../queries.ts'
+
+const perSwitch = (metric: string, ...matchers: readonly string[]): string =>
+  aggregate('max', ofCluster(metric, ...matchers), 'segment, from_kind, to_kind')
+const before = (metric: string): string => perSwitch(metric, 'window="before"')
+const after = (metric: string): string => perSwitch(metric, 'window="after"')
+
+const bytes = 'logloom_switch_bytes_per_second'
+const records = 'logloom_switch_records_per_second'
+const p50 = 'logloom_switch_latency_p50_seconds'
+const p99 = 'logloom_switch_latency_p99_seconds'
+const saturated = 'logloom_switch_saturated'
+const time = perSwitch('logloom_switch_timestamp_seconds')
+const gain = `${after(bytes)} / (${before(bytes)} > 0)`
+const last = `topk(1, ${time})`
+const ofLast = (expr: string): string => `${expr} and ${last}`
+const notMeasured = 'Not measured'
+
+export const lastSwitch = stat('Last switch', 'The loglet before and after it.', 'short', {
+  '{{from_kind}} → {{to_kind}}': last,
+})
+  .textMode(BigValueTextMode.Name)
+  .noValue('None')
+
+/** Builds a new panel on each call, because a dashboard sets the position of the panels that it is given. */
+export function lastGain(): StatBuilder {
+  const description = 'Bytes produced per second after the last switch, divided by those before it.'
+  return stat('Gain of the last switch', description, 'suffix:×', ofLast(gain))
+    .decimals(2)
+    .noValue(notMeasured)
+}
+
+export const lastThroughput = beforeAndAfter(
+  'Throughput',
+  'Bytes produced per second.',
+  'Bps',
+  bytes,
+)
+export const lastP50 = beforeAndAfter('p50', 'Median produce latency in the broker.', 's', p50)
+export const lastP99 = beforeAndAfter(
+  'p99',
+  '99th percentile of the produce latency in the broker.',
+  's',
+  p99,
+)
+export const lastSaturated = beforeAndAfter(
+  'Log saturated',
+  'If not, the producers limited throughput, and the log could do more.',
+  'bool_yes_no',
+  saturated,
+)
+
+export const switchTable = table(
+  'Switches',
+  'The last 20, measured for up to 5 minutes on each side. The history is lost when the reporting broker restarts.',
+  { segment: 'Segment', from_kind: 'From', to_kind: 'To' },
+  [
+    { header: 'Switched at', unit: 'dateTimeAsIso', expr: `sort_desc(${time} * 1000)` },
+    { header: 'Gain', unit: 'suffix:×', expr: gain },
+    ...columns('Bytes', 'Bps', bytes),
+    ...columns('Records', 'ops', records),
+    ...columns('p50', 's', p50),
+    ...columns('p99', 's', p99),
+    ...columns('Saturated', 'bool_yes_no', saturated),
+    { header: 'Measured for', unit: 's', expr: after('logloom_switch_window_seconds') },
+  ],
+).minWidth(100)
+
+function beforeAndAfter(
+  title: string,
+  description: string,
+  unit: Unit,
+  metric: string,
+): StatBuilder {
+  return stat(title, description, unit, {
+    before: ofLast(before(metric)),
+    after: ofLast(after(metric)),
+  })
+    .textMode(BigValueTextMode.ValueAndName)
+    .orientation(VizOrientation.Horizontal)
+    .noValue(notMeasured)
+}
+
+function columns(name: string, unit: Unit, metric: string): readonly Column[] {
+  return [
+    { header: `${name} before`, unit, expr: before(metric) },
+    { header: `${name} after`, unit, expr: after(metric) },
+  ]
+}
