@@ -23,12 +23,14 @@ import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
+import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
 import { workloads } from './workloads/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
   workloads,
   switchScenario,
+  saturatedScenario,
   move,
   disaggregated,
   striping,

@@ -1,4 +1,4 @@
-// A latency histogram with logarithmic buckets, fine enough to compare quantiles: a quantile is within 2.2% of the
+// A latency histogram with logarithmic buckets, fine enough to compare quantiles: a quantile is within 3% of the
 // true value from 16 µs to 4 minutes. Unlike quantiles, histograms can be added across seconds and brokers.
 
 const bucketsPerDoubling = 16

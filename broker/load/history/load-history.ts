@@ -70,17 +70,21 @@ export class LoadHistory {
 
   /** Takes a sample each second and exchanges it with the other brokers, until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const { cluster } = this
-    const stopServing = cluster && serveSamples(cluster.net, count => this.report(count))
     const pause = (ms: number): Promise<void> => sleep(ms, undefined, { ref: false })
-    signal.addEventListener('abort', () => stopServing?.(), { once: true })
+    signal.addEventListener('abort', this.serve(), { once: true })
     while (!signal.aborted) {
       await pause(1001 - (this.now() % 1000))
       this.advance()
-      if (cluster === undefined) continue
+      if (this.cluster === undefined) continue
       await pause(pollDelayMs)
       if (!signal.aborted) void this.poll()
     }
+  }
+
+  /** Serves this broker's samples to the others. Returns a function that stops serving them. */
+  serve(): () => void {
+    if (this.cluster === undefined) return () => {}
+    return serveSamples(this.cluster.net, count => this.report(count))
   }
 
   /** Notes the switches in a new chain. Seals, failovers and tiering keep the spec, and are not switches. */

@@ -79,6 +79,16 @@ describe('logloom bench', () => {
     expect(await topics(broker)).toBe(0)
   })
 
+  it('saturates on request, and rejects a rate with it', async () => {
+    const broker = await startBroker()
+    const args = ['bench', 'switch', 'file', '--saturate', '--seconds', '1', '--size', '10']
+    const { stdout } = await broker.run([...args, '--clients', '1', '--format', 'json'])
+    const report = JSON.parse(stdout) as { sent: number; protocols: { recordsPerSecond: number }[] }
+    expect(report).toMatchObject({ acked: report.sent, errors: 0, switches: [{ to: 'file' }, {}] })
+    expect(Math.max(...report.protocols.map(each => each.recordsPerSecond))).toBeGreaterThan(0)
+    expect((await broker.run([...args, '--rate', '5'])).code).toBe(2)
+  })
+
   it('prints partial results when interrupted', async () => {
     const broker = await startBroker()
     const args = ['bench', 'produce', '--seconds', '600', '--format', 'json', '--url', broker.url]
