@@ -41,7 +41,8 @@ export const saturatedScenario = scenario<Params, Result>({
       const addresses = Array.from({ length: p.connections }, () => broker.url)
       const { clients, admin } = await warmClients(context, addresses, { ...p, rate: 1, warm: 0 })
       const load = new SaturatingLoad(clients, { topic: 'load', bytes: p.bytes })
-      const { comparison } = await trySpec(admin, spec, p).finally(() => load.stop())
+      const { comparison } = await trySpec(admin, spec, p)
+      await load.stop()
       if (comparison === undefined) throw new Error(`the broker has no figures for ${spec}`)
       comparisons.push(comparison)
       errors += load.errors

@@ -93,7 +93,7 @@ describe('its arguments', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
     expect(names('peers')).toEqual(['kafka', 'peers'])
     expect(names('paper')).toHaveLength(5)
-    expect(names('switch,scale-topics')).toEqual(['switch', 'scale-topics'])
+    expect(names('switch,scale-topics')).toEqual(['switch', 'switch-saturated', 'scale-topics'])
     expect(argumentsOf([], scenarios).chosen).toHaveLength(scenarios.length)
   })
 
