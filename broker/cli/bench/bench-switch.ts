@@ -44,12 +44,15 @@ export async function benchSwitch(specs: readonly string[], o: SwitchBenchOption
     const total = o.seconds * (specs.length + 2)
     const progress = () => ({ done: Math.min(total, Math.floor(load.second)), total, unit: 's' })
     let end = 0
-    const running = runPhases(session, specs, load, o.seconds, stop.signal).finally(() => {
+    let phases: readonly Phase[]
+    try {
+      const running = runPhases(session, specs, load, o.seconds, stop.signal)
+      phases = await withProgress('running', o, running, progress)
+    } finally {
       end = load.second
       // Stop sending before the topic is deleted.
-      return load.stop()
-    })
-    const phases = await withProgress('running', o, running, progress)
+      await load.stop()
+    }
     const results = phases.map((phase, i) => resultOf(phase, phases[i + 1]?.from ?? end, load, o))
     const indexes = phases.flatMap(({ index }) => index ?? [])
     await print(results, await comparisonsOf(admin, indexes, 0), load, o)

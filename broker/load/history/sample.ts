@@ -19,16 +19,20 @@ export type Sample = {
   readonly lastIndex: number
 }
 
-/**
- * The backlog from which the log counts as saturated: half of a default entry.
- *
- * Utilization cannot tell: with group commit, a light load already keeps an append in flight all the time, and further
- * writes join the next entry at no cost. Writes pile up only when they arrive faster than the log takes their bytes.
- */
-export const saturatedBacklogBytes = 512 << 10
+/** Half of a default entry. */
+const saturatedBytes = 512 << 10
+/** Admission control keeps the backlog of a slow log small, so a smaller one counts if it takes this long to drain. */
+const slowLog = { backlogBytes: 128 << 10, drainSeconds: 0.1 }
 
-export const isSaturated = ({ backlogBytes }: Sample): boolean =>
-  backlogBytes >= saturatedBacklogBytes
+/**
+ * Whether writes queued for the log. Utilization cannot tell: with group commit, a light load already keeps an append
+ * in flight all the time, and further writes join the next entry at no cost. Only the backlog shows that they arrive
+ * faster than the log takes their bytes.
+ */
+export function isSaturated({ backlogBytes, bytes }: Sample): boolean {
+  if (backlogBytes >= saturatedBytes) return true
+  return backlogBytes >= slowLog.backlogBytes && backlogBytes >= bytes * slowLog.drainSeconds
+}
 
 /** Counts the current second. Its methods are on the hot path: they neither allocate nor read a clock. */
 export class LoadMeter {

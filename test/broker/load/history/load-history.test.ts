@@ -59,7 +59,9 @@ class Cluster {
           meter.writeStarted()
           meter.writeEnded(bytes, ms, hasFailed)
         }
-        if (!hasFailed) meter.records += count
+        if (hasFailed) continue
+        meter.records += count
+        meter.bytes += count * bytes
       }
       this.nowMs += 1000
       for (const { history } of this.brokers.values()) history.advance()
@@ -191,6 +193,13 @@ describe('notes', () => {
     ],
     ['a load that grew', light, { ...light, count: 2000, ms: 6 }, ['comes from the producers']],
     ['a saturating load', queued, { ...queued, count: 200, ms: 40 }, []],
+    ['a throttled load', { count: 20, ms: 150, bytes: 100_000 }, queued, []],
+    [
+      'a fast fixed rate',
+      { ...light, count: 40_000 },
+      { ...light, count: 40_000 },
+      ['could not rise'],
+    ],
     ['a queue that drained', queued, { ...queued, ms: 1 }, ['no longer saturates']],
     ['a full loglet', light, { ...light, hasFailed: true }, ['4000 writes failed']],
   ])('explain %s', async (_, before, after, notes) => {
