@@ -28,6 +28,17 @@ export function seconds(s: number | undefined): string {
   return s < 172_800 ? `${Math.round(s / 3600)} h` : `${Math.round(s / 86_400)} d`
 }
 
+/** Formats a latency; a dash if there is no value. */
+export function milliseconds(ms: number | null | undefined): string {
+  if (ms === null || ms === undefined) return '–'
+  return ms < 1000 ? `${Number(ms.toPrecision(ms < 1 ? 2 : 3))} ms` : seconds(ms / 1000)
+}
+
+/** Formats milliseconds since 1970 as the local time of day. */
+export function clockTime(ms: number): string {
+  return new Date(ms).toTimeString().slice(0, 8)
+}
+
 /** Formats milliseconds since 1970. */
 export function time(ms: number): string {
   return new Date(ms).toISOString().replace('T', ' ').slice(0, 23)

@@ -56,9 +56,9 @@ async function watchStatus(client: Client, stats: Stats): Promise<void> {
   let state = 'open'
   const render = (): void => {
     status.classList.toggle('bad', state !== 'open')
-    fill(status, state === 'open' ? (stats.latest?.serverId ?? 'connected') : state)
+    fill(status, state === 'open' ? (stats.broker?.serverId ?? 'connected') : state)
   }
-  stats.on(render)
+  stats.watch(render)
   for await (const event of client.status()) {
     state = event.type
     status.title = event.type === 'recovering' ? `${event.error.code}: ${event.error.message}` : ''
@@ -77,7 +77,7 @@ function brokerUrl(): string {
 async function start(): Promise<void> {
   const client = await signIn(brokerUrl(), main, state => fill(status, state))
   if (isSignedIn()) account.append(h('button', { type: 'button', onclick: signOut }, 'Sign out'))
-  const stats = new Stats(client)
+  const stats = new Stats(client.admin())
   void watchStatus(client, stats)
   addEventListener('hashchange', () => {
     show(client, stats)

@@ -1,13 +1,15 @@
-// A time series plot that marks log reconfigurations with vertical lines.
+// A time series plot that marks log switches with vertical lines.
 
 import UPlot from 'uplot'
-import type { Mark, Point, Stats } from './stats.ts'
+import type { LoadPoint, SwitchComparison } from '../../client/index.ts'
+import { clockTime } from './format.ts'
+import type { Stats } from './stats.ts'
 
 export interface Line {
   readonly name: string
   /** The name of a custom property in console.css. */
   readonly color: string
-  readonly value: (point: Point) => number | undefined
+  readonly value: (point: LoadPoint) => number | null
 }
 
 const height = 220
@@ -40,6 +42,8 @@ export class Plot {
         // A placeholder until the observer reports the real width; small enough not to overflow any screen.
         width: 200,
         height,
+        // Timestamps are in milliseconds.
+        ms: 1,
         series: [
           {},
           ...lines.map(({ name, color }) => ({
@@ -54,8 +58,10 @@ export class Plot {
           { ...axis, space: 80, values: (_, ticks) => ticks.map(clockTime) },
           { ...axis, size: 70, values: (_, values) => values.map(value => show(value)) },
         ],
-        scales: { y: { range: (_, __, max) => [0, Math.max(max, yMaxFloor) * 1.1] } },
-        hooks: { draw: [plot => drawMarks(plot, stats.marks, accent)] },
+        // Leave room for the last time label, and for the labels of marks above the lines.
+        padding: [null, 30, null, null],
+        scales: { y: { range: (_, __, max) => [0, Math.max(max, yMaxFloor) * 1.25] } },
+        hooks: { draw: [plot => drawMarks(plot, stats.switches, accent)] },
       },
       this.data(),
       this.element,
@@ -78,16 +84,8 @@ export class Plot {
 
   private data(): UPlot.AlignedData {
     const { points } = this.stats
-    return [
-      points.map(({ at }) => at),
-      ...this.lines.map(({ value }) => points.map(point => value(point) ?? null)),
-    ]
+    return [points.map(({ at }) => at), ...this.lines.map(({ value }) => points.map(value))]
   }
-}
-
-/** Formats seconds since 1970 as local time. */
-function clockTime(at: number): string {
-  return new Date(at * 1000).toTimeString().slice(0, 8)
 }
 
 /** Resolves a CSS color for the current theme, because canvas does not support `light-dark()`. */
@@ -100,7 +98,7 @@ function colorOf(property: string): string {
   return color
 }
 
-function drawMarks(plot: UPlot, marks: readonly Mark[], color: string): void {
+function drawMarks(plot: UPlot, switches: readonly SwitchComparison[], color: string): void {
   const { ctx, bbox } = plot
   ctx.save()
   ctx.strokeStyle = color
@@ -109,7 +107,7 @@ function drawMarks(plot: UPlot, marks: readonly Mark[], color: string): void {
   ctx.font = `${11 * devicePixelRatio}px system-ui, sans-serif`
   /** The right end of the last label in each row. */
   const ends: number[] = []
-  for (const { at, spec } of marks) {
+  for (const { at, to: spec } of switches) {
     const x = plot.valToPos(at, 'x', true)
     if (x < bbox.left || x > bbox.left + bbox.width) continue
     ctx.setLineDash([4, 4])

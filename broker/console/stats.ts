@@ -1,121 +1,86 @@
-// Polls the broker's counters once a second and keeps the rates that the plots show.
+// Polls the broker once a second for its state and its load history. The broker keeps the history, so it survives a
+// reload and covers the whole cluster.
 
-import type { BrokerDescription, Client, LogDescription } from '../../client/index.ts'
+import type {
+  Admin,
+  BrokerDescription,
+  LoadPoint,
+  LogDescription,
+  SwitchComparison,
+} from '../../client/index.ts'
+import { LogloomError } from '../../wire/errors.ts'
 
 const pollIntervalMs = 1000
-/** Points to keep: five minutes. */
-const pointsMax = 300
-
-export interface Point {
-  /** Seconds since 1970. */
-  readonly at: number
-  readonly recordsIn: number
-  readonly recordsOut: number
-  readonly bytesIn: number
-  /** Seconds; undefined if there were no requests. */
-  readonly p50: number | undefined
-  readonly p99: number | undefined
-  readonly appendP99: number | undefined
-}
-
-/** A reconfiguration of the log. */
-export interface Mark {
-  readonly at: number
-  readonly spec: string
-}
+/** The time span of the plots. */
+const historyMs = 300_000
 
 export class Stats {
-  readonly points: Point[] = []
-  readonly marks: Mark[] = []
-  latest: BrokerDescription | undefined
+  /** One per second, oldest first. */
+  points: readonly LoadPoint[] = []
+  /** Oldest first. */
+  switches: readonly SwitchComparison[] = []
+  /** Why the history is incomplete or unavailable. */
+  notices: readonly string[] = []
+  broker: BrokerDescription | undefined
   log: LogDescription | undefined
-  private readonly client: Client
+  /** Why the last poll failed. */
+  error: unknown
+  private readonly admin: Admin
   private readonly listeners = new Set<() => void>()
-  private before: { readonly at: number; readonly broker: BrokerDescription } | undefined
 
-  constructor(client: Client) {
-    this.client = client
+  constructor(admin: Admin) {
+    this.admin = admin
     void this.poll()
   }
 
-  /** Calls `listener` after each poll. @returns a function that unsubscribes */
-  on(listener: () => void): () => void {
+  /** Calls `listener` now and after each poll, until `signal` aborts. */
+  watch(listener: () => void, signal?: AbortSignal): void {
     this.listeners.add(listener)
-    return () => this.listeners.delete(listener)
+    signal?.addEventListener('abort', () => this.listeners.delete(listener))
+    listener()
   }
 
   private async poll(): Promise<void> {
     for (;;) {
       try {
-        await this.sample()
-      } catch {
-        // The next poll may succeed; the status line already shows that there is no broker.
-        this.before = undefined
+        const { admin } = this
+        const [broker, log] = await Promise.all([admin.describeBroker(), admin.describeLog()])
+        this.log = log
+        // After a restart or a failover, the history is another process's.
+        if (broker.serverId !== this.broker?.serverId) this.points = []
+        this.broker = broker
+        await this.pollHistory(broker)
+        this.error = undefined
+      } catch (error) {
+        this.error = error
       }
       for (const listener of this.listeners) listener()
       await new Promise(resolve => setTimeout(resolve, pollIntervalMs))
     }
   }
 
-  private async sample(): Promise<void> {
-    const admin = this.client.admin()
-    const [broker, log] = await Promise.all([admin.describeBroker(), admin.describeLog()])
-    const at = performance.now()
-    this.mark(log)
-    this.latest = broker
-    this.log = log
-    const { before } = this
-    this.before = { at, broker }
-    // Counters reset after a restart or a failover to another broker.
-    if (before === undefined || before.broker.serverId !== broker.serverId) return
-    this.points.push(pointOf(before.broker, broker, (at - before.at) / 1000))
-    if (this.points.length > pointsMax) this.points.shift()
-  }
-
-  private mark(log: LogDescription): void {
-    const open = log.segments.at(-1)
-    const known = this.log?.segments.at(-1)
-    if (open === undefined || known === undefined || open.index === known.index) return
-    this.marks.push({ at: Date.now() / 1000, spec: open.spec })
-    if (this.marks.length > pointsMax) this.marks.shift()
+  private async pollHistory({ version }: BrokerDescription): Promise<void> {
+    const since = this.points.at(-1)?.at ?? 0
+    const history = await ifSupported(this.admin.describeLoad({ since }))
+    const points = [...this.points, ...(history?.points ?? [])]
+    // Use the broker's clock, because the browser's may differ.
+    const from = (points.at(-1)?.at ?? 0) - historyMs
+    this.points = points.filter(({ at }) => at > from)
+    this.switches = history?.switches ?? []
+    this.notices = history?.missing.map(
+      ({ node, reason }) => `The figures do not include ${node}: ${reason}.`,
+    ) ?? [
+      `This broker (${version}) keeps no load history. Upgrade it to see graphs and comparisons.`,
+    ]
   }
 }
 
-function pointOf(before: BrokerDescription, now: BrokerDescription, seconds: number): Point {
-  const rate = (key: keyof BrokerDescription['counters']): number =>
-    Math.max(0, now.counters[key] - before.counters[key]) / seconds
-  const { bounds, durations } = now.latency
-  const produces = delta(before.latency.durations.produce, durations.produce)
-  return {
-    at: Date.now() / 1000,
-    recordsIn: rate('produceRecords'),
-    recordsOut: rate('fetchRecords'),
-    bytesIn: rate('produceBytes'),
-    p50: quantile(0.5, bounds, produces),
-    p99: quantile(0.99, bounds, produces),
-    appendP99: quantile(0.99, bounds, delta(before.stages.append, now.stages.append)),
+/** Resolves with undefined if the broker is too old for the request, as during a rolling upgrade. */
+export async function ifSupported<T>(response: Promise<T>): Promise<T | undefined> {
+  try {
+    return await response
+  } catch (error) {
+    if (error instanceof LogloomError && error.code === 'UNKNOWN_OP') return undefined
+    throw error
   }
-}
-
-function delta(before: readonly number[], now: readonly number[]): readonly number[] {
-  return now.map((value, i) => value - (before[i] ?? 0))
-}
-
-/** Estimates a quantile by linear interpolation within a bucket, as Prometheus does. */
-export function quantile(
-  q: number,
-  bounds: readonly number[],
-  counts: readonly number[],
-): number | undefined {
-  const total = counts.reduce((sum, n) => sum + n, 0)
-  if (total === 0) return undefined
-  let left = q * total
-  for (const [i, n] of counts.entries()) {
-    const high = bounds[i]
-    const low = i === 0 ? 0 : (bounds[i - 1] ?? 0)
-    if (high === undefined) return low
-    if (left <= n) return low + ((high - low) * left) / n
-    left -= n
-  }
-  return bounds.at(-1)
 }

@@ -1,7 +1,7 @@
 // The context shared by all views: the client, the statistics, and a signal that stops background work.
 
 import type { Client } from '../../client/index.ts'
-import { fill, h } from './dom.ts'
+import { fill, h, refill } from './dom.ts'
 import type { Stats } from './stats.ts'
 
 export interface ViewContext {
@@ -39,7 +39,8 @@ export function repeat(
 
 export function showError(element: HTMLElement, error: unknown): void {
   const { code, message, hint } = error as { code?: string; message: string; hint?: string }
-  fill(
+  // A repeated error must not be announced again by screen readers.
+  refill(
     element,
     h('p', { class: 'bad', role: 'alert' }, code === undefined ? message : `${code}: ${message}`),
     hint !== undefined && h('p', { class: 'dim' }, hint),

@@ -151,21 +151,47 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     )
   })
 
-  it('switches the log after confirmation and marks the switch', async () => {
+  it('switches the log after confirmation, and rejects an invalid spec before it', async () => {
     const { page } = browser
     await open('log')
-    await page.getByRole('button', { name: 'striped:2:file' }).click()
+    await page.getByRole('button', { name: 'file,sync=1000ms' }).click()
     await page.getByRole('button', { name: 'Switch…' }).click()
-    await page.getByRole('dialog').getByRole('button', { name: 'Cancel' }).click()
+    const dialog = page.getByRole('dialog')
+    await dialog.getByText(/^Weaker durability: .* 1000 ms before they are synced/).waitFor()
+    await dialog.getByRole('button', { name: 'Cancel' }).click()
     expect((await client.admin().describeLog()).segments).toHaveLength(1)
+    await page.getByRole('button', { name: 'striped:auto:file' }).click()
     await page.getByRole('button', { name: 'Switch…' }).click()
-    await page.getByRole('dialog').getByRole('button', { name: 'Switch to striped:2:file' }).click()
+    await dialog.getByText('After the switch, acked records are on disk.').waitFor()
+    expect(await dialog.getByText('Weaker durability').count()).toBe(0)
+    await dialog.getByRole('button', { name: 'Switch to striped:auto:file' }).click()
     await page.getByText(/^Sealed segment 0 at/).waitFor()
-    await page.getByRole('listitem').nth(1).getByText('striped:2:file').waitFor()
+    await page.getByRole('listitem').nth(1).getByText('striped:auto:file').waitFor()
+    await page
+      .getByRole('row', { name: /striped:auto:file/ })
+      .getByText(broker.data)
+      .waitFor()
     await page.getByLabel('Switch to').fill('nonsense')
     await page.getByRole('button', { name: 'Switch…' }).click()
-    await page.getByRole('dialog').getByRole('button', { name: 'Switch to nonsense' }).click()
     await page.getByRole('alert').getByText('INVALID_SPEC').waitFor()
+  })
+
+  it('shows the comparison of a switch, its mark and the earlier load after a reload', async () => {
+    const { page } = browser
+    await page.addInitScript(`
+      window.labels = new Set()
+      const { fillText } = CanvasRenderingContext2D.prototype
+      CanvasRenderingContext2D.prototype.fillText = function (text, ...rest) {
+        labels.add(text)
+        fillText.call(this, text, ...rest)
+      }`)
+    const comparison = page.getByRole('article').filter({ hasText: 'file → striped:auto:file' })
+    await comparison.getByText('the load did not saturate the log').waitFor()
+    await page.reload()
+    await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
+    expect(await comparison.getByText(/^[\d.]+ m?s → [\d.]+ m?s$/).count()).toBe(2)
+    // A mark is drawn only if the plot reaches back to it.
+    await expect.poll(() => page.evaluate('[...labels]'), soon).toContain('striped:auto:file')
   })
 
   it('lists the connections, including its own', async () => {

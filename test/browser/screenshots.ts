@@ -43,7 +43,7 @@ async function viewsAndDialogs({ page }: Browser): Promise<void> {
   const home = `${broker.url.replace('ws:', 'http:')}/console/`
   await page.goto(`${home}#/log`)
   await sleep(warmUpMs / 3)
-  await client.admin().switchLog('striped:2:file')
+  await client.admin().switchLog('file,sync=1000ms')
   await sleep(warmUpMs / 3)
   await client.admin().switchLog('file')
   await sleep(warmUpMs / 3)
@@ -135,8 +135,8 @@ async function pictures(
     await open(view)
     await take(view)
     if (view === 'log') {
-      await page.getByRole('button', { name: 'striped:2:file' }).first().click()
-      await dialog('Switch…', 'dialog-switch')
+      await page.getByRole('button', { name: 'file,sync=1000ms' }).first().click()
+      await dialog('Switch…', 'dialog-switch', () => page.getByRole('dialog').waitFor())
     }
     if (view === 'connections') await dialog(/^Disconnect/, 'dialog-disconnect')
   }

@@ -1,0 +1,84 @@
+// The form that switches the log. The broker checks the spec first, so that the confirmation can state its durability.
+
+import type { Admin, LogSegment } from '../../../client/index.ts'
+import { confirm, field, fill, form, h, refill } from '../dom.ts'
+import { count, milliseconds } from '../format.ts'
+import { ifSupported } from '../stats.ts'
+import { showError, type ViewContext } from '../view.ts'
+
+const standaloneSpecs = ['file', 'striped:auto:file', 'file,sync=1000ms', 'memory']
+const clusterSpecs = ['native', 'striped:auto:native', 'native,sync=1000ms']
+const hint =
+  'striped:auto uses one stripe per log directory, or per log server. ' +
+  'sync= and memory trade durability for speed.'
+
+export function switchForm({ client, stats, signal }: ViewContext): HTMLElement {
+  const admin = client.admin()
+  const spec = h('input', { name: 'spec', required: true, autocomplete: 'off', size: 32 })
+  const presets = h('div', { class: 'controls', role: 'group', 'aria-label': 'Loglet specs' })
+  const button = h('button', { class: 'main' }, 'Switch…')
+  const outcome = h('div', { 'aria-live': 'polite' })
+  const preset = (value: string): HTMLElement => {
+    const onclick = (): void => {
+      spec.value = value
+      button.focus()
+    }
+    return h('button', { type: 'button', onclick }, value)
+  }
+  // The user may gain the permission to describe the cluster, or the broker may return, while the view is open.
+  stats.watch(() => {
+    if (stats.log === undefined || presets.childElementCount > 0) return
+    admin.describeCluster().then(
+      ({ nodes }) =>
+        refill(presets, ...(nodes.length > 0 ? clusterSpecs : standaloneSpecs).map(preset)),
+      (error: unknown) => showError(outcome, error),
+    )
+  }, signal)
+  const submit = async (): Promise<void> => {
+    const open = stats.log?.segments.at(-1)
+    const to = spec.value.trim()
+    if (open === undefined || to === '') return
+    fill(outcome)
+    try {
+      if (!(await confirmSwitch(admin, open, to))) return
+      button.disabled = true
+      const { sealed, opened, pauseMs } = await admin.switchLog(to, { expectedIndex: open.index })
+      fill(
+        outcome,
+        h(
+          'p',
+          { class: 'good' },
+          `Sealed segment ${sealed.index} at ${count(sealed.end)} and switched to ${opened.spec}. ` +
+            `Longest pause: ${milliseconds(pauseMs)}.`,
+        ),
+        opened.promise !== undefined && h('p', {}, `From now on ${opened.promise}.`),
+      )
+    } catch (error) {
+      showError(outcome, error)
+    } finally {
+      button.disabled = false
+    }
+  }
+  const controls = form(submit, field('Switch to', spec), button, presets)
+  return h('div', {}, controls, h('p', { class: 'dim note' }, hint), outcome)
+}
+
+/** @throws INVALID_SPEC, AUTHORIZATION_FAILED */
+async function confirmSwitch(admin: Admin, open: LogSegment, to: string): Promise<boolean> {
+  const check = await ifSupported(admin.checkSwitch(to))
+  const warnings = check?.weaker.map(reason => `Weaker durability: ${reason}.`) ?? [
+    'This broker is too old to compare durability. With sync= or memory, acked records can be lost.',
+  ]
+  return confirm(
+    { title: 'Switch the log?', action: `Switch to ${to}` },
+    h(
+      'p',
+      {},
+      `Segment ${open.index} (${open.spec}) will be sealed, and new records will go to `,
+      h('code', {}, to),
+      '. Clients see only a short pause.',
+    ),
+    check !== undefined && h('p', {}, `After the switch, ${check.promise}.`),
+    ...warnings.map(warning => h('p', { class: 'bad' }, warning)),
+  )
+}

@@ -1,0 +1,111 @@
+// The console's Log view in a cluster, with limited permissions, and connected to the last release.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { join } from 'node:path'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { rootDirectory } from '../broker/cli/cli-process.ts'
+import { ThreeNodes } from '../broker/cluster/three-nodes.ts'
+import { SecureBroker } from '../broker/security/secure-broker.ts'
+import { withRelease } from '../upgrade/releases.ts'
+import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
+
+const soon = { timeout: 20_000 }
+const isSkipped = !hasChromium && process.env['CI'] !== 'true'
+
+describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () => {
+  let browser: Browser
+  let oldCli: string
+
+  beforeAll(async () => {
+    oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
+    // Chromium treats a page that the test serves itself as public, and would block its connection to loopback.
+    browser = await openBrowser(['--disable-features=LocalNetworkAccessChecks'])
+  }, 300_000)
+
+  // Otherwise the page would keep reconnecting to the test's stopped broker.
+  afterEach(() => browser.page.goto('about:blank'))
+
+  afterAll(() => browser.close())
+
+  const open = (url = ''): Promise<unknown> =>
+    browser.page.goto(`${url.replace('ws:', 'http:')}/console/#/log`)
+
+  async function chooseSwitch(spec: string): Promise<void> {
+    await browser.page.getByRole('button', { name: spec, exact: true }).click()
+    await browser.page.getByRole('button', { name: 'Switch…' }).click()
+  }
+
+  it("compares the load of other nodes, and shows each stripe's replicas", async () => {
+    const { page } = browser
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    await nodes.startAll()
+    const client = await nodes.connect('n2')
+    const producer = client.producer()
+    const timer = setInterval(() => producer.enqueue('t', { value: 'x' }), 20)
+    onTestFinished(async () => {
+      clearInterval(timer)
+      await client.close()
+    })
+    const loadedSeconds = async (): Promise<number> =>
+      (await client.admin().describeLoad()).points.filter(({ records }) => records > 0).length
+    await open(nodes.running.get('n1')?.url)
+    await expect.poll(loadedSeconds, soon).toBeGreaterThan(2)
+    await chooseSwitch('striped:auto:native')
+    await page.getByRole('dialog').getByText('a majority of their log servers').waitFor()
+    expect(await page.getByText('Weaker durability').count()).toBe(0)
+    await page.getByRole('button', { name: 'Switch to striped:auto:native' }).click()
+    const comparison = page.getByRole('article').filter({ hasText: '→ striped:auto:native' })
+    await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
+    const row = page.getByRole('row', { name: /striped:auto:native/ })
+    expect(await row.getByText(/^nodes n\d, n\d, n\d \(sequencer n\d\)$/).count()).toBe(3)
+  })
+
+  it('names the permission that is missing to see the log or to switch it', async () => {
+    const { page } = browser
+    const broker = await SecureBroker.start()
+    onTestFinished(() => broker.close())
+    const admin = (await broker.connect()).admin()
+    const { token } = await admin.createToken({ principal: 'User:ops' })
+    await open(broker.url)
+    await page.getByLabel('Token').fill(token)
+    await page.getByRole('button', { name: 'Sign in' }).click()
+    await page
+      .getByRole('alert')
+      .getByText(/AUTHORIZATION_FAILED.*describe/)
+      .waitFor()
+    await admin.createAcls([{ principal: 'User:ops', resource: 'cluster', operation: 'describe' }])
+    await page.getByRole('row', { name: /memory.*broker memory/ }).waitFor()
+    expect(await page.getByRole('alert').count()).toBe(0)
+    await chooseSwitch('file')
+    await page
+      .getByRole('alert')
+      .getByText(/AUTHORIZATION_FAILED.*alter/)
+      .waitFor()
+  })
+
+  it('switches the log of a broker that keeps no history, as during a rolling upgrade', async () => {
+    const { page } = browser
+    const args = [oldCli, 'start', '--port', '0', '--loglet', 'memory', '--format', 'json']
+    const old = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'ignore'] })
+    onTestFinished(() => void old.kill('SIGKILL'))
+    const { url } = JSON.parse(String(await once(old.stdout, 'data'))) as { url: string }
+    // A load balancer can serve the page from an upgraded node, and connect it to one that is not.
+    await page.route('**/console/**', route => {
+      const name = route.request().url().split('/console/')[1] || 'index.html'
+      return route.fulfill({ path: join(rootDirectory, 'dist/broker/console-files', name) })
+    })
+    await open(url)
+    await page.getByText('This broker (0.4.0) keeps no load history').waitFor()
+    await chooseSwitch('memory')
+    await page.getByRole('dialog').getByText('too old to compare durability').waitFor()
+    await page.getByRole('button', { name: 'Switch to memory' }).click()
+    await page.getByText(/^Sealed segment 0 at/).waitFor()
+    expect(await page.getByRole('alert').count()).toBe(0)
+  })
+
+  it('logs no unexpected errors', () => {
+    expect(browser.errors.filter(error => !/WebSocket|status of/.test(error))).toEqual([])
+  })
+})
