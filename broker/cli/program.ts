@@ -21,6 +21,7 @@ import { type Format, print, printStderr } from './base/output.ts'
 import { addBenchCommand } from './bench/bench-command.ts'
 import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConsumeCommand } from './consume/consume-command.ts'
+import { addDemoCommand } from './demo/demo-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
@@ -50,6 +51,7 @@ export function buildProgram(version: string, format: Format): Command {
   )
   addStartCommand(program)
   addDevCommand(program)
+  addDemoCommand(program)
   addTopicCommand(program)
   addProduceCommand(program)
   addConsumeCommand(program)

@@ -1,0 +1,76 @@
+// `logloom demo` as a process. Speed is not asserted, because it depends on the machine.
+
+import { existsSync, readFileSync } from 'node:fs'
+import { get } from 'node:http'
+import { createServer } from 'node:net'
+import { join } from 'node:path'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import type { SwitchComparison } from '../../../../client/index.ts'
+import { linesOf, rootDirectory, run, start, temporaryDirectory } from '../cli-process.ts'
+
+describe('logloom demo', () => {
+  it('measures each switch without errors, and deletes its data', async () => {
+    const { code, stdout } = await run(
+      ['demo', '--for', '1s', '--linger', '0', '--port', '0', '--format', 'json'],
+      // Settings that are meant for a real broker must not reach the demo's.
+      { env: { LOGLOOM_LOGLET: 'nonsense', TMPDIR: temporaryDirectory() } },
+    )
+    const events = linesOf(stdout).map(line => JSON.parse(line) as { event: string; data: string })
+    const switches = events.filter(
+      ({ event }) => event === 'measured',
+    ) as unknown as readonly SwitchComparison[]
+    expect(switches.map(({ from, to }) => [from, to])).toEqual([
+      ['file', 'file,sync=1000ms'],
+      ['file,sync=1000ms', 'memory'],
+      ['memory', 'file'],
+    ])
+    for (const window of switches.flatMap(({ before, after }) => [before, after])) {
+      expect(window.recordsPerSecond).toBeGreaterThan(0)
+      expect(window.p99Ms).toBeGreaterThan(0)
+    }
+    expect(events.at(-1)).toEqual({
+      event: 'verified',
+      acked: expect.toSatisfy((acked: number) => acked > 0),
+      lost: 0,
+      duplicated: 0,
+      reordered: 0,
+      errors: 0,
+    })
+    expect([code, existsSync(events[0]?.data ?? '.')]).toEqual([0, false])
+  })
+
+  it('serves Prometheus with the command of the Compose file, and cleans up after Ctrl-C', async () => {
+    const read = (path: string): string =>
+      readFileSync(join(rootDirectory, 'grafana', path), 'utf8')
+    const command = /^ +command: (.*)$/m.exec(read('docker-compose.yml'))?.[1] ?? ''
+    const target = /targets: \['(.*?)'/.exec(read('prometheus/prometheus.yml'))?.[1] ?? ''
+    const demo = start([...command.split(' '), '--host', '127.0.0.1', '--port', '0'], {
+      env: { TMPDIR: temporaryDirectory() },
+    })
+    await demo.until(stdout => stdout.includes('Ctrl-C'))
+    const [, url = '', data = ''] = /Console +(\S+)\n.* data in (.*)/.exec(demo.stdout()) ?? []
+    const statusOf = (path: string, host: string): Promise<number | undefined> =>
+      new Promise((resolve, reject) => {
+        get(new URL(path, url), { headers: { host } }, response =>
+          resolve(response.resume().statusCode),
+        ).on('error', reject)
+      })
+    expect(await statusOf('/metrics', target)).toBe(200)
+    expect(await statusOf('/console/', 'localhost:5640')).toBe(200)
+    expect(await statusOf('/metrics', 'other:5640')).toBe(421)
+    expect(existsSync(data)).toBe(true)
+    demo.child.kill('SIGINT')
+    const { code, stdout } = await demo.exited
+    expect(stdout).toContain('0 lost, 0 duplicated, 0 reordered, 0 client errors')
+    expect([code, existsSync(data)]).toEqual([0, false])
+  })
+
+  it('fails if an explicit port is in use', async () => {
+    const server = createServer()
+    await new Promise<void>(resolve => void server.listen(0, '127.0.0.1', resolve))
+    onTestFinished(() => void server.close())
+    const { port } = server.address() as { port: number }
+    const { code, stderr } = await run(['demo', '--port', String(port)])
+    expect([code, stderr]).toEqual([1, expect.stringContaining('PORT_IN_USE')])
+  })
+})
