@@ -1,15 +1,13 @@
-# A demo stack. Run `npm ci` in the checkout, then `docker compose up` here, and open http://localhost:3000.
+# The demo with Prometheus and Grafana: run `docker compose up --build` here, and open http://localhost:3000.
+# Nothing in this stack requires authentication, so its ports are published only on loopback.
+name: logloom-demo
 services:
   logloom:
-    image: node:22-slim
-    working_dir: /logloom
-    volumes:
-      - ..:/logloom:ro
-      - logloom:/data
-    # No authentication, because Prometheus connects from another container. For local use only.
-    command: >
-      node broker/cli/logloom.cjs start --host 0.0.0.0 --insecure-public --allowed-hosts logloom:5640,logloom
-      --data /data --canary-interval-ms 1000 --metrics-per-partition
+    build:
+      context: ..
+      dockerfile: examples/docker/Dockerfile
+    # Each step spans several scrapes. Prometheus connects from another container, by the service name.
+    command: demo --repeat --for 40s --port 5640 --host 0.0.0.0 --insecure-public --allowed-hosts logloom
     ports: ['127.0.0.1:5640:5640']
   prometheus:
     image: prom/prometheus:v3.5.0
@@ -20,10 +18,8 @@ services:
     environment:
       GF_AUTH_ANONYMOUS_ENABLED: 'true'
       GF_AUTH_ANONYMOUS_ORG_ROLE: Viewer
-      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/overview.json
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /var/lib/grafana/dashboards/log.json
     volumes:
       - ./provisioning:/etc/grafana/provisioning:ro
       - ./dashboards:/var/lib/grafana/dashboards:ro
     ports: ['127.0.0.1:3000:3000']
-volumes:
-  logloom: {}
