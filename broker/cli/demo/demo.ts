@@ -140,7 +140,9 @@ async function verify({ load, format }: DemoContext): Promise<void> {
   )
 }
 
-function announce({ url, data }: RunningBroker, format: Format): Promise<void> {
+function announce({ url: boundUrl, data }: RunningBroker, format: Format): Promise<void> {
+  // Browsers do not open a wildcard address.
+  const url = boundUrl.replace(/0\.0\.0\.0|\[::\]/, 'localhost')
   const consoleUrl = `${url.replace('ws:', 'http:')}/console/#/log`
   return writeResult(
     format,
