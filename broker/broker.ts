@@ -300,7 +300,7 @@ export class Broker {
   static async open(given: BrokerOptions): Promise<Broker> {
     const options = { ...given, store: new TrackedStore(given.store, given.defer) }
     await restoreEmptyStore(options)
-    for (let start: number = options.log.trimPoint; ; ) {
+    for (let start = Math.max(options.log.trimPoint, options.replayStart ?? 0); ; ) {
       const broker = new Broker(options, await loadState(options, start))
       try {
         await broker.replay()
@@ -412,6 +412,12 @@ export class Broker {
   private *peers(): Iterable<Session> {
     for (const session of this.machine.sessions.live.values())
       if (session.node !== this.options.nodeId) yield session
+  }
+
+  /** Ends the sessions of brokers that are known to have stopped, without waiting for their timeout. */
+  async endSessions(hasStopped: (node: string) => boolean): Promise<void> {
+    for (const { id, next, node } of this.peers())
+      if (hasStopped(node)) await this.proposer.propose({ type: 'expire', session: id, next })
   }
 
   /** A read barrier: checks the log's tail and waits until it is applied. Concurrent callers share one check. */

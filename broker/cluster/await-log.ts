@@ -1,11 +1,7 @@
 // Decides when a node may open its cluster's log. Creating the log too early, or on the wrong node, would result in two
 // logs.
 
-import {
-  type ClusterMetaStore,
-  type KnownMetaStoreState,
-  nodeOf,
-} from '../../loglets/metastore/cluster-metastore.ts'
+import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
@@ -22,7 +18,7 @@ export async function awaitLog(cluster: Membership, clock: Clock): Promise<void>
   const deadline = clock.now() + firstStartWaitMs
   const reminder = new LogThrottle(clock)
   for (;;) {
-    const outage = await checkMetaStore(metaStore)
+    const outage = await checkMetaStore(cluster)
     const known = await metaStore.known()
     const blocker = outage ?? findBlocker(cluster, known)
     if (blocker === undefined) {
@@ -34,11 +30,12 @@ export async function awaitLog(cluster: Membership, clock: Clock): Promise<void>
 }
 
 /**
- * Why a metastore on a storage backend is unavailable. A Paxos metastore is first contacted when the log is opened.
+ * Why the metastore is unavailable. A Paxos metastore is first contacted when the log is opened, except by a joining
+ * node, which must find out whether there is a log.
  * @throws if the metastore belongs to another cluster or is corrupt
  */
-async function checkMetaStore(metaStore: ClusterMetaStore): Promise<string | undefined> {
-  if (metaStore.isVoted) return undefined
+async function checkMetaStore({ config, metaStore }: Membership): Promise<string | undefined> {
+  if (metaStore.isVoted && (!config.join || (await metaStore.known()).version > 0)) return undefined
   try {
     await metaStore.read()
     return undefined
@@ -54,13 +51,13 @@ function findBlocker(
   { instance, version, members: clusterMembers }: KnownMetaStoreState,
 ): string | undefined {
   const { self, join, peers } = config
-  const importer = members().find(({ brings }) => brings === true)
-  if (version === 0 && importer !== undefined)
+  const importer = members().find(({ node, brings }) => brings === true && node !== self)
+  if (importer !== undefined)
     return `waiting for node ${importer.node} to import its log into this cluster`
-  // Paxos voters respond only to members, but a storage backend responds to any node that has its address.
-  if (metaStore.isVoted) return undefined
   if (join && version === 0)
     return 'waiting for the cluster that this node joins: it has no log yet'
+  // Paxos voters respond only to members, but a storage backend responds to any node that has its address.
+  if (metaStore.isVoted) return undefined
   if (instance > 0 && !clusterMembers.some(member => nodeOf(member) === self))
     return (
       `waiting to be added to the cluster: ` +

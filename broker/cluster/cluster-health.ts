@@ -27,8 +27,10 @@ export interface ClusterView {
   readonly nodes: readonly NodeStatus[]
   readonly members: readonly NodeDescription[]
   readonly segments: readonly Segment[]
-  /** For each leaf, the number of log servers that the open segment could have now; empty if it has no placement. */
-  readonly possible: readonly number[]
+  /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
+  readonly possible: (segment: Segment) => readonly number[]
+  /** False if the state cannot be rebuilt from the log alone. */
+  readonly isReplayable: boolean
   /** The known voters, as `node` or `node@directory`; undefined if the metastore is on a storage backend. */
   readonly voters: readonly string[] | undefined
   /** Why the metastore is unavailable. */
@@ -71,6 +73,7 @@ export function clusterFindings(view: ClusterView): readonly Finding[] {
     ...lostReplicaFindings(view, lost),
     ...underReplicatedFindings(view, lost),
     ...corruptReplicaFindings(view),
+    ...stateFindings(view),
   ]
 }
 
@@ -228,23 +231,31 @@ function voteFindings({ members, voters = [] }: ClusterView): readonly Finding[]
   )
 }
 
-/** Sealed segments that were created while log servers were unreachable. */
+/** New nodes of a cluster that grew from one broker can have all replicas before they have downloaded the state. */
+function stateFindings({ isReplayable, members, self }: ClusterView): readonly Finding[] {
+  const brokers = members.filter(({ broker }) => broker === true)
+  const loading = brokers.filter(({ node, url }) => url === undefined && node !== self)
+  if (isReplayable || loading.length === 0) return []
+  if (brokers.length - loading.length >= majority(brokers.length)) return []
+  const names = loading.map(({ node }) => node).join(', ')
+  return [degraded(`do not stop a node yet: the state is still being loaded on ${names}`)]
+}
+
+/** Sealed segments that were created while log servers were unreachable, or by a standalone broker. */
 function underReplicatedFindings(
   { possible, segments }: ClusterView,
   lost: readonly UnderReplicatedSegment[],
 ): readonly Finding[] {
-  const spec = segments.at(-1)?.spec
   const isLost = new Set(lost.map(({ index }) => index))
-  const underReplicated = segments.slice(0, -1).filter(segment => {
-    // The possible replica count is known only for the open segment's spec.
-    if (segment.spec !== spec || isLost.has(segment.index)) return false
-    return hasFewerReplicas(segment, possible)
-  })
+  const underReplicated = segments
+    .slice(0, -1)
+    .filter(segment => !isLost.has(segment.index) && hasFewerReplicas(segment, possible(segment)))
   if (underReplicated.length === 0) return []
   return [
     degraded(
-      `do not stop another node yet: ${underReplicated.length} sealed segments are being replicated to more nodes ` +
-        `(first: segment ${underReplicated[0]?.index})`,
+      `do not stop another node yet: ` +
+        `${pluralize(underReplicated.length, 'sealed segment is', 'sealed segments are')} being replicated ` +
+        `to more nodes (first: segment ${underReplicated[0]?.index})`,
     ),
   ]
 }
@@ -279,12 +290,13 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
           `was on node ${withoutSequencer.sequencer.node} and too few nodes are up to move it`,
       ),
     ]
-  const at = leaves.findIndex(({ up }, i) => possibleAt(view.possible, i) > up.length)
+  const possible = view.possible(last)
+  const at = leaves.findIndex(({ up }, i) => possibleAt(possible, i) > up.length)
   if (at < 0) return []
   return [
     degraded(
       `do not stop another node yet: the open segment ${last.index} has ` +
-        `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${possibleAt(view.possible, at)}; ` +
+        `${pluralize(leaves[at]?.up.length ?? 0, 'replica')} and could have ${possibleAt(possible, at)}; ` +
         `it gets a new placement within seconds`,
     ),
   ]

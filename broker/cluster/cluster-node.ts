@@ -8,6 +8,7 @@ import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
+import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
 import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
@@ -17,6 +18,7 @@ import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { Broker } from '../broker.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
 import type { Finding } from '../host/health.ts'
@@ -25,17 +27,12 @@ import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
 import { Certificate } from '../security/certificate.ts'
 import type { NodeStatus } from '../service/context.ts'
-import { baseLevel, featureLevel, type NodeLevel } from '../state/feature-level.ts'
+import { baseLevel, featureLevel, type NodeLevel, scaleOutLevel } from '../state/feature-level.ts'
 import { awaitLog } from './await-log.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
-import {
-  fenceStandaloneLog,
-  type ImportLogOptions,
-  importLog,
-  type StandaloneLog,
-} from './import-log.ts'
+import { LogImport } from './import-log.ts'
 import { addNode, type Membership, reconcileMembers, removeNode } from './membership.ts'
 import type { MetaStoreKind } from './metastore-kind.ts'
 import { monitorPlacement, possibleServers } from './placement-monitor.ts'
@@ -51,6 +48,7 @@ import {
   type UnderReplicatedSegment,
   underReplicatedSegments,
 } from './segment-replicas.ts'
+import type { StandaloneLog } from './standalone-log.ts'
 import { votesOf } from './votes.ts'
 
 export interface ClusterNodeOptions {
@@ -93,7 +91,9 @@ export class ClusterNode {
   private readonly logServer: LogServer | undefined
   private url: string | undefined
   /** Set until this node's standalone log has been imported. */
-  private pendingImport: ImportLogOptions | undefined
+  private pendingImport: LogImport | undefined
+  /** The feature level that a member is assumed to have while it is down. */
+  private readonly absentLevel: number
   private log: VirtualLog | undefined
   private place: (spec: string) => readonly string[] | undefined = () => undefined
   /** Set while the other nodes say that this node is not in their cluster. */
@@ -164,23 +164,13 @@ export class ClusterNode {
       random: nodeRandom,
       store,
       incarnation,
-      // A joining node is not an initial voter, so it cannot create the cluster.
-      initialMembers: [...config.peers.keys()]
-        .filter(node => !config.join || node !== config.self)
-        .sort(),
+      initialMembers: [...config.peers.keys()].sort(),
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
     })
     const { standaloneLog, logger } = options
     const { metaStore } = this
-    if (standaloneLog !== undefined)
-      this.pendingImport = {
-        standaloneLog,
-        metaStore,
-        config,
-        store,
-        logger,
-        check: checkDirectory,
-      }
+    // An adopted log is finalized without waiting for absent nodes, which keeps older releases out.
+    this.absentLevel = standaloneLog?.isLocal === true ? scaleOutLevel : 0
     this.roster = new Roster({
       net,
       clock,
@@ -204,7 +194,7 @@ export class ClusterNode {
         ...(this.logServer?.isFull === true ? { full: true } : {}),
         lostReplicas: dirs.lost(),
         ...(servesLog ? { corruptReplicas: this.logServer?.corruptReplicas ?? [] } : {}),
-        ...(this.pendingImport === undefined ? {} : { brings: true }),
+        ...(standaloneLog !== undefined && this.url === undefined ? { brings: true } : {}),
         ...(this.url === undefined ? {} : { url: this.url }),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
@@ -214,6 +204,9 @@ export class ClusterNode {
         this.membersChanged()
       },
     })
+    const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
+    this.pendingImport =
+      standaloneLog && new LogImport({ ...importer, standaloneLog, check: checkDirectory })
     this.provider = new NativeLogletProvider({
       net,
       clock,
@@ -319,7 +312,7 @@ export class ClusterNode {
     const up = new Map(this.members().map(({ node, level = baseLevel }) => [node, level]))
     return [...this.peers.all.keys()]
       .filter(node => node !== this.self && (up.has(node) || !this.peers.joining.has(node)))
-      .map(node => ({ node, level: up.get(node) ?? 0 }))
+      .map(node => ({ node, level: up.get(node) ?? this.absentLevel }))
   }
 
   /** A node without a broker does not apply the log, so it learns the finalized level from the others. */
@@ -348,9 +341,28 @@ export class ClusterNode {
   }
 
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */
-  async awaitLog(): Promise<void> {
-    if (this.pendingImport !== undefined) await importLog(this.pendingImport)
+  async awaitLog(openStandalone: () => Promise<VirtualLog>): Promise<void> {
+    await this.pendingImport?.handOver(openStandalone)
     await awaitLog(this.membership(), nodeClock)
+  }
+
+  /**
+   * The position that a broker's state must have reached before it replays the log. Only the importing node knows what
+   * it had applied of a range that was lost before the import, so the others start from its checkpoint.
+   */
+  get replayStart(): number {
+    return this.log === undefined || this.pendingImport !== undefined
+      ? 0
+      : adoptedLossEnd(this.log.chain)
+  }
+
+  /** Completes an import, if there is one. Call it once the broker is open. */
+  async finishImport(broker: Pick<Broker, 'endSessions'>): Promise<void> {
+    if (this.pendingImport === undefined) return
+    // The standalone broker had another node id, and would remain job leader and coordinator until its timeout.
+    await broker.endSessions(node => !this.peers.all.has(node))
+    await this.pendingImport.finish()
+    this.pendingImport = undefined
   }
 
   /** The brokers that are up, in the form sent to clients. */
@@ -389,13 +401,16 @@ export class ClusterNode {
   /** The cluster findings for `health`. */
   findings(): readonly Finding[] {
     const segments = this.log?.chain.segments ?? []
-    const last = segments.at(-1)
+    // A log has few specs, but may have thousands of segments.
+    const bySpec = new Map(segments.map(segment => [segment.spec, segment]))
+    const possible = new Map([...bySpec].map(([spec, s]) => [spec, possibleServers(this.place, s)]))
     const found = clusterFindings({
       self: this.self,
       nodes: this.nodes(),
       members: this.members(),
       segments,
-      possible: last === undefined ? [] : possibleServers(this.place, last),
+      possible: ({ spec }) => possible.get(spec) ?? [],
+      isReplayable: (this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0,
       voters: this.metaStore.isVoted ? this.metaStore.members : undefined,
       metaStoreError: this.metaStore.trouble,
       rejections: this.net.rejections(),
@@ -477,8 +492,7 @@ export class ClusterNode {
   ): Promise<void> {
     this.log = log
     this.place = place
-    if (this.pendingImport !== undefined) await fenceStandaloneLog(this.pendingImport, log)
-    this.pendingImport = undefined
+    await this.pendingImport?.fence(log)
     const { self, logger } = this
     const options = { ...this.membershipView(), log, place, clock: nodeClock, self, logger }
     this.watching = monitorPlacement(options, this.stopping.signal)
@@ -512,6 +526,7 @@ export class ClusterNode {
       this.sequencers.close()
       await this.logServer?.close()
       await this.net.close()
+      await this.pendingImport?.close()
       this.certificate?.close()
     })()
     return this.closing

@@ -1,5 +1,6 @@
 // Turns a standalone broker into the first node of a cluster and imports its log: the metastore in its data directory
-// hands the chain over to the cluster's metastore (loglets/metastore/handover.ts).
+// hands the chain over to the cluster's metastore (loglets/metastore/handover.ts). No record is copied: this node's log
+// server adopts the local segments (standalone-log.ts), and the placement monitor re-replicates them later.
 //
 // A log is owned by the process that may change its chain. Three processes could become a second owner, and none does:
 //
@@ -7,154 +8,164 @@
 //    metastore says that the log has moved, which every version rejects, and cluster.json marks it as a cluster node.
 // 2. A cluster node with an empty directory, which would create its own log. The cluster's metastore is reserved for
 //    this log before the directory releases it, so that node waits.
-// 3. The old broker on a copy of this directory. The cluster first seals the segment that is open in the copy's chain.
-//    A standalone broker never continues a remote segment that another process has sealed
+// 3. The old broker on a copy of this directory. Its local segments are its own, and the cluster first seals the open
+//    one. A standalone broker never continues a remote segment that another process has sealed
 //    (loglets/virtual-log/foreign-seal.ts), so the copy stops before it writes anything.
 //
 // A crash at any point leaves the log in one of the two metastores, or in transit with a notice in both. The next start
 // of this node resumes from there.
 
-import { decodeChain, LogElsewhereError, type Segment } from '../../loglets/chain.ts'
-import { backendOf } from '../../loglets/durability.ts'
+import { type Chain, lastSegment } from '../../loglets/chain.ts'
+import { LogletUnavailableError } from '../../loglets/contract.ts'
+import { majority } from '../../loglets/majority.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
-import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import {
   forgetChain,
   HandoverRejectedError,
   handOver,
   pendingChainOf,
 } from '../../loglets/metastore/handover.ts'
-import type { MetaStore } from '../../loglets/metastore/metastore.ts'
+import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { pluralize } from '../../wire/text/plural.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
-import { checkMembership } from '../host/cluster-file.ts'
-import type { DataDirectory } from '../host/data-directory.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { baseLevel, lowestLevel, nodesBelow, scaleOutLevel } from '../state/feature-level.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
+import { forgetCluster } from './metastore-kind.ts'
+import type { Roster } from './roster.ts'
+import { ownChainOf, type StandaloneLog } from './standalone-log.ts'
 
-/** The log of a data directory whose broker ran standalone. */
-export interface StandaloneLog {
-  /** The metastore in the data directory. */
-  readonly from: MetaStore
-  /** Durably marks the directory as belonging to the cluster. Idempotent. */
-  readonly enter: () => void
-}
-
-const retryMs = 250
-
-/**
- * The log that a node imports into its cluster; undefined for a directory that is new or was always the cluster's.
- * @throws DATA_DIR_FOREIGN if other nodes could not read all of it; nothing has changed in that case
- */
-export async function findStandaloneLog(
-  directory: DataDirectory,
-  disk: Disk,
-  { clusterId, self: nodeId }: ClusterConfig,
-): Promise<StandaloneLog | undefined> {
-  const from = new FileMetaStore({ disk, dir: 'metastore' })
-  const { value } = await from.read()
-  const enter = (): void => directory.joinCluster({ clusterId, nodeId })
-  if (value !== undefined)
-    try {
-      assertReachable(directory.path, decodeChain(value).segments)
-      return { from, enter }
-    } catch (error) {
-      if (!(error instanceof LogElsewhereError)) throw error
-      if ((await pendingChainOf(from)) !== undefined) return { from, enter }
-    }
-  checkMembership(directory.path, directory, { clusterId, nodeId })
-  return undefined
-}
-
-function assertReachable(path: string, segments: readonly Segment[]): void {
-  const local = segments.filter(({ spec }) => backendOf(spec) === undefined)
-  if (local.length === 0) return
-  const specs = [...new Set(local.map(({ spec }) => spec))].join(', ')
-  const indexes = local.map(({ index }) => index)
-  throw new LogloomError(
-    'DATA_DIR_FOREIGN',
-    `${path} belongs to a standalone broker, and other nodes cannot reach its log: ` +
-      `${pluralize(local.length, 'segment')} (${indexes.slice(0, 10).join(', ')}${local.length > 10 ? ', …' : ''}) ` +
-      `on ${specs}. Nothing was changed`,
-    { path, segments: indexes.slice(0, 100) },
-    {
-      hint:
-        'start it without --node, run `logloom log switch SPEC` and `logloom log move all SPEC` ' +
-        'with a storage backend that all nodes can reach, such as zookeeper://HOST,HOST/PATH, ' +
-        'and start it again; or give this node an empty directory',
-    },
-  )
-}
-
-export interface ImportLogOptions {
+export interface LogImportOptions {
   readonly standaloneLog: StandaloneLog
   readonly metaStore: ClusterMetaStore
   readonly config: ClusterConfig
-  /** Identifies the data directory. */
+  readonly roster: Pick<Roster, 'broadcast' | 'members' | 'logServersTotal'>
+  /** The data directory, and its id. */
+  readonly disk: Disk
   readonly store: string
+  readonly dirs: ReplicaDirs
   readonly logger: BrokerLogger
   /** Throws to abort a wait. */
   readonly check: () => void
 }
 
-/** Hands the log over, retrying while the metastore is unavailable. @throws DATA_DIR_FOREIGN */
-export async function importLog(options: ImportLogOptions): Promise<void> {
-  const { standaloneLog, metaStore, config, store } = options
-  const { self: node, metastore: name } = config
-  const { from, enter: onLeft } = standaloneLog
-  try {
-    await retryWhileUnavailable(options, () =>
-      handOver({ from, to: metaStore, name, node, store, onLeft }),
-    )
-  } catch (error) {
-    throw error instanceof HandoverRejectedError ? handoverError(error) : error
+const backoff = { baseMs: 25, maxMs: 250 }
+
+/** The steps of an import, in the order in which a starting node runs them. */
+export class LogImport {
+  private readonly options: LogImportOptions
+  private isRejected = false
+
+  constructor(options: LogImportOptions) {
+    this.options = options
+  }
+
+  /**
+   * Moves the chain, retrying while the cluster is unavailable. `openStandalone` opens the log as a standalone broker.
+   * @throws DATA_DIR_FOREIGN, UNSUPPORTED_VERSION
+   */
+  async handOver(openStandalone: () => Promise<VirtualLog>): Promise<void> {
+    const { standaloneLog, metaStore, config, store, dirs } = this.options
+    const { self: node, metastore: name } = config
+    const { from, isLocal, enter: onLeft } = standaloneLog
+    const prepare = async (chain: Chain): Promise<Chain> => {
+      if (!isLocal) return chain
+      const log = await openStandalone()
+      try {
+        return await standaloneLog.adopt(log, dirs)
+      } finally {
+        await log.close()
+      }
+    }
+    try {
+      await this.retryWhileUnavailable(async () => {
+        if (isLocal && (await ownChainOf(from)) !== undefined) await this.checkNodes()
+        await handOver({ from, to: metaStore, name, node, store, prepare, onLeft })
+      })
+    } catch (cause) {
+      const error = cause instanceof HandoverRejectedError ? handoverError(cause) : cause
+      this.isRejected = error instanceof LogloomError && rejectionCodes.includes(error.code)
+      throw error
+    }
+  }
+
+  /** Continues the log in a new segment, which fences the old broker and its copies. */
+  async fence(log: VirtualLog): Promise<void> {
+    const imported = await pendingChainOf(this.options.standaloneLog.from)
+    if (imported === undefined) return
+    const { id, index, spec } = lastSegment(imported)
+    await this.retryWhileUnavailable(async () => {
+      if (lastSegment(log.chain).id === id)
+        await log.reconfigure(index, spec, 'imported into a cluster')
+    })
+  }
+
+  /** Call it once this node's broker is open: until then, a restart must find the import unfinished. */
+  async finish(): Promise<void> {
+    const { standaloneLog, config, logger } = this.options
+    await forgetChain(standaloneLog.from)
+    logger.info({ register: config.metastore }, 'the log was imported into the cluster')
+  }
+
+  /**
+   * Call it once the node has stopped. A directory that is still standalone must not remember a cluster that rejected
+   * it, or it could never be imported into another.
+   */
+  async close(): Promise<void> {
+    const { standaloneLog, disk } = this.options
+    if (this.isRejected && (await ownChainOf(standaloneLog.from)) !== undefined)
+      await forgetCluster(disk)
+  }
+
+  /** Checks that the cluster can continue a log on its log servers, while the broker can still go back. */
+  private async checkNodes(): Promise<void> {
+    const { roster } = this.options
+    await roster.broadcast()
+    const members = roster.members()
+    const levels = members.map(({ node, level = baseLevel }) => ({ node, level }))
+    const nodes = nodesBelow(scaleOutLevel, levels)
+    if (nodes.length > 0)
+      throw new LogloomError(
+        'UNSUPPORTED_VERSION',
+        `importing a log from this node's disk needs feature level ${scaleOutLevel} on all nodes, ` +
+          `which ${nodes.join(', ')} cannot read. Nothing was changed`,
+        { limit: lowestLevel(levels), actual: scaleOutLevel, nodes },
+        { hint: `upgrade ${nodes.join(', ')}, and ${restartOthers}` },
+      )
+    const up = members.filter(({ store }) => store !== undefined).length
+    const total = roster.logServersTotal()
+    if (up < majority(total))
+      throw new LogletUnavailableError(
+        `${up} of ${total} log servers are up, and ${majority(total)} are needed: start the other nodes`,
+      )
+  }
+
+  /** Retries while the metastore, the log servers or the storage backend are unavailable. */
+  private retryWhileUnavailable(work: () => Promise<void>): Promise<void> {
+    const { logger, check } = this.options
+    const reminder = new LogThrottle(nodeClock)
+    return retry(work, {
+      backoff,
+      sleep: ms => nodeClock.sleep(ms),
+      shouldRetry: error => {
+        const unavailable = asUnavailable(error)
+        if (unavailable === undefined) return false
+        check()
+        if (reminder.isDue)
+          logger.warn({ error: unavailable.message }, 'waiting to import the log into the cluster')
+        return true
+      },
+    })
   }
 }
 
-/** Fences the old broker and its copies. Call it once the log is open in the cluster. */
-export async function fenceStandaloneLog(
-  options: ImportLogOptions,
-  log: VirtualLog,
-): Promise<void> {
-  const { from } = options.standaloneLog
-  const lastStandalone = (await pendingChainOf(from))?.segments.at(-1)
-  if (lastStandalone === undefined) return
-  await retryWhileUnavailable(options, async () => {
-    if (log.chain.segments.at(-1)?.id === lastStandalone.id)
-      await log.reconfigure(lastStandalone.index, lastStandalone.spec, 'imported into a cluster')
-  })
-  await forgetChain(from)
-  options.logger.info(
-    { register: options.config.metastore },
-    'the log was imported into the cluster',
-  )
-}
-
-/** Retries while the metastore or the storage backend is unavailable. */
-function retryWhileUnavailable(
-  { logger, check }: ImportLogOptions,
-  work: () => Promise<void>,
-): Promise<void> {
-  const reminder = new LogThrottle(nodeClock)
-  return retry(work, {
-    backoff: { baseMs: retryMs, maxMs: retryMs },
-    sleep: ms => nodeClock.sleep(ms),
-    shouldRetry: error => {
-      const unavailable = asUnavailable(error)
-      if (unavailable === undefined) return false
-      check()
-      if (reminder.isDue)
-        logger.warn({ error: unavailable.message }, 'waiting to import the log into the cluster')
-      return true
-    },
-  })
-}
+const rejectionCodes: readonly string[] = ['DATA_DIR_FOREIGN', 'UNSUPPORTED_VERSION']
+const restartOthers = 'start the other nodes with empty directories and --join'
 
 function handoverError(error: HandoverRejectedError): LogloomError {
   return new LogloomError(
@@ -164,9 +175,8 @@ function handoverError(error: HandoverRejectedError): LogloomError {
     {
       cause: error,
       hint:
-        'if the cluster was just created by mistake, stop its nodes, empty their directories ' +
-        '(or choose another path in --metastore), and start this node first; ' +
-        'otherwise give this node an empty directory',
+        `if the cluster was just created by mistake, stop it, ${restartOthers} ` +
+        '(and another path in --metastore, if it is external); otherwise give this node an empty directory',
     },
   )
 }

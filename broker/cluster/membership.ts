@@ -91,6 +91,8 @@ export async function reconcileMembers(
         if (changedNodes.length > 0)
           logger.info({ nodes: [...peers.all.keys()] }, 'the cluster has changed')
       }
+      // A joining node must not create the metastore: its peers may not be the cluster's first members.
+      if (instance === 0 && config.join) continue
       // A join is proposed by the node that received the operator's request. For all other changes one proposer is
       // enough: the first live node by name.
       const joining = [...peers.joining].filter(node => up.has(node))

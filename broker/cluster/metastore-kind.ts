@@ -17,6 +17,7 @@ import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { notOwner } from '../engine/not-owner.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
+import { peersFile } from './rpc/peer-list.ts'
 
 export interface MetaStorePorts {
   readonly net: Net
@@ -89,6 +90,12 @@ export function metaStoreKindOf(
         dir: backendDir,
       }),
   }
+}
+
+/** Deletes what a data directory has stored about a cluster that it did not become part of. */
+export async function forgetCluster(disk: Disk): Promise<void> {
+  for (const path of [paxosDir, backendDir, peersFile]) await disk.remove(path)
+  await disk.syncDir('metastore')
 }
 
 /** Every node writes to an external metastore, at least to record its directory. @throws DATA_DIR_FOREIGN for a copy */

@@ -79,7 +79,7 @@ const cluster = {
   node: text('', 'id of this node; without it the broker is standalone'),
   peers: list('all nodes, including this one, as `NODE=ws://HOST:PORT`'),
   peerHost: text('127.0.0.1', 'address of the peer listener; the port comes from `peers`'),
-  join: flag(false, 'join an existing cluster, after `logloom cluster add`'),
+  join: flag(false, 'never create a log: join after `logloom cluster add`, or wait for an import'),
   clusterId: text('logloom', 'cluster name; must match on all nodes'),
   clusterSecretFile: text('', 'file with the secret shared by all nodes'),
   clusterSecret: text('', 'the secret itself; prefer `clusterSecretFile`'),

@@ -106,6 +106,8 @@ export interface BrokerOptions {
   readonly checkpointSizes?: CheckpointSizes
   /** Checkpoints on other brokers' nodes. Shared logs only. */
   readonly checkpoints?: RemoteCheckpoints
+  /** A state that ends before this position is loaded from a checkpoint, as if the log were trimmed there. */
+  readonly replayStart?: number
   /** Whether all connections to the node are closed. Shared logs only. */
   readonly isGone?: (node: string) => boolean
   /** The other cluster members, whether or not they run a broker. A member that is down has level 0. */

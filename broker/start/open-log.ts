@@ -92,7 +92,9 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
   if (file !== undefined) await checkChainExists(file.dirs, metaStore)
   const local = file === undefined ? [memory] : [file, memory]
   const registry = new LogletRegistry([...local, ...backendLoglets], {
-    native: 'it needs a cluster (--node, --peers)',
+    native:
+      'it needs a cluster, and one restart with --node and --peers turns this broker into one, ' +
+      'with all its data (docs/cluster.md, "From one broker to a cluster")',
     ...(directory === undefined ? { file: 'it needs a data directory (--data)' } : {}),
   })
   // The chain is in memory too, so tiered segments could never be found again.
@@ -156,7 +158,12 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       await registry.prove(spec)
     },
   })
-  await cluster.awaitLog()
+  // An invalid setting must not be noticed only after a standalone log has been imported.
+  registry.validate(settings.loglet)
+  await cluster.awaitLog(async () => {
+    const standalone = { ...options, cluster: undefined, settings: { ...settings, loglet: 'file' } }
+    return (await openStandaloneLog(standalone)).log
+  })
   const log = await openWithRetry(
     {
       metaStore: metastore,

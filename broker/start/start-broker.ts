@@ -15,10 +15,10 @@ import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
 import { serveCordon } from '../cluster/cordon.ts'
-import { findStandaloneLog } from '../cluster/import-log.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from '../cluster/metastore-kind.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { quorumLossSignal } from '../cluster/quorum-loss.ts'
+import { findStandaloneLog } from '../cluster/standalone-log.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
@@ -221,6 +221,7 @@ async function start(
       ? {}
       : {
           checkpoints: cluster.checkpoints,
+          replayStart: cluster.replayStart,
           members: () => cluster.memberLevels(),
           isGone: node => !cluster.nodes().some(({ node: name, up }) => name === node && up),
         }),
@@ -255,6 +256,7 @@ async function start(
   await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
+  await cluster?.finishImport(broker)
   const authenticator = new Authenticator({
     ...secrets,
     settings,

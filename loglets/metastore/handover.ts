@@ -23,6 +23,11 @@ export interface HandoverOptions {
   /** The node that imports the log, and its data directory. */
   readonly node: string
   readonly store: string
+  /**
+   * Called between steps 1 and 2, and again after a crash: returns the chain for the new metastore. It may update
+   * the old metastore, and must then return a chain with the new version. Default: the chain as it is.
+   */
+  readonly prepare?: (chain: Chain) => Promise<Chain>
   /** Called between steps 2 and 3, and again after a crash: the old metastore is closed permanently. */
   readonly onLeft: () => void
 }
@@ -51,7 +56,7 @@ export async function handOver(options: HandoverOptions): Promise<void> {
 
 /** Returns true when the handover is complete. */
 async function takeStep(options: HandoverOptions): Promise<boolean> {
-  const { from, to, name, node, store, onLeft } = options
+  const { from, to, name, node, store, prepare, onLeft } = options
   const old = await contentOf(from)
   const left = old.notice?.notice === 'left' ? old.notice : undefined
   if (old.chain === undefined && left?.chain === undefined) return true
@@ -75,8 +80,10 @@ async function takeStep(options: HandoverOptions): Promise<boolean> {
   // This node could not store what it has just read: its disk is full.
   if (birth === undefined)
     throw new MetaStoreUnavailableError('the metastore is not known to this node yet')
-  const chain = new TextDecoder().decode(old.chain)
-  await from.write(encodeNotice({ notice: 'left', to: name, birth, chain }), old.version)
+  const current = decodeChain(old.chain as Uint8Array)
+  const prepared = (await prepare?.(current)) ?? current
+  const chain = new TextDecoder().decode(encodeChain(prepared))
+  await from.write(encodeNotice({ notice: 'left', to: name, birth, chain }), prepared.version)
   return false
 }
 

@@ -143,6 +143,9 @@ export class NativeLogletProvider implements LogletProvider {
 
   /** @throws {LogletLostError} if every server reports that it has no such loglet; an unreachable server may have it */
   async open(id: string, params: LogletParams): Promise<Loglet> {
+    // See adopt.ts.
+    if (params.placement === undefined)
+      throw new LogletLostError(`loglet ${id} is on no log server`, 'unknown')
     const context = this.contextOf(id, params)
     const exists = await Promise.all(
       context.placement.servers.map(server =>
@@ -174,6 +177,7 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   async remove(id: string, params: LogletParams): Promise<void> {
+    if (params.placement === undefined) return
     const context = this.contextOf(id, params)
     this.options.sequencers.stop(id)
     // An unreachable server keeps its replica until the request is repeated; the id is never reused.

@@ -5,8 +5,14 @@ import type { FileLogletProvider } from '../file/file-provider.ts'
 import { dataDirId, type LogDir, logletsRoot } from '../file/log-dir.ts'
 import { type LogDirsProvider, noTargetError } from '../file/log-dirs-provider.ts'
 import { isNoSpace } from '../file/segment-create.ts'
+import { makeDir } from '../metastore/atomic-file.ts'
 import { segmentIdOf } from '../registry.ts'
-import { readMetadata, readReplicaDirs } from './replica-metadata.ts'
+import {
+  type ReplicaMetadata,
+  readMetadata,
+  readReplicaDirs,
+  writeMetadata,
+} from './replica-metadata.ts'
 
 /** Keeps a node's description small. The others are reported as these are replaced. */
 const lostReportedMax = 1000
@@ -66,6 +72,15 @@ export class ReplicaDirs {
         await this.provider.filesOf(dir).remove(id)
       }
     }
+  }
+
+  /** Durably makes a replica of the files that a standalone broker wrote to the directory `dir`. */
+  async adopt(id: string, dir: string, metadata: ReplicaMetadata): Promise<void> {
+    const { disk } = this.provider.dirs.data
+    const isElsewhere = dir !== dataDirId
+    await makeDir(disk, `${logletsRoot}/${id}`)
+    await writeMetadata(disk, `${logletsRoot}/${id}`, isElsewhere ? { ...metadata, dir } : metadata)
+    if (isElsewhere) this.located.set(id, dir)
   }
 
   /** @throws {LogletLostError} if the directory is lost; {LogletUnavailableError} if it is offline */

@@ -154,7 +154,8 @@ async function shellFor(
     ? undefined
     : await startBroker({ data: join(folder, 'data'), port: 0 })
   onTestFinished(() => broker?.close())
-  const port = broker?.port ?? (await freePort([1, 2, 3, 100, 101, 102, 103]))
+  const port =
+    broker?.port ?? (await freePort([1, 2, 3, 4, 5, 6, 100, 101, 102, 103, 104, 105, 106]))
   const shell = new Shell(folder, port)
   onTestFinished(() => shell.end())
   return { shell, port }

@@ -23,10 +23,11 @@ export interface StoredPeers {
 
 const dir = 'metastore'
 const fileName = 'peers.json'
+export const peersFile = `${dir}/${fileName}`
 
 /** Undefined when nothing was ever stored. @throws {MetaStoreCorruptError} */
 export async function loadPeers(disk: Disk): Promise<StoredPeers | undefined> {
-  const bytes = await readFile(disk, `${dir}/${fileName}`)
+  const bytes = await readFile(disk, peersFile)
   return bytes === undefined ? undefined : parsePeers(new TextDecoder().decode(bytes))
 }
 
@@ -45,7 +46,7 @@ function parsePeers(text: string): StoredPeers {
     // Reported below.
   }
   throw new MetaStoreCorruptError(
-    `${dir}/${fileName} is not a list of peers: delete it; the node then uses its --peers`,
+    `${peersFile} is not a list of peers: delete it; the node then uses its --peers`,
   )
 }
 

@@ -44,7 +44,8 @@ function view(up: readonly string[], change: Partial<ClusterView> = {}): Cluster
       }
     }),
     segments: [segment(0, ['n1@d-n1', 'n2@d-n2', 'n3@d-n3'])],
-    possible: [up.length],
+    possible: () => [up.length],
+    isReplayable: true,
     voters: all.map(node => `${node}@d-${node}`),
     rejections: new Map(),
     notMemberError: undefined,
@@ -77,7 +78,7 @@ it('under-replicated sealed segments degrade it', () => {
   const segments = [segment(0, ['n1@d-n1', 'n2@d-n2'], true), ...view(all).segments]
   const { status, problems } = healthOf(view(all, { segments }))
   expect(status).toBe('degraded')
-  expect(problems).toEqual([expect.stringMatching(/1 sealed segments are being replicated/)])
+  expect(problems).toEqual([expect.stringMatching(/1 sealed segment is being replicated/)])
 })
 
 it('a joining node that is not up is only a notice', () => {
@@ -247,4 +248,26 @@ it('nodes with different admin tokens are named, if they should have the same', 
   ])
   expect(withTokens(['a', 'a', undefined])).toEqual([])
   expect(withTokens([undefined, 'b', 'a'])).toEqual([])
+})
+
+it('an imported segment is under-replicated, whatever its spec', () => {
+  const imported = { ...segment(0, ['n1@d-n1'], true), spec: 'native,sync=1000ms' }
+  const segments = [imported, segment(1, ['n1@d-n1', 'n2@d-n2', 'n3@d-n3'])]
+  expect(healthOf(view(all, { segments }))).toEqual({
+    status: 'degraded',
+    problems: [expect.stringContaining('1 sealed segment is being replicated')],
+  })
+})
+
+it('a state that the log cannot rebuild must be on a majority of the brokers', () => {
+  const serving = (count: number, isReplayable: boolean) => {
+    const members = view(all).members.map((member, i) => ({
+      ...member,
+      broker: true,
+      ...(i < count && { url: 'ws://host:1' }),
+    }))
+    return healthOf(view(all, { members, isReplayable })).problems
+  }
+  expect(serving(1, false)).toEqual([expect.stringContaining('still being loaded on n2, n3')])
+  expect([serving(2, false), serving(1, true)]).toEqual([[], []])
 })

@@ -1,7 +1,7 @@
-// A standalone broker with its log on a storage backend becomes the first node of a cluster. The log is preserved, and
-// never has a second owner.
+// A standalone broker becomes the first node of a cluster. The log is preserved, and never has a second owner.
+// import-local.long.test.ts covers the re-replication of local segments.
 
-import { cp, readdir, readFile } from 'node:fs/promises'
+import { cp, readdir, readFile, rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { DirectoryOrigin } from '../../../broker/host/directory-origin.ts'
@@ -182,7 +182,8 @@ describe('a standalone broker that becomes a cluster node', { timeout: 60_000 },
       await send(client, 'far')
     })
     const before = await contentOf(nodes.data('n1'))
-    await expect(nodes.start('n1', { engines })).rejects.toMatchObject({
+    const withoutLogServer = { engines, roles: ['broker'], metastore: log }
+    await expect(nodes.start('n1', withoutLogServer)).rejects.toMatchObject({
       code: 'DATA_DIR_FOREIGN',
       message: expect.stringMatching(/1 segment \(0\) on striped:2:file\. Nothing was changed/),
       hint: expect.stringContaining('logloom log move all'),
@@ -193,13 +194,42 @@ describe('a standalone broker that becomes a cluster node', { timeout: 60_000 },
     await nodes.withClient(async client => expect(await readAll(client)).toEqual(['near', 'far']))
   })
 
-  it('is left unchanged if the cluster already has another log', async () => {
-    await runStandalone(client => send(client, 'a'))
+  it.for([
+    [{ join: true }, 'DATA_DIR_FOREIGN', 'cannot be merged'],
+    [{ loglet: 'file' }, 'INVALID_SPEC', 'one node only'],
+  ] as const)('is left unchanged by the setting %o', async ([setting, code, text]) => {
+    await runStandalone(client => send(client, 'a'), { loglet: 'file' })
+    const before = await contentOf(nodes.data('n1'))
+    await expect(
+      nodes.start('n1', { peers: nodes.peersOf('n1', 'n2'), ...setting }),
+    ).rejects.toMatchObject({ code, message: expect.stringContaining(text) })
+    expect(await contentOf(nodes.data('n1'))).toEqual(before)
+  })
+
+  it('serves its local segments to the other nodes, and remains the job leader', async () => {
+    await runStandalone(client => send(client, 'a'), { loglet: 'striped:2:file' })
+    await startCluster()
+    const { broker } = nodes.running.get('n1') as RunningBroker
+    // The standalone broker's session has ended, so it is no longer the job leader.
+    expect(broker.isOldest).toBe(true)
+    const client = await nodes.connect('n3')
+    expect(await readAll(client)).toEqual(['a'])
+    await client.close()
+  })
+
+  it('is left unchanged if the cluster already has another log, and can join the next', async () => {
+    await runStandalone(client => send(client, 'a'), { loglet: 'file' })
+    const before = await contentOf(nodes.data('n1'))
     await Promise.all([nodes.start('n2'), nodes.start('n3')])
     await expect(nodes.start('n1', { engines })).rejects.toMatchObject({
       code: 'DATA_DIR_FOREIGN',
       message: expect.stringContaining('already has a log'),
     })
+    expect(await contentOf(nodes.data('n1'))).toEqual(before)
     await runStandalone(async client => expect(await readAll(client)).toEqual(['a']))
+    await nodes.stopAll()
+    for (const node of ['n2', 'n3'] as const) await rm(nodes.data(node), { recursive: true })
+    await nodes.startAll(node => ({ join: node !== 'n1' }))
+    await nodes.withClient(async client => expect(await readAll(client)).toEqual(['a']))
   })
 })

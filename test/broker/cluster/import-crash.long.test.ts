@@ -1,0 +1,181 @@
+// Imports a local log with real processes: the first node is killed at each step while clients keep writing, and a node
+// of the last release is rejected.
+
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
+import { Kafka, logLevel } from 'kafkajs'
+import { expect, it, type TestContext } from 'vitest'
+import { connect } from '../../../client/index.ts'
+import {
+  type BrokerProcess,
+  cliPath,
+  runCli,
+  startBrokerProcess,
+} from '../../acceptance/broker-process.ts'
+import { until } from '../../until.ts'
+import { withLastRelease } from '../../upgrade/releases.ts'
+import { freePort } from './free-port.ts'
+import { type NodeName, nodeNames, ThreeNodes } from './three-nodes.ts'
+
+const textOf = (...path: string[]): string =>
+  existsSync(join(...path)) ? readFileSync(join(...path), 'latin1') : ''
+const hasLeft = (data: string): boolean => textOf(data, 'metastore/register').includes('"left"')
+const loglets = (data: string): readonly string[] => readdirSync(join(data, 'loglets'))
+const replicaOf = (data: string, id: string): string => textOf(data, 'loglets', id, 'replica.json')
+const versionOf = (data: string): number =>
+  Number(/"version":(\d+)/.exec(textOf(data, 'metastore/paxos/acceptor'))?.[1] ?? 0)
+
+/** How to detect on disk that each step has completed. */
+const steps: Readonly<Record<string, (data: string) => boolean>> = {
+  'the cluster expects the log': data => versionOf(data) > 0,
+  'the open segment has a successor': data => loglets(data).some(id => !id.startsWith('000000')),
+  'a replica is adopted': data => loglets(data).some(id => replicaOf(data, id) !== ''),
+  'the log has left the directory': hasLeft,
+  'the directory is the cluster’s': data => textOf(data, 'cluster.json').includes('clusterId'),
+  'the cluster has the log': data => versionOf(data) > 1,
+  'a replicated loglet exists': data =>
+    loglets(data).some(id => /;.*,n\d@/.test(replicaOf(data, id))),
+  'the import is finished': data => !textOf(data, 'metastore/register').includes('segments'),
+  'a copy is being made': data =>
+    new Set(loglets(data).flatMap(id => /^000000-\w+/.exec(id) ?? [])).size > 1,
+}
+
+async function prepare({ onTestFinished }: TestContext) {
+  const nodes = await ThreeNodes.prepare()
+  const started: Promise<BrokerProcess>[] = []
+  onTestFinished(async () => {
+    for (const each of await Promise.allSettled(started))
+      if (each.status === 'fulfilled') await each.value.kill('SIGKILL')
+    await nodes.close()
+  })
+  const ports = await Promise.all(nodeNames.map(() => freePort()))
+  const portOf = (node: NodeName): number => ports[nodeNames.indexOf(node)] as number
+  const start = (node: NodeName, args: readonly string[], cli = cliPath) => {
+    const starting = startBrokerProcess({ data: nodes.data(node), port: portOf(node), args, cli })
+    started.push(starting)
+    return starting
+  }
+  const asNode = (node: NodeName): readonly string[] => [
+    `--node=${node}`,
+    `--peers=${nodes.peersOf(...nodeNames).join()}`,
+    '--cluster-secret=a secret that the tests share',
+  ]
+  return { nodes, start, asNode, portOf, hosts: ports.map(port => `127.0.0.1:${port}`) }
+}
+
+/** Calls `send` with 0, 1, … until it is stopped. A failure rejects `stop`, which returns the values. */
+function keepSending(send: (value: string) => Promise<unknown>) {
+  const sent: string[] = []
+  const stopping = new AbortController()
+  const running = (async () => {
+    for (; !stopping.signal.aborted; await sleep(10)) {
+      await send(`${sent.length}`)
+      sent.push(`${sent.length}`)
+    }
+  })()
+  return {
+    progress: (goal = sent.length + 5) => Promise.race([running, until(() => sent.length >= goal)]),
+    stop: async (): Promise<readonly string[]> => {
+      stopping.abort()
+      await running
+      return sent
+    },
+  }
+}
+
+async function readAll(url: string, topic: string): Promise<readonly unknown[]> {
+  const client = await connect(url)
+  const values: unknown[] = []
+  const options = { from: 'beginning', until: 'end', as: 'text', onGap: () => {} } as const
+  for await (const { value } of client.read(topic, options)) values.push(value)
+  await client.close()
+  return values
+}
+
+it.concurrent('loses and repeats nothing if the first node is killed at each step', async test => {
+  const { nodes, start, asNode, portOf, hosts } = await prepare(test)
+  const data = nodes.data('n1')
+  const urls = hosts.map(host => `ws://${host}`)
+  const others = (['n2', 'n3'] as const).map(node => start(node, [...asNode(node), '--join']))
+  const standalone = await start('n1', ['--loglet', 'striped:2:file'])
+
+  const client = await connect(urls)
+  test.onTestFinished(() => client.close())
+  const producer = client.producer({ deliveryTimeoutMs: 300_000 })
+  const retry = { retries: 10_000, maxRetryTime: 200, initialRetryTime: 50 }
+  const kafka = new Kafka({ brokers: hosts, logLevel: logLevel.NOTHING, retry })
+  const idempotent = kafka.producer({ idempotent: true, maxInFlightRequests: 1, retry })
+  const transactional = kafka.producer({ transactionalId: 't', transactionTimeout: 300_000, retry })
+  await Promise.all([idempotent.connect(), transactional.connect()])
+  const transaction = await transactional.transaction()
+  await transaction.send({ topic: 'open', messages: [{ value: 'before' }] })
+  const writers = {
+    sdk: keepSending(value => producer.send('sdk', { value })),
+    kafka: keepSending(value => idempotent.send({ topic: 'kafka', messages: [{ value }] })),
+  }
+  const progress = () => Promise.all(Object.values(writers).map(writer => writer.progress()))
+  await progress()
+  await standalone.kill('SIGKILL')
+
+  for (const [step, isDone] of Object.entries(steps)) {
+    const args = ['start', '--data', data, '--port', `${portOf('n1')}`, ...asNode('n1')]
+    const child = spawn(process.execPath, [cliPath, ...args], { stdio: 'ignore' })
+    const exited = once(child, 'exit')
+    while (!isDone(data) && child.exitCode === null) await nextTurn()
+    child.kill('SIGKILL')
+    expect((await exited)[1], step).toBe('SIGKILL')
+    // A standalone start by mistake must succeed exactly if the directory still owns the log.
+    if (step === 'the log has left the directory')
+      await expect(start('n1', [])).rejects.toThrow('DATA_DIR_FOREIGN')
+    if (step === 'a replica is adopted' && !hasLeft(data)) {
+      const mistake = await start('n1', [])
+      await progress()
+      await mistake.kill('SIGKILL')
+    }
+  }
+
+  const first = await start('n1', asNode('n1'))
+  await Promise.all([...others, progress()])
+  await transaction.send({ topic: 'open', messages: [{ value: 'after' }] })
+  await transaction.commit()
+  expect(await runCli(['health', '--wait', '60', '--url', urls.join()])).toMatchObject({ code: 0 })
+  await first.kill('SIGKILL')
+  rmSync(data, { recursive: true })
+  await progress()
+  for (const [topic, writer] of Object.entries(writers)) {
+    const sent = await writer.stop()
+    for (const url of urls.slice(1)) expect(await readAll(url, topic)).toEqual(sent)
+  }
+  expect(await readAll(urls[2] as string, 'open')).toEqual(['before', 'after'])
+  await Promise.all([idempotent.disconnect(), transactional.disconnect()])
+}, 240_000)
+
+it.concurrent('needs this release on all nodes, but not on the standalone broker', async test => {
+  const { nodes, start, asNode } = await prepare(test)
+  const cli = await withLastRelease(async release => release.cli)
+  const standalone = await start('n1', [], cli)
+  const client = await connect(standalone.url)
+  await client.producer().send('t', { value: 'a' })
+  await client.close()
+  await standalone.kill('SIGTERM')
+
+  const args = ['start', '--data', nodes.data('n2'), '--port', '0', ...asNode('n2')]
+  const old = spawn(process.execPath, [cli, ...args], { stdio: 'ignore' })
+  const exited = once(old, 'exit')
+  test.onTestFinished(() => void old.kill('SIGKILL'))
+  await expect(start('n1', asNode('n1'))).rejects.toThrow(/UNSUPPORTED_VERSION.*n2/)
+  old.kill('SIGKILL')
+  await exited
+  await (await start('n1', [], cli)).kill('SIGTERM')
+
+  rmSync(nodes.data('n2'), { recursive: true })
+  const [, second] = await Promise.all([
+    start('n1', asNode('n1')),
+    start('n2', [...asNode('n2'), '--join']),
+  ])
+  expect(await readAll(second.url, 't')).toEqual(['a'])
+  await expect(start('n3', asNode('n3'), cli)).rejects.toThrow(/feature level \d+ is newer/)
+}, 240_000)
