@@ -118,13 +118,12 @@ export class LoadHistory {
 
   comparisons(): readonly SwitchComparison[] {
     const seconds = this.reported()
-    return this.switches.map(({ index, at, from, to, final }, i) => ({
-      index,
-      at,
-      from,
-      to,
-      ...(final ?? this.compare(i, seconds)),
-    }))
+    return this.switches.map((each, i) => {
+      const { index, at, from, to } = each
+      const comparison = each.final ?? this.compare(i, seconds)
+      if (comparison.complete && comparison.missing.length === 0) each.final = comparison
+      return { index, at, from, to, ...comparison }
+    })
   }
 
   /** Ends the seconds that have passed. */

@@ -1,6 +1,6 @@
 // The load history on a manual clock: its windows, its verdicts, and the exchange between brokers.
 
-import { describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import {
   LoadHistory,
   secondsKept,
@@ -11,6 +11,10 @@ import { type Chain, extend, firstChain, lastSegment } from '../../../../loglets
 import { lsn } from '../../../../loglets/contract.ts'
 import { type Handler, type Net, NetError, RemoteError } from '../../../../loglets/ports/net.ts'
 import type { SwitchComparison } from '../../../../wire/load-history.ts'
+
+// The points are stamped with the wall clock, which must not move while the manual clock stands still.
+beforeAll(() => void vi.useFakeTimers({ toFake: ['Date'] }))
+afterAll(() => void vi.useRealTimers())
 
 /** One second of writes of one record each. */
 interface Writes {
