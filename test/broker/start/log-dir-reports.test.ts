@@ -156,7 +156,7 @@ it('shows directories only to principals that may describe the cluster', async (
   await writeFile(at('token'), adminToken, { mode: 0o600 })
   const running = await start({ authentication: 'required', adminTokenFile: at('token') })
   const admin = (await clientOf(running, adminToken)).admin()
-  const { token } = await admin.createToken({ principal: 'app' })
+  const { token } = await admin.createToken({ principal: 'User:app' })
   expect(await get(running, '/health')).toBe('{"status":"ok"}')
   expect(await get(running, '/health', 'wrong')).toBe('{"status":"ok"}')
   expect(JSON.parse(await get(running, '/health', adminToken)).logDirs).toHaveLength(1)
