@@ -1,5 +1,6 @@
 // All scenarios, in the order in which they run.
 
+import { switchDisks } from './disks/scenario.ts'
 import { kafka } from './kafka/scenario.ts'
 import { fanOut } from './limits/fan-out.ts'
 import { halfLoad } from './limits/half-load.ts'
@@ -31,6 +32,7 @@ export const scenarios: readonly Scenario[] = [
   workloads,
   switchScenario,
   saturatedScenario,
+  switchDisks,
   move,
   disaggregated,
   striping,

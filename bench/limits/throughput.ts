@@ -30,7 +30,7 @@ interface Result {
 
 const shape = { batchBytes: 65_536, inFlight: 8 } as const
 const sizes = [1024, 100] as const
-const sideNames = ['bare loop', 'file', 'striped:2:file', 'file, by the SDK'] as const
+const sideNames = ['bare loop', 'file', 'striped:auto:file', 'file, by the SDK'] as const
 
 export const throughput = scenario<Params, Result>({
   name: 'limits-throughput',
@@ -46,7 +46,7 @@ export const throughput = scenario<Params, Result>({
     const servers: readonly Server[] = [
       await startLoop(context),
       await startBroker(context, { loglet: 'file' }),
-      await startBroker(context, { loglet: 'striped:2:file' }),
+      await startBroker(context, {}),
     ]
     const [, file] = servers as readonly [Server, Server, Server]
     const sides = sizes.flatMap(bytes =>
@@ -92,7 +92,7 @@ export const throughput = scenario<Params, Result>({
 })
 
 function section({ rows }: Result): Section {
-  const labels = ['bare loop', '`file`', '`striped:2:file` (default)', '`file`, SDK']
+  const labels = ['bare loop', '`file`', '`striped:auto:file` (default)', '`file`, SDK']
   return {
     body: blocks(
       `One connection sends pre-encoded batches, ${shape.inFlight} in flight. The SDK row includes encoding.`,

@@ -32,7 +32,7 @@ const method = [
   `- Clients, brokers and cluster nodes share one machine and one disk. Clusters of several machines
   were not measured.`,
   `- Unless noted, brokers use the \`file\` loglet and sync before each ack, records are 1 KiB and batches 64 KiB.
-  **The default loglet is \`striped:2:file\`**; "Peak throughput" compares the two.`,
+  With one log directory, the default \`striped:auto:file\` is the same loglet; "Peak throughput" compares the two.`,
   `- Figures are the median (min–max) of at least five interleaved rounds, and ratios are the median of the per-round
   ratios. Compare figures only within a section, since sections come from [different runs](#runs).`,
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. At a fixed rate, latency counts from when a record

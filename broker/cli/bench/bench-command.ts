@@ -59,7 +59,7 @@ export function addBenchCommand(program: Command): void {
     .addHelpText(
       'after',
       examples(
-        'logloom bench switch striped:2:file striped:4:file --rate 4000',
+        'logloom bench switch file striped:auto:file --rate 4000',
         'logloom bench switch file,sync=1000ms --saturate',
       ),
     )
