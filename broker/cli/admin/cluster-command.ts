@@ -82,8 +82,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
       ]
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
-    const dirs = nodes.map(({ node, logDirs }) => [node, logDirs] as const)
-    await writeText(formatTable(header, rows) + formatLogDirsByNode('NODE', dirs))
+    await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes))
     if (lostCopies.length === 0) return
     const lost = lostCopies.map(({ index, copies, wanted, gone }) => [
       index,

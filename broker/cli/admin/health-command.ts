@@ -7,7 +7,7 @@ import { writeJson, writeText } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { formatFields, formatTable } from '../base/table.ts'
 import type { HealthReport } from './health.ts'
-import { formatLogDirs, formatLogDirsByNode } from './log-dir-table.ts'
+import { formatLogDirs } from './log-dir-table.ts'
 
 interface HealthOptions {
   /** In ms. */
@@ -94,7 +94,5 @@ function formatReports(reports: readonly HealthReport[]): string {
     applied ?? null,
     problems.join('; ') || null,
   ])
-  const dirs = reports.map(({ url, body }) => [url, body.logDirs] as const)
-  const header = ['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS']
-  return formatTable(header, rows) + formatLogDirsByNode('URL', dirs)
+  return formatTable(['URL', 'STATUS', 'VERSION', 'TAIL', 'APPLIED', 'PROBLEMS'], rows)
 }

@@ -1,6 +1,6 @@
 // Formats log directories, for `logloom health` and `logloom cluster describe`.
 
-import type { LogDirStatus } from '../../../client/index.ts'
+import type { ClusterNodeStatus, LogDirStatus } from '../../../client/index.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { type Cell, formatTable } from '../base/table.ts'
 
@@ -11,13 +11,10 @@ export function formatLogDirs(dirs: readonly LogDirStatus[] = []): string {
   return dirs.length === 0 ? '' : `\n${formatTable(header, dirs.map(cellsOf))}`
 }
 
-/** Like {@link formatLogDirs}, for several nodes. `title` heads the column of their names. */
-export function formatLogDirsByNode(
-  title: string,
-  nodes: readonly (readonly [name: string, dirs: readonly LogDirStatus[] | undefined])[],
-): string {
-  const rows = nodes.flatMap(([name, dirs = []]) => dirs.map(dir => [name, ...cellsOf(dir)]))
-  return rows.length === 0 ? '' : `\n${formatTable([title, ...header], rows)}`
+/** Like {@link formatLogDirs}, for the nodes of a cluster. */
+export function formatLogDirsByNode(nodes: readonly ClusterNodeStatus[]): string {
+  const rows = nodes.flatMap(({ node, logDirs = [] }) => logDirs.map(dir => [node, ...cellsOf(dir)]))
+  return rows.length === 0 ? '' : `\n${formatTable(['NODE', ...header], rows)}`
 }
 
 function cellsOf(dir: LogDirStatus): Cell[] {
