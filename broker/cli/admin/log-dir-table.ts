@@ -13,7 +13,9 @@ export function formatLogDirs(dirs: readonly LogDirStatus[] = []): string {
 
 /** Like {@link formatLogDirs}, for the nodes of a cluster. */
 export function formatLogDirsByNode(nodes: readonly ClusterNodeStatus[]): string {
-  const rows = nodes.flatMap(({ node, logDirs = [] }) => logDirs.map(dir => [node, ...cellsOf(dir)]))
+  const rows = nodes.flatMap(({ node, logDirs = [] }) =>
+    logDirs.map(dir => [node, ...cellsOf(dir)]),
+  )
   return rows.length === 0 ? '' : `\n${formatTable(['NODE', ...header], rows)}`
 }
 
