@@ -93,11 +93,12 @@ describe('its arguments', () => {
     const names = (text: string) => argumentsOf(['--only', text], scenarios).chosen.map(s => s.name)
     expect(names('peers')).toEqual(['kafka', 'peers'])
     expect(names('paper')).toHaveLength(5)
-<<<<<<< HEAD
-    expect(names('switch,scale-topics')).toEqual(['switch', 'switch-saturated', 'scale-topics'])
-=======
-    expect(names('switch,scale-topics')).toEqual(['switch', 'switch-disks', 'scale-topics'])
->>>>>>> aaae659f (feat(bench): measure a live switch from one emulated disk to four)
+    expect(names('switch,scale-topics')).toEqual([
+      'switch',
+      'switch-saturated',
+      'switch-disks',
+      'scale-topics',
+    ])
     expect(argumentsOf([], scenarios).chosen).toHaveLength(scenarios.length)
   })
 
