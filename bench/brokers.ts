@@ -17,6 +17,7 @@ const cli =
 const secret = 'bench-bench-bench-bench'
 const machineUrl = new URL('emulate/machine.js', import.meta.url).href
 const disksUrl = new URL('emulate/disks.js', import.meta.url).href
+const linkUrl = new URL('emulate/link.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
 
 export interface Server {
@@ -41,7 +42,7 @@ export interface BrokerOptions {
   /** False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. */
   readonly gauges?: boolean
   readonly args?: readonly string[]
-  /** Emulation; see emulate/machine.ts and emulate/disks.ts. */
+  /** Emulation; see machine.ts, disks.ts and link.ts in emulate/. */
   readonly env?: Readonly<Record<string, string>>
   /** Data directory of an earlier start. */
   readonly data?: string
@@ -100,6 +101,7 @@ async function serve(
       ...(hasGauges ? [gaugesUrl] : []),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
+      ...('BENCH_LINK_MB' in env ? [linkUrl] : []),
     ],
     flags: nodeFlags,
   })
@@ -112,14 +114,17 @@ function serverOf(process: BenchProcess, url: string, file: string): Server {
   return {
     url,
     process,
-    gauges: async () => {
-      rmSync(file, { force: true })
-      process.child.kill('SIGUSR2')
-      while (!existsSync(file)) await sleep(5)
-      return JSON.parse(readFileSync(file, 'utf8')) as Gauges
-    },
+    gauges: () => readOnSignal<Gauges>(process.pid, file),
     stop: signal => process.stop(signal),
   }
+}
+
+/** Reads the JSON file that a preloaded module writes on SIGUSR2. @throws ESRCH if the process has exited */
+export async function readOnSignal<T>(pid: number, file: string): Promise<T> {
+  rmSync(file, { force: true })
+  process.kill(pid, 'SIGUSR2')
+  while (!existsSync(file)) await sleep(5)
+  return JSON.parse(readFileSync(file, 'utf8')) as T
 }
 
 export interface NodeOptions {
@@ -148,20 +153,26 @@ export async function startCluster(
   const data = context.directory('cluster')
   const servers = await Promise.all(
     nodes.map(({ roles = ['broker', 'logserver'], env = {}, args = [] }, i) =>
-      serve(context, join(data, names[i] as string), env, [
-        'start',
-        ...flagsOf({
-          node: names[i] as string,
-          peers,
-          'cluster-secret': secret,
-          data: join(data, names[i] as string),
-          port: '0',
-          format: 'json',
-          roles: roles.join(','),
-          loglet,
-        }),
-        ...args,
-      ]),
+      serve(
+        context,
+        join(data, names[i] as string),
+        env,
+        [
+          'start',
+          ...flagsOf({
+            node: names[i] as string,
+            peers,
+            'cluster-secret': secret,
+            data: join(data, names[i] as string),
+            port: '0',
+            format: 'json',
+            roles: roles.join(','),
+            loglet,
+          }),
+          ...args,
+        ],
+        { program: cli, hasGauges: false },
+      ),
     ),
   )
   return {

@@ -11,6 +11,8 @@ export interface Usage {
   /** CPU time of all threads except a JVM's JIT compiler. Threads that have exited are missing. */
   readonly cpuMs: number
   readonly jitMs: number
+  /** The main thread's part of `cpuMs`. */
+  readonly mainMs: number
   /** Bytes of read and write system calls on files and sockets. `sendfile` counts as both, `mmap` as neither. */
   readonly readBytes: number
   readonly writtenBytes: number
@@ -33,9 +35,12 @@ export function trackUsage(pid: number): () => Usage {
   const io = (): string => readFileSync(`/proc/${pid}/io`, 'utf8')
   const [threadsBefore, ioBefore] = [threadsOf(pid), io()]
   return () => {
-    const time = { cpuMs: 0, jitMs: 0 }
-    for (const [id, { isJit, ms }] of threadsOf(pid))
-      time[isJit ? 'jitMs' : 'cpuMs'] += ms - (threadsBefore.get(id)?.ms ?? 0)
+    const time = { cpuMs: 0, jitMs: 0, mainMs: 0 }
+    for (const [id, { isJit, ms }] of threadsOf(pid)) {
+      const usedMs = ms - (threadsBefore.get(id)?.ms ?? 0)
+      time[isJit ? 'jitMs' : 'cpuMs'] += usedMs
+      if (Number(id) === pid) time.mainMs = usedMs
+    }
     const ioAfter = io()
     const growthOf = (name: string): number => fieldOf(ioAfter, name) - fieldOf(ioBefore, name)
     return { ...time, readBytes: growthOf('rchar'), writtenBytes: growthOf('wchar') }

@@ -9,6 +9,7 @@ import { http } from './limits/http.ts'
 import { profile } from './limits/profile.ts'
 import { securityCost } from './limits/security-cost.ts'
 import { throughput } from './limits/throughput.ts'
+import { nodeScaling } from './nodes/scenario.ts'
 import { disaggregated } from './paper/disaggregated.ts'
 import { move } from './paper/move.ts'
 import { reconfiguration } from './paper/reconfiguration.ts'
@@ -47,6 +48,7 @@ export const scenarios: readonly Scenario[] = [
   fanOut,
   kafka,
   peers,
+  nodeScaling,
   topics,
   consumers,
   groupMembers,

@@ -6,74 +6,91 @@ import { alternate } from '../context.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
-import { shapeText, throughputWith, unthrottledArgs } from './switched-load.ts'
+import { throughputWith, throughputWithConsumer } from './switched-load.ts'
 
 interface Params {
   readonly rounds: number
   readonly seconds: number
   /** MB/s of each node's disk. */
   readonly disk: number
+  /** The producer has as many bytes in flight as the disks write in this time. */
+  readonly inFlightMs: number
+  /** Stripes of each disaggregated side. */
+  readonly stripes: readonly number[]
+}
+
+interface Side {
+  readonly name: string
+  readonly spec: string
+  /** MB/s that the disks allow. */
+  readonly diskLimit: number
+  /** MB/s. */
+  readonly throughput: Spread
+  readonly withConsumer: Spread
+  /** Relative to the first side. */
+  readonly gain: Spread
 }
 
 interface Result {
-  readonly sides: readonly {
-    readonly name: string
-    readonly spec: string
-    /** MB/s. */
-    readonly throughput: Spread
-    /** Relative to the first side. */
-    readonly gain: Spread
-  }[]
+  readonly sides: readonly Side[]
 }
 
 /** Bytes that the database writes to the shared disk per byte of log. */
 const databaseShare = 1
-const stripes = 2
+const replicas = 3
 
-/** MB/s that a side's disks allow. */
-const diskLimit = (side: number, { disk }: Params): number =>
-  side === 0 ? disk / (1 + databaseShare) : disk * (side === 1 ? 1 : stripes)
+const specOf = (stripes: number): string =>
+  `${stripes === 1 ? '' : `striped:${stripes},servers=disjoint:`}native,replicas=${replicas}`
 
 export const disaggregated = scenario<Params, Result>({
   name: 'paper-disaggr',
   group: 'paper',
   title: 'Separate log servers',
   params: {
-    tiny: { rounds: 1, seconds: 0.3, disk: 10 },
-    short: { rounds: 5, seconds: 1.5, disk: 12 },
-    full: { rounds: 15, seconds: 10, disk: 10 },
+    tiny: { rounds: 1, seconds: 0.2, disk: 10, inFlightMs: 250, stripes: [2] },
+    short: { rounds: 3, seconds: 1.5, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
+    full: { rounds: 15, seconds: 10, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
   },
-  seconds: p => 12 + p.rounds * 3 * (p.seconds + 1.2),
+  seconds: p => 12 + p.rounds * (1 + p.stripes.length) * (2 * p.seconds + 1.4),
   run: async (p, context) => {
     const disk = { BENCH_DISK_MB: String(p.disk) }
-    const shared: NodeOptions = {
-      env: { ...disk, BENCH_DISK_FACTOR: String(1 + databaseShare) },
-      args: unthrottledArgs,
-    }
+    const shared: NodeOptions = { env: { ...disk, BENCH_DISK_FACTOR: String(1 + databaseShare) } }
     const logServer: NodeOptions = { roles: ['logserver'], env: disk }
-    const converged = await startCluster(context, 'native', [shared, shared, shared])
-    const separate = await startCluster(context, 'native', [
-      { roles: ['broker'], args: unthrottledArgs },
-      ...Array.from({ length: 3 * stripes }, () => logServer),
+    const converged = await startCluster(context, specOf(1), [shared, shared, shared])
+    const separate = await startCluster(context, specOf(1), [
+      { roles: ['broker'] },
+      ...Array.from({ length: replicas * Math.max(...p.stripes) }, () => logServer),
     ])
     const sides = [
-      { name: 'converged, 3 nodes', spec: 'native', url: converged.urls[0] },
-      { name: 'disaggregated, 3 log servers', spec: 'native', url: separate.urls[0] },
       {
-        name: `disaggregated, ${3 * stripes} log servers`,
-        spec: `striped:${stripes},servers=disjoint:native`,
-        url: separate.urls[0],
+        name: `converged, ${replicas} nodes`,
+        spec: specOf(1),
+        diskLimit: p.disk / (1 + databaseShare),
+        cluster: converged,
       },
+      ...p.stripes.map(stripes => ({
+        name: `disaggregated, ${replicas * stripes} log servers`,
+        spec: specOf(stripes),
+        diskLimit: p.disk * stripes,
+        cluster: separate,
+      })),
     ]
-    const results = await alternate(context, p.rounds, sides, ({ url = '', spec }) =>
-      throughputWith(url, spec, p.seconds),
-    )
+    const results = await alternate(context, p.rounds, sides, async side => {
+      const inFlight = Math.ceil((side.diskLimit * 1000 * p.inFlightMs) / 65_536)
+      const load = { url: side.cluster.urls[0] as string, spec: side.spec, inFlight }
+      const alone = await throughputWith(load, p.seconds)
+      return { alone, withConsumer: await throughputWithConsumer(load, p.seconds) }
+    })
+    const figures = (side: number, which: 'alone' | 'withConsumer'): readonly number[] =>
+      (results[side] ?? []).map(round => round[which])
     return {
-      sides: sides.map(({ name, spec }, i) => ({
+      sides: sides.map(({ name, spec, diskLimit }, i) => ({
         name,
         spec,
-        throughput: spreadOf(results[i] ?? []),
-        gain: ratioOf(results[i] ?? [], results[0] ?? []),
+        diskLimit,
+        throughput: spreadOf(figures(i, 'alone')),
+        withConsumer: spreadOf(figures(i, 'withConsumer')),
+        gain: ratioOf(figures(i, 'alone'), figures(0, 'alone')),
       })),
     }
   },
@@ -83,13 +100,20 @@ export const disaggregated = scenario<Params, Result>({
 function section({ sides }: Result, p: Params): Section {
   return {
     body: blocks(
-      `\`native\` on emulated ${p.disk} MB/s disks, with ${shapeText}. A
-      *converged* node shares its disk equally with an
-      emulated database; *disaggregated* log servers have their own, and ${3 * stripes} of them form ${stripes} stripes.
-      The setup therefore determines the possible gain. Delos reports up to 10×.`,
+      `\`native\` with ${replicas} replicas and default settings, on emulated ${p.disk} MB/s disks. One producer keeps
+      ${p.inFlightMs} ms of the disk limit in flight, in 64 KiB batches. A *converged* node shares its disk equally with an
+      emulated database; *disaggregated* log servers have their own, and each ${replicas} of them form a stripe. The setup
+      therefore determines the possible gain. Delos reports up to 10×.`,
       table(
-        ['setup', 'MB/s', 'disk limit'],
-        sides.map(({ name, throughput }, i) => [name, spread(throughput), number(diskLimit(i, p))]),
+        ['setup', 'disk limit', 'MB/s', 'of the limit', 'gain', 'MB/s with a consumer'],
+        sides.map(({ name, diskLimit, throughput, gain, withConsumer }) => [
+          name,
+          number(diskLimit),
+          spread(throughput),
+          `${Math.round((100 * throughput.median) / diskLimit)}%`,
+          `${number(gain.median)}×`,
+          spread(withConsumer),
+        ]),
       ),
     ),
   }

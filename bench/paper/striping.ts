@@ -6,7 +6,7 @@ import { alternate } from '../context.ts'
 import { blocks, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
-import { shapeText, throughputWith, unthrottledArgs } from './switched-load.ts'
+import { throughputWith } from './switched-load.ts'
 
 interface Params {
   readonly rounds: number
@@ -31,6 +31,7 @@ interface Result {
 }
 
 const nodes = 5
+const inFlight = 48
 const sides = [
   { spec: 'native,replicas=3', bears: 1 },
   { spec: 'native,replicas=5', bears: 2 },
@@ -54,17 +55,17 @@ export const striping = scenario<Params, Result>({
       // One broker only: more would each read the whole log over the network and distort the comparison.
       const rest: NodeOptions = { roles: ['logserver'], env }
       return startCluster(context, 'native', [
-        { env, args: unthrottledArgs },
+        { env },
         ...Array.from({ length: nodes - 1 }, () => rest),
       ])
     }
     const limited = await clusterOf({ BENCH_NIC_MB: String(p.network) })
     const free = await clusterOf({})
     const both = [limited, free].flatMap(({ urls: [url = ''] }) =>
-      sides.map(({ spec }) => ({ url, spec })),
+      sides.map(({ spec }) => ({ url, spec, inFlight })),
     )
-    const results = await alternate(context, p.rounds, both, ({ url, spec }) =>
-      throughputWith(url, spec, p.seconds),
+    const results = await alternate(context, p.rounds, both, load =>
+      throughputWith(load, p.seconds),
     )
     const at = (i: number): readonly number[] => results[i] ?? []
     return {
@@ -84,7 +85,7 @@ export const striping = scenario<Params, Result>({
 function section({ rows }: Result, p: Params): Section {
   return {
     body: blocks(
-      `${nodes} nodes, ${shapeText}. When the sequencer's network is the bottleneck (emulated: ${p.network} MB/s per
+      `${nodes} nodes, ${inFlight} batches in flight. When the sequencer's network is the bottleneck (emulated: ${p.network} MB/s per
       node), striping tolerates twice the failures at the same throughput, as in Delos.`,
       table(
         ['loglet', 'failures tolerated', 'MB/s, limited network', 'MB/s, unlimited'],

@@ -1,16 +1,21 @@
 // Measures the throughput of several loglets on one running cluster by switching its log between them.
 
 import { connect } from '../../client/index.ts'
+import { scriptOf, startProcess } from '../processes.ts'
 import { megabytesPerSecond, runLoad } from '../speed/options.ts'
 
-const shape = { recordBytes: 1024, batchBytes: 65_536, inFlight: 48 } as const
-export const shapeText = '48 batches in flight and a raised `queueTimeTargetMs`'
-/** Raises `queueTimeTargetMs`, so that brokers on deliberately slow machines do not throttle the load. */
-export const unthrottledArgs = ['--queue-time-target-ms', '10000'] as const
+const shape = { hello: true, topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 const warmSeconds = 0.2
 
-/** Switches the log to `spec` if necessary and returns the MB/s through the broker at `url`. */
-export async function throughputWith(url: string, spec: string, seconds: number): Promise<number> {
+export interface SwitchedLoad {
+  readonly url: string
+  readonly spec: string
+  /** Batches of 64 KiB. */
+  readonly inFlight: number
+}
+
+/** Switches the log to `spec`, unless that is its current one. */
+export async function switchTo(url: string, spec: string): Promise<void> {
   const client = await connect(url)
   try {
     const admin = client.admin()
@@ -19,7 +24,26 @@ export async function throughputWith(url: string, spec: string, seconds: number)
   } finally {
     await client.close()
   }
-  const options = { ...shape, url, hello: true, topic: 'bench' }
-  await runLoad({ ...options, seconds: warmSeconds })
-  return megabytesPerSecond(await runLoad({ ...options, seconds }))
+}
+
+/** Switches the log, warms it up, and returns the MB/s through the broker at `url`. */
+export async function throughputWith(load: SwitchedLoad, seconds: number): Promise<number> {
+  await switchTo(load.url, load.spec)
+  await throughputOf(load, warmSeconds)
+  return throughputOf(load, seconds)
+}
+
+/** MB/s on the current loglet while a consumer on the same broker tails the topic. */
+export async function throughputWithConsumer(load: SwitchedLoad, seconds: number): Promise<number> {
+  const consumer = startProcess(scriptOf('speed/follow-client.js'), [load.url, shape.topic])
+  try {
+    await consumer.line()
+    return await throughputOf(load, seconds)
+  } finally {
+    await consumer.stop()
+  }
+}
+
+async function throughputOf({ url, inFlight }: SwitchedLoad, seconds: number): Promise<number> {
+  return megabytesPerSecond(await runLoad({ ...shape, url, inFlight, seconds }))
 }

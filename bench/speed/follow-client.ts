@@ -1,13 +1,14 @@
 // Tailing consumers that count received bytes and return credit. Prints a line once all are ready, then the byte count
-// for each line on stdin. Usage: node follow-client.js URL TOPIC [CONSUMERS=1] [PARTITIONS=1]. The topic `-` selects
-// the bare loop.
+// for each line on stdin. Usage: node follow-client.js URL,… TOPIC [CONSUMERS=1] [PARTITIONS=1]. The partitions are
+// divided among the URLs. The topic `-` selects the bare loop.
 
 import { createInterface } from 'node:readline'
 import { WebSocket } from 'ws'
 import { packFrame, unpackFrame } from '../../wire/index.ts'
 import { socketOptions } from './options.ts'
 
-const [url = '', topic = '-', consumers = '1', partitions = '1'] = process.argv.slice(2)
+const [urlList = '', topic = '-', consumers = '1', partitions = '1'] = process.argv.slice(2)
+const urls = urlList.split(',')
 const isLoop = topic === '-'
 /** Concurrent connection attempts. */
 const connectsMax = 100
@@ -28,6 +29,7 @@ createInterface({ input: process.stdin }).on('line', () => {
 
 /** Resolves once it is subscribed. */
 function follow(partition: number): Promise<void> {
+  const url = urls[partition % urls.length] as string
   const socket = new WebSocket(isLoop ? `${url}/follow` : url, socketOptions)
   socket.binaryType = 'nodebuffer'
   let unreturned = 0

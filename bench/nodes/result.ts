@@ -1,0 +1,86 @@
+// The parameters and results of `scale-nodes`.
+
+export interface Params {
+  /** The parts to run: `traffic`, `throughput`, `latency`, `follower`. */
+  readonly parts: readonly string[]
+  /** Length of one measurement, and of the warm-up before it. */
+  readonly seconds: number
+  readonly warmSeconds: number
+  /** Cluster size, large batches in MB/s, and keyed records per second for `traffic`. */
+  readonly trafficNodes: number
+  readonly trafficRate: number
+  readonly keyedRate: number
+  /** Cluster sizes for `throughput`; `latency` uses the last. */
+  readonly nodes: readonly number[]
+  /** MB/s of each node in each direction, for `throughput`. */
+  readonly link: number
+  /** The producers have as many bytes in flight as the links allow in this time. */
+  readonly inFlightMs: number
+  /** Records per second for `latency`. */
+  readonly lightRates: readonly number[]
+  /** Batches per second for `follower`. */
+  readonly followerRate: number
+}
+
+/** A figure per MB produced. */
+export interface PerNode {
+  readonly busiest: number
+  readonly average: number
+}
+
+export interface TrafficRow {
+  readonly spec: string
+  readonly load: string
+  /** MB. */
+  readonly received: PerNode
+  readonly sent: PerNode
+  readonly cpuMs: PerNode
+}
+
+/** Rates are in MB/s. */
+export interface ThroughputRow {
+  readonly nodes: number
+  /** Before the switch. */
+  readonly native: number
+  readonly striped: number
+  /** Cores in use by all nodes, on the striped log. */
+  readonly cores: number
+  readonly withConsumer: Rates
+  readonly withGroup: Rates
+  /** Reconfigurations besides the switch. */
+  readonly failovers: number
+}
+
+export interface Rates {
+  readonly produced: number
+  readonly consumed: number
+}
+
+export interface LatencyRow {
+  readonly spec: string
+  readonly rate: number
+  readonly p50: number
+  readonly p99: number
+  /** Log positions per record: entries, including heartbeats, and fillers. */
+  readonly positions: number
+}
+
+export interface Result {
+  readonly traffic: readonly TrafficRow[]
+  readonly throughput: readonly ThroughputRow[]
+  readonly latency: readonly LatencyRow[]
+  /** Main thread CPU time per batch of a broker that only applies the log, µs. */
+  readonly followerUs?: number | undefined
+  /** Failed sends in all parts. */
+  readonly errors: number
+}
+
+export const stripedSpec = 'striped:auto:native'
+
+/**
+ * MB/s that the links allow. The one sequencer of `native` sends each byte to the other replicas. With a stripe per
+ * node, each byte reaches a broker, a sequencer unless that is on the same node, and two more replicas.
+ */
+export function linkLimits(nodes: number, link: number): { native: number; striped: number } {
+  return { native: link / (nodes < 5 ? 2 : 4), striped: (link * nodes) / (4 - 1 / nodes) }
+}

@@ -1,0 +1,118 @@
+// Presents the results of `scale-nodes`. A part that was not run is left out.
+
+import { blocks, count, number, table } from '../report/text.ts'
+import type { Headline, Section } from '../scenario.ts'
+import {
+  linkLimits,
+  type Params,
+  type PerNode,
+  type Rates,
+  type Result,
+  stripedSpec,
+} from './result.ts'
+
+export function section(result: Result, p: Params): Section {
+  return {
+    body: blocks(
+      `Each node is a broker and a log server with default settings, and each broker has an SDK producer. *Large* batches
+      hold 64 KiB. *One consumer* reads all partitions through one broker; *a group* divides them among all brokers.
+      \`native\` has five replicas from five nodes on, and \`${stripedSpec}\` has three.
+      Failed sends, switches included: ${result.errors}.`,
+      trafficText(result, p),
+      throughputText(result, p),
+      latencyText(result, p),
+      followerText(result, p),
+    ),
+    headlines: headlinesOf(result, p),
+  }
+}
+
+function trafficText({ traffic }: Result, p: Params): string {
+  if (traffic.length === 0) return ''
+  const cell = ({ busiest, average }: PerNode): string => `${number(busiest)} (${number(average)})`
+  return blocks(
+    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. Nothing is emulated.
+    The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of 200 B per
+    second to 100 partitions.`,
+    table(
+      ['loglet', 'load', 'MB in', 'MB out', 'CPU ms'],
+      traffic.map((row, i) => [
+        row.spec === traffic[i - 1]?.spec ? '' : `\`${row.spec}\``,
+        row.load,
+        ...[row.received, row.sent, row.cpuMs].map(cell),
+      ]),
+    ),
+  )
+}
+
+function throughputText({ throughput }: Result, p: Params): string {
+  if (throughput.length === 0) return ''
+  const cell = ({ produced, consumed }: Rates): string =>
+    `${number(produced)} (${number(consumed)})`
+  const failovers = throughput.reduce((sum, row) => sum + row.failovers, 0)
+  return blocks(
+    `**Throughput** in MB/s produced (and consumed), on emulated links of ${p.link} MB/s in each direction. The log is
+    switched under load. The producers keep ${p.inFlightMs} ms of the link limit in flight, in large batches. Each of N
+    striped nodes receives (4 − 1/N) / N of the bytes, which sets that limit. Other reconfigurations: ${failovers}.`,
+    table(
+      [
+        'nodes',
+        '`native`',
+        `\`${stripedSpec}\``,
+        'link limit',
+        'cores used',
+        'with a group',
+        'with one consumer',
+      ],
+      throughput.map(row => [
+        row.nodes,
+        number(row.native),
+        number(row.striped),
+        number(linkLimits(row.nodes, p.link).striped),
+        number(row.cores),
+        cell(row.withGroup),
+        cell(row.withConsumer),
+      ]),
+    ),
+  )
+}
+
+function latencyText({ latency }: Result, p: Params): string {
+  if (latency.length === 0) return ''
+  return blocks(
+    `**Latency at light load**: single records at random times, on ${p.nodes.at(-1)} nodes that share this machine's
+    cores and disk. Log positions count entries, heartbeats and fillers.`,
+    table(
+      ['loglet', 'records/s', 'p50 ms', 'p99 ms', 'log positions per record'],
+      latency.map(({ spec, rate, p50, p99, positions }) => [
+        `\`${spec}\``,
+        rate,
+        ...[p50, p99, positions].map(number),
+      ]),
+    ),
+  )
+}
+
+function followerText({ followerUs }: Result, p: Params): string {
+  if (followerUs === undefined) return ''
+  return blocks(
+    `**The ceiling of one log**: each broker applies every batch. A broker without clients or a log server follows
+    ${count(p.followerRate)} batches of one record per second, sent 100 at a time. The ceilings are computed from its
+    CPU time, for half of its main thread.`,
+    table(
+      ['main thread, µs per batch', 'batches/s', 'MB/s at 200 B', 'MB/s at 16 KiB'],
+      [
+        [followerUs, ...[1, 200 / 1e6, 16_384 / 1e6].map(n => (n * 500_000) / followerUs)].map(
+          number,
+        ),
+      ],
+    ),
+  )
+}
+
+function headlinesOf({ throughput }: Result, p: Params): readonly Headline[] {
+  const [first, last] = [throughput[0], throughput.at(-1)]
+  if (first === undefined || last === undefined || first === last) return []
+  const label = `throughput from ${first.nodes} to ${last.nodes} nodes (emulated ${p.link} MB/s links)`
+  return [{ label, value: `${number(last.striped / first.striped)}×` }]
+}
