@@ -138,7 +138,7 @@ export interface Cluster {
   /** URLs of the nodes that serve clients, in node order. */
   readonly urls: readonly string[]
   readonly pids: readonly number[]
-  stop(): Promise<void>
+  stop(signal?: NodeJS.Signals): Promise<void>
 }
 
 /** Starts a cluster with one process per node. */
@@ -180,8 +180,8 @@ export async function startCluster(
       (nodes[i]?.roles ?? ['broker']).includes('broker') ? [url] : [],
     ),
     pids: servers.map(({ process }) => process.pid),
-    stop: async () => {
-      await Promise.all(servers.map(server => server.stop()))
+    stop: async signal => {
+      await Promise.all(servers.map(server => server.stop(signal)))
       context.remove(data)
     },
   }

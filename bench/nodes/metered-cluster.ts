@@ -44,7 +44,9 @@ export async function withCluster<T>(
     ...(hasFollower && node === nodes - 1 ? { roles: ['broker'] } : {}),
   })
   const options = Array.from({ length: nodes }, (_, node) => optionsOf(node))
-  const { urls, pids, stop } = await startCluster(context, spec, options)
+  const cluster = await startCluster(context, spec, options)
+  const { urls, pids } = cluster
+  context.tick(`started ${nodes} nodes`)
   const traffic = (): Promise<readonly Traffic[]> =>
     Promise.all(pids.map((pid, node) => readOnSignal<Traffic>(pid, fileOf(node))))
   const track: MeteredCluster['track'] = async () => {
@@ -65,6 +67,6 @@ export async function withCluster<T>(
     return await work({ urls, admin: client.admin(), track })
   } finally {
     await client.close()
-    await stop()
+    await cluster.stop('SIGKILL')
   }
 }

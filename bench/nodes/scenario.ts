@@ -50,7 +50,7 @@ export const nodeScaling = scenario<Params, Result>({
     full: { ...short, seconds: 30, warmSeconds: 5 },
   },
   seconds: p =>
-    45 + (12 + 4 * p.nodes.length + 2 * p.lightRates.length) * (p.seconds + p.warmSeconds),
+    80 + (12 + 4 * p.nodes.length + 2 * p.lightRates.length) * (p.seconds + p.warmSeconds),
   run: (p, context) => new Run(p, context).all(),
   section,
 })
@@ -203,6 +203,7 @@ class Run {
     return Load.during({ ...options, urls }, async load => {
       const result = await work(load)
       this.errors += load.errors
+      this.context.tick(`measured a load on ${urls.length} brokers`)
       return result
     })
   }
