@@ -7,6 +7,8 @@ interface Transfer {
 
 /** An idle link saves this much time, as socket buffers keep a real one busy while the process is not running. */
 const burstMs = 25
+/** Shorter timers would cost more CPU time than the server's own work. */
+const timerMsMin = 5
 
 export class SharedLink {
   /** Bytes transferred so far. */
@@ -48,8 +50,10 @@ export class SharedLink {
     }
     clearTimeout(this.timer)
     const [first] = transfers
-    if (first !== undefined)
-      this.timer = setTimeout(() => this.serve(), (first.bytesLeft * transfers.length) / bytesPerMs)
+    if (first !== undefined) {
+      const waitMs = (first.bytesLeft * transfers.length) / bytesPerMs
+      this.timer = setTimeout(() => this.serve(), Math.max(timerMsMin, waitMs))
+    }
     for (const { done } of finished) done()
   }
 

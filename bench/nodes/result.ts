@@ -65,12 +65,20 @@ export interface LatencyRow {
   readonly positions: number
 }
 
+/** A broker that only applies the log. */
+export interface FollowerRow {
+  /** The load that the producers achieved. */
+  readonly batchesPerSecond: number
+  readonly batchesPerPosition: number
+  /** Main thread CPU time per batch, µs. */
+  readonly batchUs: number
+}
+
 export interface Result {
   readonly traffic: readonly TrafficRow[]
   readonly throughput: readonly ThroughputRow[]
   readonly latency: readonly LatencyRow[]
-  /** Main thread CPU time per batch of a broker that only applies the log, µs. */
-  readonly followerUs?: number | undefined
+  readonly follower?: FollowerRow | undefined
   /** Failed sends in all parts. */
   readonly errors: number
 }

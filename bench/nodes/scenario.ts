@@ -6,6 +6,7 @@ import { scenario } from '../scenario.ts'
 import { Load, type LoadStats, type Producers, shapes } from './load.ts'
 import { type MeteredCluster, type NodeUsage, withCluster } from './metered-cluster.ts'
 import {
+  type FollowerRow,
   type LatencyRow,
   linkLimits,
   type Params,
@@ -81,8 +82,8 @@ class Run {
     const throughput: ThroughputRow[] = []
     if (has('throughput')) for (const n of this.p.nodes) throughput.push(await this.throughput(n))
     const latency = has('latency') ? await this.latency() : []
-    const followerUs = has('follower') ? await this.follower() : undefined
-    return { traffic, throughput, latency, followerUs, errors: this.errors }
+    const follower = has('follower') ? await this.follower() : undefined
+    return { traffic, throughput, latency, follower, errors: this.errors }
   }
 
   private traffic(): Promise<readonly TrafficRow[]> {
@@ -178,17 +179,25 @@ class Run {
     })
   }
 
-  private follower(): Promise<number> {
+  private follower(): Promise<FollowerRow> {
     const options = { nodes: 4, spec: stripedSpec, hasFollower: true }
     return withCluster(this.context, options, cluster => {
       const shape = shapes.tinyBatches
       const pace = { perSecond: this.p.followerRate / shape.records }
-      const writers = { ...cluster, urls: cluster.urls.slice(0, -1) }
+      const writers = { ...cluster, urls: cluster.urls.slice(0, 1) }
       return this.withLoad(writers, { ...keyed, shape, pace }, async load => {
         // Long enough for compiled code, and for commits of the state.
-        await load.run(2 * this.p.warmSeconds)
-        const { nodes, records } = await this.measure(cluster, load, 2 * this.p.seconds)
-        return ((nodes.at(-1) as NodeUsage).mainMs * 1000) / records
+        await load.run(4 * this.p.warmSeconds)
+        const { admin } = cluster
+        const [{ tail }, usage] = await Promise.all([admin.describeLog(), cluster.track()])
+        await load.run(0)
+        const { records, seconds } = await load.run(2 * this.p.seconds)
+        const [after, nodes] = await Promise.all([admin.describeLog(), usage()])
+        return {
+          batchesPerSecond: records / seconds,
+          batchesPerPosition: records / (after.tail - tail),
+          batchUs: ((nodes.at(-1) as NodeUsage).mainMs * 1000) / records,
+        }
       })
     })
   }

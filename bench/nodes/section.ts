@@ -21,7 +21,7 @@ export function section(result: Result, p: Params): Section {
       trafficText(result, p),
       throughputText(result, p),
       latencyText(result, p),
-      followerText(result, p),
+      followerText(result),
     ),
     headlines: headlinesOf(result, p),
   }
@@ -93,19 +93,17 @@ function latencyText({ latency }: Result, p: Params): string {
   )
 }
 
-function followerText({ followerUs }: Result, p: Params): string {
-  if (followerUs === undefined) return ''
+function followerText({ follower }: Result): string {
+  if (follower === undefined) return ''
+  const { batchesPerSecond, batchesPerPosition, batchUs } = follower
+  const ceiling = 500_000 / batchUs
   return blocks(
-    `**The ceiling of one log**: each broker applies every batch. A broker without clients or a log server follows
-    ${count(p.followerRate)} batches of one record per second, sent 100 at a time. The ceilings are computed from its
-    CPU time, for half of its main thread.`,
+    `**The ceiling of one log**: each broker applies each batch. A broker without clients or a log server follows
+    ${number(batchesPerSecond)} batches of one record per second, ${number(batchesPerPosition)} per log position. The
+    ceilings are computed from its CPU time, for half of its main thread.`,
     table(
       ['main thread, µs per batch', 'batches/s', 'MB/s at 200 B', 'MB/s at 16 KiB'],
-      [
-        [followerUs, ...[1, 200 / 1e6, 16_384 / 1e6].map(n => (n * 500_000) / followerUs)].map(
-          number,
-        ),
-      ],
+      [[batchUs, ceiling, (ceiling * 200) / 1e6, (ceiling * 16_384) / 1e6].map(number)],
     ),
   )
 }
