@@ -14,10 +14,10 @@ import {
 export function section(result: Result, p: Params): Section {
   return {
     body: blocks(
-      `Each node is a broker and a log server with default settings, and each broker has an SDK producer. *Large* batches
-      hold 64 KiB. *One consumer* reads all partitions through one broker; *a group* divides them among all brokers.
-      \`native\` has five replicas from five nodes on, and \`${stripedSpec}\` has three.
-      Failed sends, switches included: ${result.errors}.`,
+      `Each node is a broker and a log server with default settings, and each broker has an SDK producer. Each figure is
+      a single measurement. *Large* batches hold 64 KiB. *One consumer* reads all partitions through one broker; *a
+      group* divides them among all brokers. \`native\` has five replicas from five nodes on, and \`${stripedSpec}\`
+      has three. Failed sends, switches included: ${result.errors}.`,
       trafficText(result, p),
       throughputText(result, p),
       latencyText(result, p),
@@ -31,9 +31,9 @@ function trafficText({ traffic }: Result, p: Params): string {
   if (traffic.length === 0) return ''
   const cell = ({ busiest, average }: PerNode): string => `${number(busiest)} (${number(average)})`
   return blocks(
-    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. Nothing is emulated.
-    The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of 200 B per
-    second to 100 partitions.`,
+    `**Load per node** and MB produced, on the busiest (and the average) of ${p.trafficNodes} nodes. Nothing is
+    emulated. The producers send ${p.trafficRate} MB/s in large batches, or ${count(p.keyedRate)} *keyed* records of
+    200 B per second to 100 partitions.`,
     table(
       ['loglet', 'load', 'MB in', 'MB out', 'CPU ms'],
       traffic.map((row, i) => [

@@ -48,7 +48,7 @@ export const disaggregated = scenario<Params, Result>({
   title: 'Separate log servers',
   params: {
     tiny: { rounds: 1, seconds: 0.2, disk: 10, inFlightMs: 250, stripes: [2] },
-    short: { rounds: 3, seconds: 1.5, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
+    short: { rounds: 5, seconds: 1.5, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
     full: { rounds: 15, seconds: 10, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
   },
   seconds: p => 12 + p.rounds * (1 + p.stripes.length) * (2 * p.seconds + 1.4),
@@ -101,9 +101,9 @@ function section({ sides }: Result, p: Params): Section {
   return {
     body: blocks(
       `\`native\` with ${replicas} replicas and default settings, on emulated ${p.disk} MB/s disks. One producer keeps
-      ${p.inFlightMs} ms of the disk limit in flight, in 64 KiB batches. A *converged* node shares its disk equally with an
-      emulated database; *disaggregated* log servers have their own, and each ${replicas} of them form a stripe. The setup
-      therefore determines the possible gain. Delos reports up to 10×.`,
+      ${p.inFlightMs} ms of the disk limit in flight, in 64 KiB batches. A *converged* node shares its disk equally with
+      an emulated database; *disaggregated* log servers have their own, and each ${replicas} of them form a stripe. The
+      setup therefore determines the possible gain. Delos reports up to 10×.`,
       table(
         ['setup', 'disk limit', 'MB/s', 'of the limit', 'gain', 'MB/s with a consumer'],
         sides.map(({ name, diskLimit, throughput, gain, withConsumer }) => [

@@ -85,8 +85,8 @@ export const striping = scenario<Params, Result>({
 function section({ rows }: Result, p: Params): Section {
   return {
     body: blocks(
-      `${nodes} nodes, ${inFlight} batches in flight. When the sequencer's network is the bottleneck (emulated: ${p.network} MB/s per
-      node), striping tolerates twice the failures at the same throughput, as in Delos.`,
+      `${nodes} nodes, ${inFlight} batches in flight. When the sequencer's network is the bottleneck (emulated:
+      ${p.network} MB/s per node), striping tolerates twice the failures at the same throughput, as in Delos.`,
       table(
         ['loglet', 'failures tolerated', 'MB/s, limited network', 'MB/s, unlimited'],
         rows.map(row => [`\`${row.spec}\``, row.bears, spread(row.limited), spread(row.free)]),

@@ -62,7 +62,7 @@ export class StripeTails {
     return this.lastChosen
   }
 
-  /** Positions of `stripe` below `at` that are not committed, and that this handle's appends in flight will not fill. */
+  /** Positions of `stripe` below `at` that are not committed, and that own appends in flight will not fill. */
   holes(stripe: number, at: number): number {
     const afterInFlight = (this.ackable[stripe] as number) + (this.inFlight[stripe] as number)
     const expectedTail = Math.max(afterInFlight, this.committedOn(stripe))
