@@ -17,6 +17,12 @@ interface Chunk {
   readonly encoding: BufferEncoding
 }
 
+/** The methods that are replaced. */
+const socketMethods = Socket.prototype as unknown as {
+  readonly push: (chunk: unknown) => boolean
+  readonly _writev: (chunks: Chunk[], done: Callback) => void
+}
+
 /** A large write leaves in pieces, so that the receiver's link works at the same time. */
 const pieceBytes = 32 << 10
 const { BENCH_LINK_MB = 'Infinity', BENCH_LINK_FILE } = process.env
@@ -35,7 +41,7 @@ if (BENCH_LINK_FILE !== undefined)
 
 /** Node stops reading a socket whose `push` returns false, and resumes when the stream asks for more. */
 function limitReceiving(): void {
-  const { push } = Socket.prototype
+  const { push } = socketMethods
   /** Chunks in transit. Only the first is on the link, so that they arrive in order. Null is the end of the stream. */
   const queues = new WeakMap<Socket, (Buffer | null)[]>()
   const receive = (socket: Socket, queue: (Buffer | null)[]): boolean => {
@@ -55,7 +61,7 @@ function limitReceiving(): void {
 }
 
 function limitSending(): void {
-  const writev = Socket.prototype._writev as (chunks: Chunk[], done: Callback) => void
+  const { _writev: writev } = socketMethods
   const send = (socket: Socket, chunks: Chunk[], done: Callback): void => {
     const bytes = chunks.reduce((sum, c) => sum + Buffer.byteLength(c.chunk, c.encoding), 0)
     if (!isLimited || bytes <= pieceBytes) {
