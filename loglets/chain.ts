@@ -167,13 +167,19 @@ export function truncate(chain: Chain, before: Lsn): Chain {
   return validate({ ...chain, version: chain.version + 1, segments: kept })
 }
 
-/** Replaces the loglet of the sealed segment `index`, which must still be `expectedId`. @throws {ChainConflictError} */
+/**
+ * Replaces the loglet of the sealed segment `index`, which must still be `expectedId`. Only the first segment can get
+ * a new `start`.
+ * @throws {ChainConflictError}
+ */
 export function modify(
   chain: Chain,
   index: number,
   expectedId: string,
   plan: SegmentPlan &
-    Pick<Segment, 'isTrimmed' | 'trimmedTo'> & { readonly holes: readonly Hole[] },
+    Partial<Pick<Segment, 'start' | 'isTrimmed' | 'trimmedTo'>> & {
+      readonly holes: readonly Hole[]
+    },
 ): Chain {
   const old = segmentByIndex(chain, index)
   if (old === undefined || old.id !== expectedId)

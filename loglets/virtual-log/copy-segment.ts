@@ -4,8 +4,8 @@
 //   copy      |--trimmed--|-e-|-e-|---x----|-e-|     x is recorded as a hole
 //
 // Loglets refuse empty entries, so a position without content gets a one-byte placeholder, and the chain marks it as a
-// gap. Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take
-// hours.
+// gap. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
+// Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take hours.
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
@@ -31,6 +31,8 @@ export interface CopyOptions {
   readonly signal: AbortSignal
   /** Throttles the copy: resolves when `bytes` more may be copied. */
   readonly pace?: ((bytes: number) => Promise<void>) | undefined
+  /** No segment precedes this one, so the copy may start later than the source. */
+  readonly isFirst: boolean
   readonly trimPoint: () => Lsn
   /** The whole segment is trimmed: the copy has only placeholders, all of them trimmed. */
   readonly isTrimmed: boolean
@@ -39,6 +41,8 @@ export interface CopyOptions {
 }
 
 export interface CopyResult {
+  /** The LSN of the copy's position 0. */
+  readonly start: Lsn
   readonly holes: readonly Hole[]
   readonly entries: number
   readonly bytes: number
@@ -47,6 +51,8 @@ export interface CopyResult {
 }
 
 const placeholder: Entry = [Uint8Array.of(0)]
+/** A trimmed prefix up to this length is cheap to copy, so the segment keeps its range. */
+const trimmedPrefixMax = 1000
 
 /**
  * The copy is complete, sealed and verified once this resolves.
@@ -56,8 +62,9 @@ const placeholder: Entry = [Uint8Array.of(0)]
 export async function copySegment(
   source: SegmentReader,
   copy: Loglet,
-  { clock, signal, pace, trimPoint, isTrimmed, reopen }: CopyOptions,
+  options: CopyOptions,
 ): Promise<CopyResult> {
+  const { clock, signal, pace, trimPoint, isTrimmed, reopen } = options
   const { segment } = source
   const end = segment.end as Lsn
   if (source.loglet === undefined && !isTrimmed)
@@ -65,22 +72,23 @@ export async function copySegment(
       `segment ${segment.index} is lost: there is nothing to copy`,
       'refused',
     )
+  const start = await startOfCopy(source, options)
   const holes: Hole[] = []
   const writes = new WriteWindow(copy, signal)
   const slicer = new TimeSlicer(clock)
   const digest = new EntryDigest()
   let entries = 0
   let bytes = 0
-  let trimmed: number = segment.start
-  const allTrimmed: LsnItem = { kind: 'gap', gap: 'trimmed', from: segment.start, to: end }
-  for await (const items of isTrimmed ? [[allTrimmed]] : readAhead(source, signal)) {
+  let trimmed: number = start
+  const allTrimmed: LsnItem = { kind: 'gap', gap: 'trimmed', from: start, to: end }
+  for await (const items of isTrimmed ? [[allTrimmed]] : readAhead(source, signal, start)) {
     const before = bytes
     for (const item of items) {
       if (item.kind === 'entry') {
         entries++
         digest.add(item.lsn, item.bytes)
         bytes += item.bytes.length
-        await writes.add(item.lsn - segment.start, [item.bytes], item.bytes.length)
+        await writes.add(item.lsn - start, [item.bytes], item.bytes.length)
         if (slicer.isOver) await slicer.next(signal)
         continue
       }
@@ -91,7 +99,7 @@ export async function copySegment(
         digest.crc = 0
       } else addHole(holes, item.gap, item.from, item.to)
       for (let at: number = item.from; at < item.to; at++) {
-        await writes.add(at - segment.start, placeholder, 1)
+        await writes.add(at - start, placeholder, 1)
         if (slicer.step()) await slicer.next(signal)
       }
     }
@@ -100,23 +108,35 @@ export async function copySegment(
   }
   await writes.done()
   const { tail } = await sealAndDrain(copy)
-  if (tail !== end - segment.start)
+  if (tail !== end - start)
     throw new LogletFailedError(
-      `the copy of segment ${segment.index} has ${tail} positions instead of ${end - segment.start}`,
+      `the copy of segment ${segment.index} has ${tail} positions instead of ${end - start}`,
       'unknown',
     )
   const stored = await reopen()
   await verifyCopy(
     source,
     stored,
-    { holes, crc: digest.crc, from: lsn(trimmed) },
+    { start, holes, crc: digest.crc, from: lsn(trimmed) },
     { clock, signal },
   )
   // Positions that were read as trimmed count too: one replica's trim point may be ahead of the others'.
   if (!isTrimmed)
     trimmed = Math.min(Math.max(trimmed, trimPoint(), await sourceTrimPoint(source)), end)
-  if (trimmed > segment.start) await stored.prefixTrim(source.toPosition(lsn(trimmed)))
-  return { holes, entries, bytes, trimmed: lsn(trimmed) }
+  if (trimmed > start) await stored.prefixTrim(position(trimmed - start))
+  return { start, holes, entries, bytes, trimmed: lsn(trimmed) }
+}
+
+async function startOfCopy(
+  source: SegmentReader,
+  { isFirst, isTrimmed, trimPoint }: CopyOptions,
+): Promise<Lsn> {
+  const { start, end = start } = source.segment
+  if (!isFirst || end - start <= trimmedPrefixMax) return start
+  // Another process may have trimmed the log, so ask the loglet too.
+  const stored = isTrimmed ? start : await sourceTrimPoint(source)
+  const trimmed = Math.min(Math.max(trimPoint(), stored), end)
+  return trimmed - start > trimmedPrefixMax ? lsn(trimmed) : start
 }
 
 function rejectUnrecordedLoss({ segment }: SegmentReader, { from, to }: Omit<Hole, 'gap'>): void {

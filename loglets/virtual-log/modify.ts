@@ -1,4 +1,4 @@
-// Relocates a sealed segment: replaces its loglet with a copy, keeping all positions (reconfigModify in the Delos
+// Relocates a sealed segment: replaces its loglet with a copy, keeping all LSNs (reconfigModify in the Delos
 // paper; architecture.md 4.2).
 //
 //   note ──► create ──► copy, seal and verify ──► write the chain ──► delete the old store
@@ -49,6 +49,7 @@ export async function modifySegment(
   if (old.end === undefined)
     throw new ChainConflictError(`segment ${index} is open: only a sealed one can be copied`)
   const isTrimmed = options.isTrimmed === true || old.isTrimmed === true
+  const isFirst = old === view.chain.segments[0]
   const reader = view.readerOf(old)
   const created = await lifecycle.create(index, spec, { expectedVersion: beforeAnyWrite })
   const linked = linkSignals(signal, view.closing.signal)
@@ -63,7 +64,15 @@ export async function modifySegment(
     return reopened
   }
   try {
-    const copyOptions = { clock, signal: linked.signal, pace, trimPoint, isTrimmed, reopen }
+    const copyOptions = {
+      clock,
+      signal: linked.signal,
+      pace,
+      isFirst,
+      trimPoint,
+      isTrimmed,
+      reopen,
+    }
     copied = await copySegment(reader, created.loglet, copyOptions)
   } catch (error) {
     await reopened?.close()
@@ -75,9 +84,9 @@ export async function modifySegment(
     linked.release()
   }
   await reopened?.close()
-  const { holes, trimmed: trimmedTo } = copied
-  const trimFields = isTrimmed ? { isTrimmed } : trimmedTo > old.start ? { trimmedTo } : {}
-  const plan = { ...created.source, holes, ...trimFields }
+  const { start, holes, trimmed: trimmedTo } = copied
+  const trimFields = isTrimmed ? { isTrimmed } : trimmedTo > start ? { trimmedTo } : {}
+  const plan = { ...created.source, start, holes, ...trimFields }
   const chain = await install(view, lifecycle, old, plan)
   if (chain === undefined) {
     await lifecycle.discard(old)
@@ -88,9 +97,9 @@ export async function modifySegment(
   await lifecycle.discard(old)
   // A trim during the copy reached only the old loglet.
   const trimmed = Math.min(trimPoint(), old.end)
-  const { loglet, segment } = view.readerAt(old.start) ?? reader
+  const { loglet, segment } = view.readerAt(start) ?? reader
   if (trimmed > copied.trimmed && segment.id === created.source.id)
-    await loglet?.prefixTrim(position(trimmed - old.start))
+    await loglet?.prefixTrim(position(trimmed - start))
   onEvent({
     type: 'modified',
     from: old,

@@ -21,14 +21,15 @@ interface Part {
   readonly items: Promise<readonly LsnItem[]>
 }
 
-/** The items of `[start, end)` in order: together they cover each position once. */
+/** The items of `[start, segment.end)` in order: together they cover each position once. */
 export async function* readAhead(
   source: SegmentReader,
   signal: AbortSignal,
+  start: Lsn = source.segment.start,
 ): AsyncGenerator<readonly LsnItem[]> {
   const end = source.segment.end as Lsn
   const parts: Part[] = []
-  let next: number = source.segment.start
+  let next: number = start
   let positions = 0
   let bytes = 0
   const read = (from: number, to: number): Promise<readonly LsnItem[]> => {
@@ -46,7 +47,7 @@ export async function* readAhead(
       next = to
     }
   }
-  for (let at: number = source.segment.start; at < end; ) {
+  for (let at: number = start; at < end; ) {
     begin()
     const { to, items } = parts.shift() as Part
     for (let found = await items; ; found = await read(at, to)) {

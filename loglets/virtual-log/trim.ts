@@ -2,7 +2,7 @@
 // in the Delos paper). The loglets go first so that a stale reader sees "trimmed" and never another segment's data.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { type Chain, truncate } from '../chain.ts'
+import { type Chain, segmentByIndex, truncate } from '../chain.ts'
 import {
   type Loglet,
   LogletClosedError,
@@ -103,8 +103,8 @@ async function trimSegment(view: ChainView, reader: SegmentReader, target: Lsn):
   } catch (error) {
     // The segment was concurrently relocated or dropped.
     if (!(error instanceof LogletClosedError || error instanceof LogletLostError)) throw error
-    const current = view.readerAt(reader.segment.start)
-    if (current === undefined || current === reader) throw error
-    return trimSegment(view, current, target)
+    const current = segmentByIndex(view.chain, reader.segment.index)
+    if (current === undefined || current.id === reader.id) throw error
+    return trimSegment(view, view.readerOf(current), target)
   }
 }

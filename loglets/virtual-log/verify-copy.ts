@@ -10,6 +10,8 @@ import { readAhead } from './read-ahead.ts'
 import { SegmentReader } from './segment.ts'
 
 interface Expected {
+  /** Where the copy starts. */
+  readonly start: Lsn
   /** First position that is not trimmed. */
   readonly from: Lsn
   readonly holes: readonly Hole[]
@@ -36,8 +38,8 @@ export async function verifyCopy(
   expected: Expected,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
-  const { index, id, start, end, spec } = source.segment
-  const { holes, from: trimmedTo } = expected
+  const { index, id, end, spec } = source.segment
+  const { start, holes, from: trimmedTo } = expected
   const segment = {
     index,
     id,
