@@ -84,7 +84,7 @@ const table = {
   ),
   UNKNOWN_SUBSCRIPTION: noRetry('subscribe first; subscriptions end with their connection'),
   LIMIT_EXCEEDED: noRetry('stay below the limit named in the message'),
-  STORAGE_FULL: canRetry('free up space on the data disk; nothing was written'),
+  STORAGE_FULL: canRetry('free up disk space on the broker; nothing was written'),
   THROTTLED: canRetry('retry after `retryAfterMs`, or with backoff if it is absent'),
   QUOTA_EXCEEDED: noRetry(
     'reduce usage, or raise the quota with `logloom quota set` or the default quota… settings',

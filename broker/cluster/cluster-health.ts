@@ -174,11 +174,12 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
 function diskFullFindings({ members }: ClusterView): readonly Finding[] {
   return members
     .filter(({ full }) => full === true)
-    .map(({ node }) =>
-      degraded(
-        `free up space in the data directory of node ${node}: its disk is full, and new records have one replica fewer`,
-      ),
-    )
+    .map(({ node, logDirs = [] }) => {
+      const where = logDirs.length > 1 ? 'log directories' : 'data directory'
+      return degraded(
+        `free up space in the ${where} of node ${node}: its disk is full, and new records have one replica fewer`,
+      )
+    })
 }
 
 function clockFindings({ self, members }: ClusterView): readonly Finding[] {

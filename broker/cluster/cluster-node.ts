@@ -130,7 +130,7 @@ export class ClusterNode {
       if (isFull)
         this.logger.error(
           { node: config.self },
-          'the disk is full: this node stores no replicas of new records; free up space in the data directory',
+          'the disk is full: this node stores no replicas of new records; free up space on its disks',
         )
       else
         this.logger.info(

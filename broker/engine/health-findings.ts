@@ -23,9 +23,12 @@ export function storageFindings(
   { stalled }: Persister,
   { full }: Proposer,
 ): readonly Finding[] {
-  const remedy = 'free up space in the data directory'
   if (stalled)
-    return [unavailable(`${remedy}: the state cannot be stored, and writes are rejected`)]
+    return [
+      unavailable(
+        'free up space in the data directory: the state cannot be stored, and writes are rejected',
+      ),
+    ]
   if (full === undefined) return []
   // Free disk space is irrelevant to an in-memory loglet.
   const inMemory = log.volatileSegments().some(({ end }) => end === undefined)
@@ -33,7 +36,7 @@ export function storageFindings(
   const hasSpace = free !== undefined && free >= full.bytes + spareBytes
   if (hasSpace && clock.now() - full.at >= storageFullMsMin) return []
   const text =
-    `${remedy}, or run \`logloom log switch\` if the loglet itself is at its limit: ` +
+    "free up space on the log's disks, or run `logloom log switch` if the loglet itself is at its limit: " +
     `the storage is full (STORAGE_FULL), the last append of ${full.bytes} bytes was refused`
   return [unavailable(free === undefined ? text : `${text}, ${free} bytes are free`)]
 }
