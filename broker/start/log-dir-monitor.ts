@@ -1,5 +1,5 @@
 // Keeps a standalone broker's open `file` segment on the right log directories: it reconfigures the log when one of
-// them is no longer online, or when its stripes could use more of them.
+// them is no longer online, or when its stripes could use more of them. It warns if the spec has too few stripes.
 //
 // It cannot loop, because a new placement has neither problem until the state of a directory changes.
 
@@ -7,6 +7,7 @@ import type { Segment } from '../../loglets/chain.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
+import { stripesMax } from '../../loglets/spec.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
@@ -28,8 +29,16 @@ export async function monitorLogDirs(
   signal: AbortSignal,
 ): Promise<void> {
   const { log, clock, logger } = options
+  let reported: string | undefined
   for (let failures = 0; !signal.aborted; ) {
     const open = log.chain.segments.at(-1) as Segment
+    const unused = describeUnused(options, open)
+    if (unused !== undefined && unused !== reported)
+      logger.warn(
+        { hint: 'to use all of them, run `logloom log switch striped:auto:file`' },
+        unused,
+      )
+    reported = unused
     const reason = misplacement(options, open)
     try {
       if (reason !== undefined) await log.reconfigure(open.index, open.spec, `placement: ${reason}`)
@@ -41,6 +50,17 @@ export async function monitorLogDirs(
     }
     await sleepUnless(clock, backoffMs(checkBackoff, failures), signal)
   }
+}
+
+/** A log keeps its spec when directories are added, and earlier releases created it with two stripes. */
+function describeUnused(
+  { dirs, registry }: LogDirMonitorOptions,
+  open: Segment,
+): string | undefined {
+  if (dirIdsOf(open).length === 0) return undefined
+  const [leaves, usable] = [registry.leaves(open.spec), dirs.usable().length]
+  if (leaves >= Math.min(usable, stripesMax)) return undefined
+  return `${open.spec} writes to only ${leaves} of ${usable} log directories at a time`
 }
 
 function misplacement({ dirs, registry }: LogDirMonitorOptions, open: Segment): string | undefined {

@@ -11,7 +11,7 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { join } from 'node:path'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { verifyOffline } from '../../../broker/cli/admin/verify-offline.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
@@ -59,6 +59,16 @@ describe('at startup', () => {
     await (await scene.clientOf(after.url)).admin().drainLogDir(pathOf('data'))
     expect(logletsIn('data')).toEqual([])
     expect(await read(after)).toEqual(['x', 'y'])
+  })
+
+  it('warns if the spec of an existing log has fewer stripes than there are directories', async () => {
+    await (await start([], { loglet: 'striped:2:file' })).close()
+    const logger = { info: vi.fn(), warn: vi.fn(), error: vi.fn() }
+    await start(['a', 'b', 'c'], { logger })
+    expect(logger.warn).toHaveBeenCalledWith(
+      { hint: expect.stringContaining('log switch striped:auto:file') },
+      'striped:2:file writes to only 2 of 3 log directories at a time',
+    )
   })
 
   it('finds disks that are mounted at other paths', async () => {
