@@ -26,18 +26,20 @@ import { writeTrimPoint } from './trim-point.ts'
 /** Most corrupt ranges that are remembered from reads. */
 const corruptRangesMax = 1000
 
-/** Moves the log off a full disk, if there is another one (log-dirs.ts). */
-export interface SpaceGuard {
+/** Handles a log directory whose disk is full or unmounted (log-dirs.ts). */
+export interface DiskGuard {
   /** Called before an append. Returns an error to refuse it. */
   admit(bytes: number): Error | undefined
   /** Called when the disk has refused a write. Returns an error to report instead. */
   onNoSpace(): Error | undefined
   /** Frees the space that was reserved for the seal and for repairs. */
   releaseReserve(): Promise<void>
+  /** Called when a file is missing. Rejects if the whole disk is, since the file may come back. */
+  checkMounted(): Promise<void>
 }
 
 export interface FileLogletParts {
-  readonly guard: SpaceGuard | undefined
+  readonly guard: DiskGuard | undefined
   readonly disk: Disk
   readonly directory: string
   readonly id: string
@@ -166,7 +168,7 @@ export class FileLoglet implements Loglet {
     } catch (error) {
       // A trim may have overtaken the read.
       if (from < this.trimmed) return [gapItem('trimmed', from, Math.min(to, this.trimmed))]
-      return [this.lostOrThrow(error, from, stop, segment)]
+      return [await this.lostOrThrow(error, from, stop, segment)]
     }
   }
 
@@ -287,7 +289,7 @@ export class FileLoglet implements Loglet {
       const { position } = slices[0] as Slice
       // A trim may have overtaken the read.
       if (position < this.trimmed) return this.readSortedSlices(slices)
-      this.lostOrThrow(error, position, position + 1, segment)
+      await this.lostOrThrow(error, position, position + 1, segment)
       return slices.map(lost)
     }
   }
@@ -298,9 +300,15 @@ export class FileLoglet implements Loglet {
     return { gap: 'lost', detail }
   }
 
-  private lostOrThrow(error: unknown, from: number, to: number, segment: SegmentFile): LogItem {
+  private async lostOrThrow(
+    error: unknown,
+    from: number,
+    to: number,
+    segment: SegmentFile,
+  ): Promise<LogItem> {
     if (this.closing !== undefined) throw this.closedError()
     if (!isMissing(error)) throw error
+    await this.parts.guard?.checkMounted()
     return this.lost(from, to, `${segment.path} is missing`)
   }
 

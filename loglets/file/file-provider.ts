@@ -21,7 +21,7 @@ import {
   removeIncompleteFile,
   removeTemporaryFiles,
 } from './directory.ts'
-import { FileLoglet, type SpaceGuard } from './file-loglet.ts'
+import { type DiskGuard, FileLoglet } from './file-loglet.ts'
 import { fileHeaderBytes, idBytesMax } from './format.ts'
 import { OpenFiles } from './open-files.ts'
 import { type CorruptRange, type RecoveryResult, recoverFile, withLostTail } from './recovery.ts'
@@ -47,7 +47,7 @@ export interface FileLogletProviderOptions {
   readonly observe?: (report: SyncReport) => void
   /** The open file cache that all its loglets share. */
   readonly openFiles?: OpenFiles
-  readonly guard?: SpaceGuard
+  readonly guard?: DiskGuard
 }
 
 const segmentBytesOption = 'segment.bytes'

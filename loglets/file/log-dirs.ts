@@ -4,7 +4,7 @@
 import type { Segment } from '../chain.ts'
 import { LogletUnavailableError } from '../contract.ts'
 import { leafKindOf } from '../spec.ts'
-import type { SpaceGuard } from './file-loglet.ts'
+import type { DiskGuard } from './file-loglet.ts'
 import { dataDirId, type LogDir } from './log-dir.ts'
 
 export class LogDirs {
@@ -69,7 +69,7 @@ export class LogDirs {
   }
 
   /** Refuses appends to `dir` in a way that causes a reconfiguration, but only if another directory can take them. */
-  guardOf(dir: LogDir): SpaceGuard {
+  guardOf(dir: LogDir): DiskGuard {
     const redirect = (): LogletUnavailableError | undefined => {
       if (!dir.isUnwritable || this.usable().length === 0) return undefined
       const state = dir.problem === undefined ? 'full' : 'offline'
@@ -87,6 +87,10 @@ export class LogDirs {
         return redirect()
       },
       releaseReserve: () => dir.releaseReserve(),
+      checkMounted: async () => {
+        await dir.refresh()
+        if (dir.problem !== undefined) throw new LogletUnavailableError(dir.problem)
+      },
     }
   }
 }
