@@ -32,7 +32,9 @@ async function read(from: VirtualLog): Promise<readonly string[]> {
   const found: string[] = []
   for (let at = 0; at < end; )
     for (const item of await from.readNext(lsn(at), lsn(end), 1 << 20)) {
-      found.push(item.kind === 'gap' ? `${item.gap} to ${item.to}` : `${Buffer.from(item.bytes)}`)
+      found.push(
+        item.kind === 'gap' ? `${item.gap} to ${item.to}` : Buffer.from(item.bytes).toString(),
+      )
       at = item.kind === 'gap' ? item.to : item.lsn + 1
     }
   return found
