@@ -252,8 +252,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'sessions: held-back entries are forgotten by a restart',
     file: 'broker/state/sessions.ts',
-    find: `const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, entryBytes(entry)])`,
-    replace: `const h = held.size < 0 ? [[0, 0, entryBytes({ header: { session: 0, sequence: 0, stamp: 0 }, commands: [] })]] : []`,
+    find: `const h = [...held].map(([sequence, { lsn, entry }]) => [sequence, lsn, joinBytes(entry.head)])`,
+    replace: `const h = held.size < 0 ? [[0, 0, joinBytes([])]] : []`,
     scenario: 'broker',
   },
   {
