@@ -3,11 +3,12 @@
 // a corrupt one, or were created with too few, are relocated. Adding stripes is no reason to copy a sealed segment.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
-// placement would keep taking the log from each other. It never acts on a loss that the loglet tolerates while no
-// better placement is available.
+// placement would keep taking the log from each other. For the same reason, brokers in a partial partition are skipped.
+// It never acts on a loss that the loglet tolerates while no better placement is available.
 
 import type { Segment } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
+import { preferConnected } from '../../loglets/native/native-provider.ts'
 import { decodePlacement } from '../../loglets/native/placement.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -99,7 +100,7 @@ function findProblem(
   isBackingOff: (segment: Segment) => boolean,
 ): PlacementProblem | undefined {
   const { log, self, members } = options
-  const brokers = members().filter(({ url }) => url !== undefined)
+  const brokers = preferConnected(members().filter(({ url }) => url !== undefined))
   if (brokers.map(({ node }) => node).sort()[0] !== self) return undefined
   const { segments } = log.chain
   const last = segments.at(-1)

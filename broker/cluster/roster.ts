@@ -16,11 +16,12 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 
 import { type LogDirStatus, parseLogDirs } from '../host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
+import { type Connectivity, PartialPartition } from './partial-partition.ts'
 
 export const describeVerb = 'cluster.describe'
 
-export interface NodeDescription {
-  readonly node: NodeId
+/** Changes of `reaches` do not count as changes of the membership. */
+export interface NodeDescription extends Connectivity {
   readonly incarnation: string
   /** The id of the data directory, as in the metastore. */
   readonly directory?: string
@@ -49,6 +50,8 @@ export interface NodeDescription {
   readonly finalized?: number
   /** How far its clock is ahead of the observer's, ms; absent while they agree. */
   readonly clockAheadMs?: number
+  /** True while the observer finds it in a partial partition. */
+  readonly isPartitioned?: boolean
   /** Absent up to release 0.4.0. Changes do not count as changes of the membership. */
   readonly logDirs?: readonly LogDirStatus[]
   /** The nodes that it knows, with the URLs of their listeners. */
@@ -79,6 +82,7 @@ const clockStepMs = 5000
 export class Roster {
   private readonly options: RosterOptions
   private readonly known = new Map<NodeId, NodeDescription>()
+  private readonly partition = new PartialPartition()
   private readonly closing = new AbortController()
   private readonly unregisters: readonly (() => void)[]
   private readonly loop: Promise<void>
@@ -89,7 +93,7 @@ export class Roster {
     this.unregisters = [
       options.net.handle(describeVerb, async (from, request) => {
         this.onDescription(from, request)
-        return { ...messageOf(options.self()), time: options.clock.wall() }
+        return { ...messageOf(this.describeSelf()), time: options.clock.wall() }
       }),
       options.links.onChange(() => this.notifyIfChanged()),
     ]
@@ -102,15 +106,18 @@ export class Roster {
     const others = [...this.known.values()].filter(
       ({ node, incarnation }) => connected.get(node) === incarnation,
     )
-    return [this.options.self(), ...others]
+    return [this.options.self(), ...others].map(member =>
+      this.partition.affects(member.node) ? { ...member, isPartitioned: true } : member,
+    )
   }
 
   /** The live members, in the form needed to place loglets. */
   hosts(): readonly ClusterMember[] {
-    return this.members().map(({ node, incarnation, store }) => ({
+    return this.members().map(({ node, incarnation, store, isPartitioned }) => ({
       node,
       incarnation,
       ...(store === undefined ? {} : { store }),
+      ...(isPartitioned === undefined ? {} : { isPartitioned }),
     }))
   }
 
@@ -152,9 +159,14 @@ export class Roster {
     const { clock } = this.options
     while (!this.closing.signal.aborted) {
       await this.broadcast()
+      this.partition.observe([this.describeSelf(), ...this.members().slice(1)], clock.now())
       this.notifyIfChanged()
       await clock.sleep(pollMs, this.closing.signal).catch(() => {})
     }
+  }
+
+  private describeSelf(): NodeDescription {
+    return { ...this.options.self(), reaches: this.members().map(({ node }) => node) }
   }
 
   /** A request contains the sender's description, unless the sender runs an older version. */
@@ -170,12 +182,12 @@ export class Roster {
   }
 
   private async exchangeWith(node: NodeId): Promise<void> {
-    const { net, clock, self } = this.options
+    const { net, clock } = this.options
     if (node === net.self) return
     try {
       const options = { timeoutMs: describeTimeoutMs, signal: this.closing.signal }
       const sentAt = clock.wall()
-      const response = await net.call(node, describeVerb, messageOf(self()), options)
+      const response = await net.call(node, describeVerb, messageOf(this.describeSelf()), options)
       const description = parseDescription(response)
       if (description?.node !== node) return
       const clockAheadMs = stepsAhead(response.time, (sentAt + clock.wall()) / 2)
@@ -186,7 +198,8 @@ export class Roster {
   }
 
   private notifyIfChanged(): void {
-    const now = JSON.stringify(this.members().map(member => ({ ...member, logDirs: undefined })))
+    const ignored = { logDirs: undefined, reaches: undefined }
+    const now = JSON.stringify(this.members().map(member => ({ ...member, ...ignored })))
     if (now === this.last) return
     this.last = now
     this.options.onChange()
@@ -218,6 +231,7 @@ function parseDescription(message: Message): NodeDescription | undefined {
       ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
       : {}),
     ...(Array.isArray(corruptReplicas) ? { corruptReplicas: corruptReplicas.map(String) } : {}),
+    ...(Array.isArray(message.reaches) ? { reaches: message.reaches.map(String) } : {}),
     ...(brings === true ? { brings } : {}),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),

@@ -39,6 +39,8 @@ export interface ClusterMember {
   readonly incarnation: string
   /** The id of its log server's data directory; undefined if it runs no log server. */
   readonly store?: string
+  /** True if it cannot reach a node that others can. */
+  readonly isPartitioned?: boolean
 }
 
 export interface NativeProviderOptions {
@@ -87,13 +89,14 @@ export class NativeLogletProvider implements LogletProvider {
   }
 
   width(): number {
-    return this.options.members().filter(isServer).length
+    return preferConnected(this.options.members().filter(isServer)).length
   }
 
   /**
    * With shared servers, all leaves use the same servers and sequencers are assigned round-robin. With disjoint
    * servers, each leaf has its own group, which includes its sequencer. With rotating servers, leaf `i` has
-   * its sequencer on server `i` and its replicas on the servers from there on, which balances the load.
+   * its sequencer on server `i` and its replicas on the servers from there on, which balances the load. Nodes in
+   * a partial partition get no sequencer, and rotating replicas only if there are too few other servers.
    */
   place(params: LogletParams, { leaf, leaves, servers }: PlaceRequest): string {
     const { members, serversTotal, net } = this.options
@@ -107,9 +110,10 @@ export class NativeLogletProvider implements LogletProvider {
     const problem = this.options.sealProblem?.()
     if (problem !== undefined) throw new LogletUnavailableError(problem)
     if (servers === 'rotating') {
-      const first = hosts[leaf % hosts.length] as ClusterMember
-      const replicas = parseReplicas(params) ?? rotatingReplicas
-      return placementOf(first, sortedFrom(hosts, first.node).slice(0, replicas))
+      const preferred = preferConnected(hosts)
+      const first = preferred[leaf % preferred.length] as ClusterMember
+      const ordered = new Set([...sortedFrom(preferred, first.node), ...hosts])
+      return placementOf(first, [...ordered].slice(0, parseReplicas(params) ?? rotatingReplicas))
     }
     const groups = servers === 'disjoint' ? leaves : 1
     const group = hosts.filter((_, i) => i % groups === leaf % groups)
@@ -118,7 +122,7 @@ export class NativeLogletProvider implements LogletProvider {
         `${leaves} stripes on disjoint servers need ${leaves} log servers, ${hosts.length} are up`,
       )
     const chosen = group.slice(0, parseReplicas(params) ?? defaultReplicas(serversTotal()))
-    const sequencers = groups > 1 ? chosen : live
+    const sequencers = preferConnected(groups > 1 ? chosen : live)
     const sequencer = sequencers[Math.floor(leaf / groups) % sequencers.length] as ClusterMember
     return placementOf(sequencer, chosen)
   }
@@ -243,6 +247,12 @@ function sortedFrom<T extends ClusterMember>(members: readonly T[], self: NodeId
     sorted.findIndex(member => member.node === self),
   )
   return [...sorted.slice(at), ...sorted.slice(0, at)]
+}
+
+/** The members that are in no partial partition; all of them if there is no such member. */
+export function preferConnected<T extends ClusterMember>(members: readonly T[]): readonly T[] {
+  const connected = members.filter(member => member.isPartitioned !== true)
+  return connected.length > 0 ? connected : members
 }
 
 function isServer(member: ClusterMember): member is ClusterMember & LogServerId {

@@ -64,7 +64,12 @@ const rotation = (nodes: readonly string[]): readonly string[] =>
   })
 
 /** What the monitor does in a minute with a sealed and an open segment that were placed on `placed`. */
-async function actionsOf(placed: string, up: string, all: string): Promise<readonly string[]> {
+async function actionsOf(
+  placed: string,
+  up: string,
+  all: string,
+  partitioned = '',
+): Promise<readonly string[]> {
   const spec = 'striped:auto:native'
   const placement = rotation(placed.split(''))
   const segments = [
@@ -85,7 +90,9 @@ async function actionsOf(placed: string, up: string, all: string): Promise<reado
     time += ms
     if (time > 60_000) stop.abort()
   }
-  const members = up.split('').map(node => ({ node, store: 'd', url: 'ws://x' }))
+  const members = up
+    .split('')
+    .map(node => ({ node, store: 'd', url: 'ws://x', isPartitioned: partitioned.includes(node) }))
   await monitorPlacement(
     {
       log: log as unknown as VirtualLog,
@@ -109,4 +116,9 @@ it.each([
   ['the third of three nodes returns', 'ab', 'abc', 'abc', ['reconfigure 1', 'copy 0']],
 ])('acts at most once on each striped:auto segment if %s', async (_, placed, up, all, actions) => {
   expect(await actionsOf(placed, up, all)).toEqual(actions)
+})
+
+it('leaves the placement to a broker that reaches all nodes', async () => {
+  expect(await actionsOf('abcde', 'acde', 'abcde')).toEqual(['reconfigure 1'])
+  expect(await actionsOf('abcde', 'acde', 'abcde', 'a')).toEqual([])
 })
