@@ -215,6 +215,7 @@ export class Broker {
     this.applier = new Applier({
       log,
       machine,
+      clock,
       onApplied: result => this.onApplied(result),
       onProgress: () => this.wakeReaders(),
       beforeSegment: end => this.beforeSegment(end),

@@ -9,8 +9,10 @@
 
 import { lostEndOf, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
+import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LsnItem, VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { InFlightMap } from '../../wire/async/in-flight-map.ts'
+import { TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ParsedEntry } from '../state/commands.ts'
 import { parseEntry } from '../state/entry.ts'
@@ -20,6 +22,7 @@ import { isTransient } from './unavailable.ts'
 export interface ApplierOptions {
   readonly log: VirtualLog
   readonly machine: StateMachine
+  readonly clock: Clock
   /** Called after each entry that took effect or opened a session. */
   readonly onApplied: (result: ApplyResult) => void
   /** Called after a run of entries, to wake readers. */
@@ -34,6 +37,9 @@ export interface ApplierOptions {
   readonly onUnavailable: (error: Error) => Promise<void>
   readonly readBytesMax: number
 }
+
+/** One read may return the heads of tens of thousands of batches. */
+const sliceLimits = { msMax: 10 }
 
 interface Waiter {
   readonly target: number
@@ -205,13 +211,20 @@ export class Applier {
   }
 
   private async readSome(from: number): Promise<void> {
-    const { log, readBytesMax } = this.options
+    const { log, clock, readBytesMax } = this.options
     const items = await log.readHeads(from as Lsn, this.knownTail as Lsn, readBytesMax)
+    const { chain } = log
+    const slicer = new TimeSlicer(clock, sliceLimits)
     for (const item of items) {
+      if (slicer.isOver) {
+        this.progress()
+        await slicer.next()
+      }
       if (item.kind === 'gap' && item.gap === 'lost' && item.isAgreed !== true)
         await this.options.beforeLost(item.from, item.to)
       while (this.pauses.size > 0) await Promise.all(this.pauses)
-      if (this.failure !== undefined) return
+      // A new chain may say that the remaining entries are lost, so they are read again.
+      if (this.failure !== undefined || log.chain !== chain) return
       this.applyItem(item)
       if (this.options.machine.applied === this.boundary) return
     }

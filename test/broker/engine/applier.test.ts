@@ -6,18 +6,22 @@ import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
 import { LogletLostError, LogletUnavailableError } from '../../../loglets/contract.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 
-/** An applier over empty positions. The first reads fail with `errors`. */
-function applierOf(errors: readonly Error[]) {
+/** An applier over fillers. The first reads fail with `errors`. */
+function applierOf(errors: readonly Error[], clock = nodeClock) {
   const machine = new StateMachine(new MemoryStore())
   const left = [...errors]
+  const reads: number[] = []
   const log = {
     chain: { segments: [{ start: 0, index: 0 }] },
     readHeads: async (from: number, to: number) => {
       const error = left.shift()
       if (error !== undefined) throw error
-      return [{ kind: 'gap', gap: 'filler', from, to }]
+      reads.push(from)
+      const positions = Array.from({ length: to - from }, (_, i) => from + i)
+      return positions.map(at => ({ kind: 'gap', gap: 'filler', from: at, to: at + 1 }))
     },
   }
   const reported: Error[] = []
@@ -25,6 +29,7 @@ function applierOf(errors: readonly Error[]) {
   const applier = new Applier({
     log: log as unknown as VirtualLog,
     machine,
+    clock,
     onApplied: () => {},
     onProgress: () => {},
     beforeSegment: () => undefined,
@@ -34,7 +39,7 @@ function applierOf(errors: readonly Error[]) {
     onUnavailable: async error => void reported.push(error),
     readBytesMax: 1000,
   })
-  return { applier, machine, reported, fatal }
+  return { applier, machine, log, reads, reported, fatal }
 }
 
 describe('the applier', () => {
@@ -58,6 +63,21 @@ describe('the applier', () => {
     await expect(applier.appliedUpTo(10)).rejects.toThrow('cannot be')
     expect(fatal).toEqual([broken])
     expect(reported).toEqual([])
+  })
+
+  it('yields during a long read, and reads the rest again if the chain has changed', async () => {
+    const yieldedAt: number[] = []
+    const { applier, machine, log, reads } = applierOf([], {
+      ...nodeClock,
+      now: (): number => machine.applied,
+      sleep: async (): Promise<void> => {
+        if (yieldedAt.push(machine.applied) === 2) log.chain = { ...log.chain }
+      },
+    })
+    applier.advance(35)
+    await applier.appliedUpTo(35)
+    expect(yieldedAt).toEqual([10, 20, 30])
+    expect(reads).toEqual([0, 20])
   })
 
   it('applies nothing while paused, not even a read in flight, and catches up afterwards', async () => {
