@@ -12,6 +12,8 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { isMissing, readBatches } from '../../engine/batch-reads.ts'
 import type { LiveBatch, LiveBatches } from '../../engine/live-batches.ts'
+import { summaryBytes } from '../../state/batch-summary.ts'
+import { moveHeaderBytes } from '../../state/command-format.ts'
 import type { Move } from '../../state/commands.ts'
 import { commandLimits, inCommands, MoveGroup, type MoverOptions, proposeMoves } from './mover.ts'
 
@@ -36,7 +38,7 @@ const trimFraction = 1 / 16
 /** The batches that are sorted together, and held in memory meanwhile. */
 const chunkLimits = { bytes: 8 << 20, moves: 32_768 }
 /** An upper bound on the log bytes that a move takes in addition to its batch. */
-const moveOverheadBytesMax = 64
+const moveOverheadBytesMax = 2 * moveHeaderBytes + summaryBytes
 
 export class Relocation {
   private readonly options: RelocationOptions
