@@ -676,6 +676,20 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'block-loglet',
   },
   {
+    name: 'heads: a summary omits the sequence of its batch',
+    file: 'broker/state/batch-summary.ts',
+    find: `  writer.u32(summary.baseSequence)`,
+    replace: `  writer.u32(0)`,
+    scenario: 'brokers',
+  },
+  {
+    name: 'heads: a log server caches a head at the next position',
+    file: 'loglets/native/replica.ts',
+    find: `this.heads?.add(entryAt, entry)`,
+    replace: `this.heads?.add(entryAt + 1, entry)`,
+    scenario: 'brokers',
+  },
+  {
     name: 'blocks: a request that the network repeats is written twice',
     file: 'loglets/request-deduplicator.ts',
     find: `    let outcome = requests.get(request)`,
