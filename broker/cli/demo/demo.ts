@@ -22,8 +22,9 @@ import { onInterrupt } from '../base/stop-signal.ts'
 import { formatComparison } from '../bench/comparison-table.ts'
 import { trySpec } from '../bench/trial.ts'
 import { LoadProcess } from './load-process.ts'
-import { producerCount, topic } from './order-load.ts'
+import { producerCount } from './order-load.ts'
 import { initialSpec, steps, verdictOf } from './steps.ts'
+import { createTopics, storageSettings } from './storage.ts'
 
 export interface DemoOptions {
   /** Milliseconds. */
@@ -46,8 +47,6 @@ interface DemoContext {
   readonly signal: AbortSignal
 }
 
-/** Small enough for the whole log to fit in a `memory` loglet. */
-const topicSettings = { partitions: 4, config: { 'retention.bytes': String(8 << 20) } }
 /** Keeps JIT compilation out of the baseline, where it would inflate the first gain. */
 const warmUpMsMax = 3000
 /** The file system type of Linux's tmpfs, from statfs(2). */
@@ -64,7 +63,7 @@ export async function demo(options: DemoOptions, format: Format): Promise<void> 
     const client = await connect(broker.url, { clientId: 'demo' })
     cleanups.push(() => client.close())
     const admin = client.admin()
-    await admin.createTopic({ topic, ...topicSettings })
+    await createTopics(admin)
     const load = await LoadProcess.start(broker.url)
     cleanups.push(() => load.close())
     await announce(broker, format)
@@ -164,10 +163,10 @@ async function startDemoBroker(
   const { port, host, insecurePublic, allowedHosts } = options
   const settings = {
     ...resolveSettings({ flags: { port, host, insecurePublic, allowedHosts } }),
+    ...storageSettings,
     data,
     loglet: initialSpec,
     // For the Grafana dashboards.
-    canaryIntervalMs: 1000,
     metricsPerPartition: true,
     logger: createLogger('warn'),
   }

@@ -24,6 +24,8 @@ export class LoadProcess {
   /** Resolves once the clients are connected to the broker at `url`. */
   static async start(url: string): Promise<LoadProcess> {
     const child = fork(new URL('./load-main.js', import.meta.url), [url], {
+      // The launcher's large initial heap is meant for a broker.
+      execArgv: [],
       stdio: ['ignore', 'ignore', 'inherit', 'ipc'],
       // Ctrl-C in a terminal signals the whole process group, but the load must still be verified.
       detached: true,
