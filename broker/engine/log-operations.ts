@@ -175,8 +175,8 @@ export class LogOperations {
       promise: describeDurability(spec),
       weaker: durabilityLosses(open, { spec, placement }),
       afterwards: isCopied
-        ? `its records are copied to ${durableSpec} in the background, and are lost if the broker stops first`
-        : `its records stay on ${spec} until they are trimmed, or moved with \`logloom log move\``,
+        ? `records written to ${spec} are copied to ${durableSpec} in the background, and are lost if the broker stops first`
+        : `records written to ${spec} stay there until they are trimmed, or moved with \`logloom log move\``,
     }
   }
 

@@ -138,14 +138,17 @@ function showProgress(
   }
 }
 
-function formatTrial(trial: Trial, { to, afterwards }: SwitchCheck, undo: string): string {
+function formatTrial(trial: Trial, { afterwards }: SwitchCheck, undo: string): string {
   const { outcome, openSpec, index, comparison } = trial
   const lost = index === undefined ? '' : 'no figures: the broker has restarted since the switch\n'
   const state = {
     unchanged: `the log was not switched, and is still on ${openSpec}`,
     kept: `the log stays on ${openSpec}; to switch back: ${undo}`,
-    restored: `the log is back on ${openSpec}\nthe trial wrote to ${to} from segment ${index}: ${afterwards}`,
-    superseded: `the log is on ${openSpec}; to restore the original spec: ${undo}`,
+    restored: `the log is back on ${openSpec}; the trial began at segment ${index}\n${afterwards}`,
+    superseded:
+      index === undefined
+        ? `the trial did not switch the log, which is now on ${openSpec}`
+        : `the log is on ${openSpec}; to restore the original spec: ${undo}`,
   }[outcome]
   return `${comparison === undefined ? lost : formatComparison(comparison)}${printable(state)}\n`
 }

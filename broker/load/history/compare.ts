@@ -100,7 +100,7 @@ function loadNotes(before: LoadWindow, after: LoadWindow): readonly string[] {
   const gain = after.recordsPerSecond / before.recordsPerSecond
   if (!(gain > changeMin || gain < 1 / changeMin))
     return [
-      'the load did not saturate the log, so throughput could not rise: compare the latencies',
+      'the load did not saturate the log, and throughput did not change: compare the latencies',
     ]
   if (after.saturated || after.failed > 0) return []
   const isFaster = (after.p50Ms ?? 0) < (before.p50Ms ?? 0)

@@ -1,7 +1,16 @@
 // `logloom log try` as a process: its output, its confirmation, signals and a broker restart.
 
-import { expect, it } from 'vitest'
-import { type BrokerUnderTest, type RunningCommand, start, startBroker } from '../cli-process.ts'
+import { spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { expect, it, onTestFinished } from 'vitest'
+import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
+import {
+  type BrokerUnderTest,
+  cliPath,
+  type RunningCommand,
+  start,
+  startBroker,
+} from '../cli-process.ts'
 
 const tried = 'striped:3:file'
 const fileBroker = (): Promise<BrokerUnderTest> => startBroker({ args: ['--loglet', 'file'] })
@@ -26,6 +35,28 @@ it('fails at once for an invalid spec, and for weaker durability without --yes',
   expect(invalid).toMatchObject({ code: 1, stderr: expect.stringContaining('INVALID_SPEC') })
   expect(weaker).toMatchObject({ code: 2, stderr: expect.stringMatching(/less durable[^]*--yes/) })
   expect(await specsOf(broker)).toEqual(['file'])
+})
+
+// util-linux's `script` provides the terminal.
+it.runIf(process.platform === 'linux').each([
+  ['y\n', 0, ['file', 'memory']],
+  ['\n', 2, ['file']],
+  ['\x03', 130, ['file']],
+])('asks on a terminal about weaker durability, and gets %j', async (answer, code, specs) => {
+  const broker = await fileBroker()
+  const args = ['log', 'try', 'memory', '--for', '1', '--keep', '--url', broker.url]
+  const command = `exec ${shellCommand([process.execPath, cliPath, ...args])}`
+  const terminal = spawn('script', ['--quiet', '--return', '--command', command, '/dev/null'])
+  onTestFinished(() => void terminal.kill())
+  const closed = once(terminal, 'close')
+  let screen = ''
+  terminal.stdout.on('data', chunk => {
+    screen += chunk
+    if (screen.endsWith('Continue? [y/N] ')) terminal.stdin.write(answer)
+  })
+  expect((await closed)[0]).toBe(code)
+  expect(screen).toMatch(/memory is less durable than file[^]*Continue\?/)
+  expect(await specsOf(broker)).toEqual(specs)
 })
 
 it('switches back on each signal, with a closed stdout and after a restart; or keeps the spec', async () => {

@@ -188,7 +188,7 @@ describe('notes', () => {
   it.each<[string, Writes | undefined, Writes | undefined, string[]]>([
     ['no load', undefined, undefined, ['no load before or after']],
     ['a load that stopped', light, undefined, ['no load after']],
-    ['a fixed rate', light, { ...light, ms: 1 }, ['throughput could not rise']],
+    ['a fixed rate', light, { ...light, ms: 1 }, ['throughput did not change']],
     [
       'producers that await acks',
       light,
@@ -202,7 +202,7 @@ describe('notes', () => {
       'a fast fixed rate',
       { ...light, count: 40_000 },
       { ...light, count: 40_000 },
-      ['could not rise'],
+      ['did not change'],
     ],
     ['a queue that drained', queued, { ...queued, ms: 1 }, ['no longer saturates']],
     ['a full loglet', light, { ...light, hasFailed: true }, ['4000 writes failed']],
