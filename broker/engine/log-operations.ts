@@ -175,7 +175,7 @@ export class LogOperations {
       promise: describeDurability(spec),
       weaker: durabilityLosses(open, { spec, placement }),
       afterwards: isCopied
-        ? `records written to ${spec} are copied to ${durableSpec} in the background, and are lost if the broker stops first`
+        ? `records written to ${spec} are copied to ${durableSpec}, and are lost if the broker stops first`
         : `records written to ${spec} stay there until they are trimmed, or moved with \`logloom log move\``,
     }
   }
