@@ -120,14 +120,12 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
   const records = 48
   await produce('n1', 'large', 'first')
   const { received, sent } = await measureTraffic(async () => {
-    await Promise.all(
-      names.map(node =>
-        through(node, async client => {
-          const producer = client.producer()
-          for (let n = 0; n < records; n++) await producer.send('large', { value })
-        }),
-      ),
-    )
+    // One node at a time: which stripes concurrent writers choose depends on timing.
+    for (const node of names)
+      await through(node, async client => {
+        const producer = client.producer()
+        for (let n = 0; n < records; n++) await producer.send('large', { value })
+      })
     await Promise.all(names.map(node => running(node).broker.sync()))
   })
   const fromClients = records * value.length
