@@ -2,33 +2,36 @@
 // disaggregated).
 
 import { type NodeOptions, startCluster } from '../brokers.ts'
-import { alternate } from '../context.ts'
+import type { BenchContext } from '../context.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { ratioOf, type Spread, spreadOf } from '../stats.ts'
-import { throughputWith, throughputWithConsumer } from './switched-load.ts'
+import { type Spread, spreadOf } from '../stats.ts'
+import { switchTo, throughputOf, throughputWithConsumer } from './switched-load.ts'
 
 interface Params {
   readonly rounds: number
   readonly seconds: number
+  readonly warmSeconds: number
   /** MB/s of each node's disk. */
   readonly disk: number
+  /** Stripes of each setup; 0 is the converged one. */
+  readonly stripes: readonly number[]
+  /** The same with slower disks, which leave more CPU for many log servers. */
+  readonly slowDisk: number
+  readonly slowStripes: readonly number[]
   /** The producer has as many bytes in flight as the disks write in this time. */
   readonly inFlightMs: number
-  /** Stripes of each disaggregated side. */
-  readonly stripes: readonly number[]
 }
 
-interface Side {
-  readonly name: string
-  readonly spec: string
-  /** MB/s that the disks allow. */
-  readonly diskLimit: number
+interface Setup {
+  readonly disk: number
+  readonly stripes: number
+}
+
+interface Side extends Setup {
   /** MB/s. */
   readonly throughput: Spread
   readonly withConsumer: Spread
-  /** Relative to the first side. */
-  readonly gain: Spread
 }
 
 interface Result {
@@ -39,80 +42,100 @@ interface Result {
 const databaseShare = 1
 const replicas = 3
 
-const specOf = (stripes: number): string =>
-  `${stripes === 1 ? '' : `striped:${stripes},servers=disjoint:`}native,replicas=${replicas}`
+const short: Params = {
+  rounds: 5,
+  seconds: 2,
+  warmSeconds: 5,
+  disk: 12,
+  stripes: [0, 2, 3, 6],
+  slowDisk: 3,
+  slowStripes: [0, 6],
+  inFlightMs: 250,
+}
 
 export const disaggregated = scenario<Params, Result>({
   name: 'paper-disaggr',
   group: 'paper',
   title: 'Separate log servers',
   params: {
-    tiny: { rounds: 1, seconds: 0.2, disk: 10, inFlightMs: 250, stripes: [2] },
-    short: { rounds: 5, seconds: 1.5, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
-    full: { rounds: 15, seconds: 10, disk: 12, inFlightMs: 250, stripes: [1, 2, 3, 6] },
+    tiny: { ...short, rounds: 1, seconds: 0.2, warmSeconds: 0.1, stripes: [0, 2], slowStripes: [] },
+    short,
+    full: { ...short, rounds: 15, seconds: 10 },
   },
-  seconds: p => 12 + p.rounds * (1 + p.stripes.length) * (2 * p.seconds + 1.4),
+  seconds: p => setupsOf(p).length * (6 + p.warmSeconds + p.rounds * 2 * (p.seconds + 0.6)),
   run: async (p, context) => {
-    const disk = { BENCH_DISK_MB: String(p.disk) }
-    const shared: NodeOptions = { env: { ...disk, BENCH_DISK_FACTOR: String(1 + databaseShare) } }
-    const logServer: NodeOptions = { roles: ['logserver'], env: disk }
-    const converged = await startCluster(context, specOf(1), [shared, shared, shared])
-    const separate = await startCluster(context, specOf(1), [
-      { roles: ['broker'] },
-      ...Array.from({ length: replicas * Math.max(...p.stripes) }, () => logServer),
-    ])
-    const sides = [
-      {
-        name: `converged, ${replicas} nodes`,
-        spec: specOf(1),
-        diskLimit: p.disk / (1 + databaseShare),
-        cluster: converged,
-      },
-      ...p.stripes.map(stripes => ({
-        name: `disaggregated, ${replicas * stripes} log servers`,
-        spec: specOf(stripes),
-        diskLimit: p.disk * stripes,
-        cluster: separate,
-      })),
-    ]
-    const results = await alternate(context, p.rounds, sides, async side => {
-      const inFlight = Math.ceil((side.diskLimit * 1000 * p.inFlightMs) / 65_536)
-      const load = { url: side.cluster.urls[0] as string, spec: side.spec, inFlight }
-      const alone = await throughputWith(load, p.seconds)
-      return { alone, withConsumer: await throughputWithConsumer(load, p.seconds) }
-    })
-    const figures = (side: number, which: 'alone' | 'withConsumer'): readonly number[] =>
-      (results[side] ?? []).map(round => round[which])
-    return {
-      sides: sides.map(({ name, spec, diskLimit }, i) => ({
-        name,
-        spec,
-        diskLimit,
-        throughput: spreadOf(figures(i, 'alone')),
-        withConsumer: spreadOf(figures(i, 'withConsumer')),
-        gain: ratioOf(figures(i, 'alone'), figures(0, 'alone')),
-      })),
-    }
+    const sides: Side[] = []
+    // One cluster at a time, because idle nodes use CPU too.
+    for (const setup of setupsOf(p)) sides.push(await measure(setup, p, context))
+    return { sides }
   },
   section,
 })
 
+function setupsOf(p: Params): readonly Setup[] {
+  return [
+    ...p.stripes.map(stripes => ({ disk: p.disk, stripes })),
+    ...p.slowStripes.map(stripes => ({ disk: p.slowDisk, stripes })),
+  ]
+}
+
+/** MB/s that the disks allow. */
+function diskLimit({ disk, stripes }: Setup): number {
+  return stripes === 0 ? disk / (1 + databaseShare) : disk * stripes
+}
+
+function nodesOf({ disk, stripes }: Setup): readonly NodeOptions[] {
+  const env = { BENCH_DISK_MB: String(disk) }
+  const converged = { env: { ...env, BENCH_DISK_FACTOR: String(1 + databaseShare) } }
+  if (stripes === 0) return Array.from({ length: replicas }, () => converged)
+  const logServer: NodeOptions = { roles: ['logserver'], env }
+  return [{ roles: ['broker'] }, ...Array.from({ length: replicas * stripes }, () => logServer)]
+}
+
+async function measure(setup: Setup, p: Params, context: BenchContext): Promise<Side> {
+  const native = `native,replicas=${replicas}`
+  const cluster = await startCluster(context, native, nodesOf(setup))
+  const url = cluster.urls[0] as string
+  if (setup.stripes > 1) await switchTo(url, `striped:${setup.stripes},servers=disjoint:${native}`)
+  const load = { url, inFlight: Math.ceil((diskLimit(setup) * 1000 * p.inFlightMs) / 65_536) }
+  await throughputOf(load, p.warmSeconds)
+  const alone: number[] = []
+  const withConsumer: number[] = []
+  for (let round = 1; round <= p.rounds; round++) {
+    withConsumer.push(await throughputWithConsumer(load, p.seconds))
+    alone.push(await throughputOf(load, p.seconds))
+    context.tick(`${nameOf(setup)}, round ${round} of ${p.rounds}`)
+  }
+  await cluster.stop('SIGKILL')
+  return { ...setup, throughput: spreadOf(alone), withConsumer: spreadOf(withConsumer) }
+}
+
+function nameOf({ stripes }: Setup): string {
+  return stripes === 0
+    ? `converged, ${replicas} nodes`
+    : `disaggregated, ${replicas * stripes} log servers`
+}
+
 function section({ sides }: Result, p: Params): Section {
+  const convergedOf = ({ disk }: Setup): number =>
+    sides.find(side => side.disk === disk && side.stripes === 0)?.throughput.median ?? Number.NaN
   return {
     body: blocks(
-      `\`native\` with ${replicas} replicas and default settings, on emulated ${p.disk} MB/s disks. One producer keeps
+      `\`native\` with ${replicas} replicas and default settings, on emulated disks. One producer keeps
       ${p.inFlightMs} ms of the disk limit in flight, in 64 KiB batches. A *converged* node shares its disk equally with
       an emulated database; *disaggregated* log servers have their own, and each ${replicas} of them form a stripe. The
-      setup therefore determines the possible gain. Delos reports up to 10×.`,
+      setup therefore determines the possible gain. Delos reports up to 10×. The setups run one after another. All
+      nodes share this machine's cores, so the largest setup is repeated with slower disks.`,
       table(
-        ['setup', 'disk limit', 'MB/s', 'of the limit', 'gain', 'MB/s with a consumer'],
-        sides.map(({ name, diskLimit, throughput, gain, withConsumer }) => [
-          name,
-          number(diskLimit),
-          spread(throughput),
-          `${Math.round((100 * throughput.median) / diskLimit)}%`,
-          `${number(gain.median)}×`,
-          spread(withConsumer),
+        ['setup', 'MB/s per disk', 'limit', 'MB/s', 'of the limit', 'gain', 'with a consumer'],
+        sides.map(side => [
+          nameOf(side),
+          side.disk,
+          number(diskLimit(side)),
+          spread(side.throughput),
+          `${Math.round((100 * side.throughput.median) / diskLimit(side))}%`,
+          `${number(side.throughput.median / convergedOf(side))}×`,
+          spread(side.withConsumer),
         ]),
       ),
     ),

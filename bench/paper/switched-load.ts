@@ -7,9 +7,8 @@ import { megabytesPerSecond, runLoad } from '../speed/options.ts'
 const shape = { hello: true, topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 const warmSeconds = 0.2
 
-export interface SwitchedLoad {
+export interface Load {
   readonly url: string
-  readonly spec: string
   /** Batches of 64 KiB. */
   readonly inFlight: number
 }
@@ -27,14 +26,17 @@ export async function switchTo(url: string, spec: string): Promise<void> {
 }
 
 /** Switches the log, warms it up, and returns the MB/s through the broker at `url`. */
-export async function throughputWith(load: SwitchedLoad, seconds: number): Promise<number> {
+export async function throughputWith(
+  load: Load & { readonly spec: string },
+  seconds: number,
+): Promise<number> {
   await switchTo(load.url, load.spec)
   await throughputOf(load, warmSeconds)
   return throughputOf(load, seconds)
 }
 
 /** MB/s on the current loglet while a consumer on the same broker tails the topic. */
-export async function throughputWithConsumer(load: SwitchedLoad, seconds: number): Promise<number> {
+export async function throughputWithConsumer(load: Load, seconds: number): Promise<number> {
   const consumer = startProcess(scriptOf('speed/follow-client.js'), [load.url, shape.topic])
   try {
     await consumer.line()
@@ -44,6 +46,6 @@ export async function throughputWithConsumer(load: SwitchedLoad, seconds: number
   }
 }
 
-async function throughputOf({ url, inFlight }: SwitchedLoad, seconds: number): Promise<number> {
+export async function throughputOf({ url, inFlight }: Load, seconds: number): Promise<number> {
   return megabytesPerSecond(await runLoad({ ...shape, url, inFlight, seconds }))
 }

@@ -75,6 +75,8 @@ export interface RosterOptions {
 }
 
 const pollMs = 500
+/** Large clusters poll less often, so that a node sends at most ten requests per second. */
+const pollMsPerNode = 100
 const describeTimeoutMs = 1000
 /** Clocks that differ by less count as equal; larger differences are reported in steps of this size. */
 const clockStepMs = 5000
@@ -146,7 +148,8 @@ export class Roster {
 
   /** Exchanges descriptions with every other node now, without waiting for the next poll. */
   async broadcast(): Promise<void> {
-    await Promise.all(this.options.nodes().map(node => this.exchangeWith(node)))
+    const request = messageOf(this.describeSelf())
+    await Promise.all(this.options.nodes().map(node => this.exchangeWith(node, request)))
   }
 
   async close(): Promise<void> {
@@ -156,12 +159,13 @@ export class Roster {
   }
 
   private async poll(): Promise<void> {
-    const { clock } = this.options
+    const { clock, nodes } = this.options
     while (!this.closing.signal.aborted) {
       await this.broadcast()
       this.partition.observe([this.describeSelf(), ...this.members().slice(1)], clock.now())
       this.notifyIfChanged()
-      await clock.sleep(pollMs, this.closing.signal).catch(() => {})
+      const delayMs = Math.max(pollMs, pollMsPerNode * nodes().length)
+      await clock.sleep(delayMs, this.closing.signal).catch(() => {})
     }
   }
 
@@ -173,21 +177,20 @@ export class Roster {
   private onDescription(from: NodeId, request: Message): void {
     const description = parseDescription(request)
     if (description?.node !== from) return
-    const { clockAheadMs } = this.known.get(from) ?? {}
-    this.known.set(from, {
-      ...description,
-      ...(clockAheadMs === undefined ? {} : { clockAheadMs }),
-    })
-    this.notifyIfChanged()
+    const before = this.known.get(from)
+    const { clockAheadMs } = before ?? {}
+    const after = { ...description, ...(clockAheadMs === undefined ? {} : { clockAheadMs }) }
+    this.known.set(from, after)
+    if (before === undefined || fingerprint(before) !== fingerprint(after)) this.notifyIfChanged()
   }
 
-  private async exchangeWith(node: NodeId): Promise<void> {
+  private async exchangeWith(node: NodeId, request: Message): Promise<void> {
     const { net, clock } = this.options
     if (node === net.self) return
     try {
       const options = { timeoutMs: describeTimeoutMs, signal: this.closing.signal }
       const sentAt = clock.wall()
-      const response = await net.call(node, describeVerb, messageOf(this.describeSelf()), options)
+      const response = await net.call(node, describeVerb, request, options)
       const description = parseDescription(response)
       if (description?.node !== node) return
       const clockAheadMs = stepsAhead(response.time, (sentAt + clock.wall()) / 2)
@@ -198,12 +201,16 @@ export class Roster {
   }
 
   private notifyIfChanged(): void {
-    const ignored = { logDirs: undefined, reaches: undefined }
-    const now = JSON.stringify(this.members().map(member => ({ ...member, ...ignored })))
+    const now = this.members().map(fingerprint).join()
     if (now === this.last) return
     this.last = now
     this.options.onChange()
   }
+}
+
+/** The fields whose changes count as changes of the membership. */
+function fingerprint(member: NodeDescription): string {
+  return JSON.stringify({ ...member, logDirs: undefined, reaches: undefined })
 }
 
 function messageOf({ peers, ...fields }: NodeDescription): Message {
