@@ -10,7 +10,7 @@ export interface Shape {
   readonly recordBytes: number
   /** Keys choose the partitions. Otherwise all records of a call go to the same one. */
   readonly isKeyed: boolean
-  readonly producer: Pick<ProducerOptions, 'lingerMs' | 'batchSize'>
+  readonly producer: Pick<ProducerOptions, 'lingerMs'>
 }
 
 export const shapes = {
@@ -18,8 +18,6 @@ export const shapes = {
   large: { records: 63, recordBytes: 1024, isKeyed: false, producer: {} },
   keyed: { records: 20, recordBytes: 200, isKeyed: true, producer: {} },
   single: { records: 1, recordBytes: 200, isKeyed: false, producer: { lingerMs: 0 } },
-  /** Each record is a batch. */
-  tinyBatches: { records: 100, recordBytes: 200, isKeyed: true, producer: { batchSize: 1 } },
 } as const satisfies Record<string, Shape>
 
 export interface Producers {

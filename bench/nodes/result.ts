@@ -18,8 +18,8 @@ export interface Params {
   readonly inFlightMs: number
   /** Records per second for `latency`. */
   readonly lightRates: readonly number[]
-  /** Batches per second for `follower`. */
-  readonly followerRate: number
+  /** Batches for the warm-up and for the measurement of `follower`. */
+  readonly followerBatches: number
 }
 
 /** A figure per MB produced. */

@@ -2,6 +2,7 @@
 // load, and the apply work that every broker repeats.
 
 import type { BenchContext } from '../context.ts'
+import { batchesPerRequest, smallBatchFill } from '../scale/small-batches.ts'
 import { scenario } from '../scenario.ts'
 import { Load, type LoadStats, type Producers, shapes } from './load.ts'
 import { type MeteredCluster, type NodeUsage, withCluster } from './metered-cluster.ts'
@@ -30,7 +31,7 @@ const short: Params = {
   link: 2,
   inFlightMs: 800,
   lightRates: [20, 100],
-  followerRate: 10_000,
+  followerBatches: 400_000,
 }
 
 export const nodeScaling = scenario<Params, Result>({
@@ -181,24 +182,25 @@ class Run {
 
   private follower(): Promise<FollowerRow> {
     const options = { nodes: 4, spec: stripedSpec, hasFollower: true }
-    return withCluster(this.context, options, cluster => {
-      const shape = shapes.tinyBatches
-      const pace = { perSecond: this.p.followerRate / shape.records }
-      const writers = { ...cluster, urls: cluster.urls.slice(0, 1) }
-      return this.withLoad(writers, { ...keyed, shape, pace }, async load => {
-        // Long enough for compiled code, and for commits of the state.
-        await load.run(4 * this.p.warmSeconds)
-        const { admin } = cluster
-        const [{ tail }, usage] = await Promise.all([admin.describeLog(), cluster.track()])
-        await load.run(0)
-        const { records, seconds } = await load.run(2 * this.p.seconds)
-        const [after, nodes] = await Promise.all([admin.describeLog(), usage()])
-        return {
-          batchesPerSecond: records / seconds,
-          batchesPerPosition: records / (after.tail - tail),
-          batchUs: ((nodes.at(-1) as NodeUsage).mainMs * 1000) / records,
-        }
-      })
+    return withCluster(this.context, options, async ({ admin, track, urls }) => {
+      const [url, follower] = [urls[0] as string, urls.at(-1) as string]
+      const batches = this.p.followerBatches
+      const fill = smallBatchFill(keyed.topic, keyed.partitions)
+      await admin.createTopic(keyed)
+      // Long enough for compiled code, and for commits of the state.
+      await fill(url, batches)
+      const [{ tail }, usage] = await Promise.all([admin.describeLog(), track()])
+      const start = performance.now()
+      await fill(url, batches)
+      // The response to a write through the follower means that it has applied all of them.
+      await fill(follower, batchesPerRequest)
+      const seconds = (performance.now() - start) / 1000
+      const [after, nodes] = await Promise.all([admin.describeLog(), usage()])
+      return {
+        batchesPerSecond: batches / seconds,
+        batchesPerPosition: batches / (after.tail - tail),
+        batchUs: ((nodes.at(-1) as NodeUsage).mainMs * 1000) / batches,
+      }
     })
   }
 

@@ -98,9 +98,9 @@ function followerText({ follower }: Result): string {
   const { batchesPerSecond, batchesPerPosition, batchUs } = follower
   const ceiling = 500_000 / batchUs
   return blocks(
-    `**The ceiling of one log**: each broker applies each batch. A broker without clients or a log server follows
-    ${number(batchesPerSecond)} batches of one record per second, ${number(batchesPerPosition)} per log position. The
-    ceilings are computed from its CPU time, for half of its main thread.`,
+    `**The ceiling of one log**: each broker applies each batch. One of four brokers is written to at full speed, and
+    one without a log server follows: ${number(batchesPerSecond)} batches of one record per second, 
+    ${number(batchesPerPosition)} per log position. The ceilings are computed from the follower's CPU time, for half of its main thread.`,
     table(
       ['main thread, µs per batch', 'batches/s', 'MB/s at 200 B', 'MB/s at 16 KiB'],
       [[batchUs, ceiling, (ceiling * 200) / 1e6, (ceiling * 16_384) / 1e6].map(number)],
@@ -111,6 +111,6 @@ function followerText({ follower }: Result): string {
 function headlinesOf({ throughput }: Result, p: Params): readonly Headline[] {
   const [first, last] = [throughput[0], throughput.at(-1)]
   if (first === undefined || last === undefined || first === last) return []
-  const label = `throughput from ${first.nodes} to ${last.nodes} nodes (emulated ${p.link} MB/s links)`
+  const label = `Throughput from ${first.nodes} to ${last.nodes} nodes (emulated ${p.link} MB/s links)`
   return [{ label, value: `${number(last.striped / first.striped)}×` }]
 }

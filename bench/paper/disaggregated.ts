@@ -11,6 +11,7 @@ import { switchTo, throughputOf, throughputWithConsumer } from './switched-load.
 interface Params {
   readonly rounds: number
   readonly seconds: number
+  /** Per stripe, because each process compiles its own code. */
   readonly warmSeconds: number
   /** MB/s of each node's disk. */
   readonly disk: number
@@ -45,12 +46,12 @@ const replicas = 3
 const short: Params = {
   rounds: 5,
   seconds: 2,
-  warmSeconds: 5,
+  warmSeconds: 4,
   disk: 12,
   stripes: [0, 2, 3, 6],
-  slowDisk: 3,
+  slowDisk: 2,
   slowStripes: [0, 6],
-  inFlightMs: 250,
+  inFlightMs: 400,
 }
 
 export const disaggregated = scenario<Params, Result>({
@@ -62,7 +63,7 @@ export const disaggregated = scenario<Params, Result>({
     short,
     full: { ...short, rounds: 15, seconds: 10 },
   },
-  seconds: p => setupsOf(p).length * (6 + p.warmSeconds + p.rounds * 2 * (p.seconds + 0.6)),
+  seconds: p => setupsOf(p).length * (6 + 3 * p.warmSeconds + p.rounds * 2 * (p.seconds + 0.6)),
   run: async (p, context) => {
     const sides: Side[] = []
     // One cluster at a time, because idle nodes use CPU too.
@@ -98,7 +99,7 @@ async function measure(setup: Setup, p: Params, context: BenchContext): Promise<
   const url = cluster.urls[0] as string
   if (setup.stripes > 1) await switchTo(url, `striped:${setup.stripes},servers=disjoint:${native}`)
   const load = { url, inFlight: Math.ceil((diskLimit(setup) * 1000 * p.inFlightMs) / 65_536) }
-  await throughputOf(load, p.warmSeconds)
+  await throughputOf(load, p.warmSeconds * Math.max(1, setup.stripes))
   const alone: number[] = []
   const withConsumer: number[] = []
   for (let round = 1; round <= p.rounds; round++) {

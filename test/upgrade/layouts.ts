@@ -14,7 +14,11 @@ export const layouts: Readonly<Record<string, (root: string, peerPort: number) =
   // One node is enough to store replicas, Paxos records and entries with heads.
   cluster: (root, peerPort) => [
     ...logDirs(root),
-    ...['--node', 'n1', '--peers', `n1=ws://127.0.0.1:${peerPort}`],
-    ...['--cluster-secret-file', join(root, 'secret')],
+    '--node',
+    'n1',
+    '--peers',
+    `n1=ws://127.0.0.1:${peerPort}`,
+    '--cluster-secret-file',
+    join(root, 'secret'),
   ],
 }
