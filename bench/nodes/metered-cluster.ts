@@ -17,7 +17,7 @@ export interface NodeUsage {
 export interface MeteredCluster extends Pick<Cluster, 'urls'> {
   readonly admin: Admin
   /** @returns a function that gives each node's usage since this call */
-  track(): Promise<() => Promise<readonly NodeUsage[]>>
+  readonly track: () => Promise<() => Promise<readonly NodeUsage[]>>
 }
 
 type Traffic = Pick<NodeUsage, 'receivedBytes' | 'sentBytes'>
