@@ -3,7 +3,8 @@
 // Stripes take entries in rotation, and an ack waits for all earlier positions. So the stripes are equally busy only if
 // each has several entries in flight and the entries are of similar size: the window grows with the number of stripes,
 // and the backlog is divided evenly over it. Small entries are limited by their number rather than by bandwidth, so
-// they get no larger window, and are batched as on a single stripe.
+// they get no larger window, and are batched as on a single stripe. On fast stripes the limit is CPU time per entry,
+// so the backlog is divided into fewer entries.
 
 export interface AppendLimits {
   /** Per stripe. */
@@ -19,19 +20,24 @@ export interface AppendLoad {
   readonly queueBytes: number
   /** All proposals that are not applied yet. */
   readonly backlogBytes: number
+  /** The latency of the last append. */
+  readonly appendMs: number
 }
 
 /** Below this size, the fixed cost of an entry outweighs the gain of spreading its bytes over stripes. */
 const stripeUnitBytes = 32 << 10
+/** Each stripe gets two entries. Beyond that, splitting the backlog may raise the rate to one entry in this time. */
+const entryIntervalMs = 8
 
 /** The size to aim for in the next entry, or undefined if the queue must wait. */
 export function nextEntryBytes(
   { appendsInFlightMax, entryBytesMax }: AppendLimits,
-  { stripes, appending, queueBytes, backlogBytes }: AppendLoad,
+  { stripes, appending, queueBytes, backlogBytes, appendMs }: AppendLoad,
 ): number | undefined {
   const window = appendsInFlightMax * stripes
   if (appending >= window) return undefined
   if (stripes === 1) return entryBytesMax
-  const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / window))
+  const entries = Math.min(window, Math.max(2 * stripes, appendMs / entryIntervalMs))
+  const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / entries))
   return appending < appendsInFlightMax || queueBytes >= bytes ? bytes : undefined
 }

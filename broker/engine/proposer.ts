@@ -116,6 +116,8 @@ export class Proposer {
   /** The current session's entries that have not been applied yet, by sequence. */
   private readonly entries = new InFlightMap<InFlightEntry>()
   private appending = 0
+  /** The latency of the last append; before the first, the stripes count as slow. */
+  private appendMs = Number.POSITIVE_INFINITY
   private session: number | undefined
   private nextSequence = 0
   private isFlushScheduled = false
@@ -264,8 +266,14 @@ export class Proposer {
       !this.settling &&
       this.ended === undefined
     ) {
-      const { appending, queueBytes, backlogBytes, options } = this
-      const load = { stripes: options.log.stripeCount, appending, queueBytes, backlogBytes }
+      const { appending, queueBytes, backlogBytes, appendMs, options } = this
+      const load = {
+        stripes: options.log.stripeCount,
+        appending,
+        queueBytes,
+        backlogBytes,
+        appendMs,
+      }
       const targetBytes = nextEntryBytes(options, load)
       if (targetBytes === undefined) return
       this.sendEntry(this.takeProposals(targetBytes))
@@ -349,7 +357,8 @@ export class Proposer {
           entry.committedAt = clock.now()
           this.measure(entry, 'append', entry.committedAt - entry.sentAt)
           this.lastFull = undefined
-          this.options.onCommitted(lsn, entry.encoded, clock.now() - start, segmentIndex)
+          this.appendMs = entry.committedAt - start
+          this.options.onCommitted(lsn, entry.encoded, this.appendMs, segmentIndex)
           return
         } catch (error) {
           if (await this.handleFailure(entry, error)) return

@@ -11,18 +11,22 @@ import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { turn } from '../../loglets/slow-loglet.ts'
 
 /** A proposer whose appends stay in flight until the test acks them. */
-function proposerOn(stripeCount: number) {
+function proposerOn(stripeCount: number, msPerAck = 100) {
+  let now = 0
   const sizes: number[] = []
   const acks: (() => void)[] = []
   const append = (entry: Entry) =>
     new Promise(resolve => {
       const lsn = sizes.push(entryBytes(entry)) - 1
-      acks.push(() => resolve({ lsn, segmentIndex: 0 }))
+      acks.push(() => {
+        now += msPerAck
+        resolve({ lsn, segmentIndex: 0 })
+      })
     })
   const proposer: Proposer = new Proposer({
     ...defaultBrokerSettings,
     log: { stripeCount, append } as unknown as VirtualLog,
-    clock: nodeClock,
+    clock: { ...nodeClock, now: () => now },
     defer: fn => fn(),
     node: 'n',
     incarnation: 'i',
@@ -46,15 +50,25 @@ function proposerOn(stripeCount: number) {
   return { sizes, acks, produce }
 }
 
-/** Runs a closed loop of producers with the given batch sizes; returns the share of the bytes that each stripe got. */
-async function sharesOf(stripes: number, batchSizes: readonly number[]): Promise<number[]> {
-  const { sizes, acks, produce } = proposerOn(stripes)
+/** Runs a closed loop of producers with the given batch sizes; returns the sizes of the entries. */
+async function entriesOf(
+  stripes: number,
+  batchSizes: readonly number[],
+  msPerAck?: number,
+): Promise<number[]> {
+  const { sizes, acks, produce } = proposerOn(stripes, msPerAck)
   const loop = (bytes: number): void => void produce(bytes).then(() => loop(bytes))
   batchSizes.forEach(loop)
   while (sizes.length < 40 * stripes) {
     acks.shift()?.()
     await turn()
   }
+  return sizes
+}
+
+/** The share of the bytes that each stripe got. */
+async function sharesOf(stripes: number, batchSizes: readonly number[]): Promise<number[]> {
+  const sizes = await entriesOf(stripes, batchSizes)
   const sum = (values: readonly number[]): number => values.reduce((a, b) => a + b, 0)
   return Array.from(
     { length: stripes },
@@ -78,6 +92,13 @@ describe("the proposer's window", () => {
     await turn()
     expect(sizes).toHaveLength(9)
     expect(sizes[8]).toBeGreaterThan(92 * 100)
+  })
+
+  it('sends fewer, larger entries to fast stripes', async () => {
+    const batches = Array.from({ length: 80 }, () => 65_000)
+    const [slow, fast] = [await entriesOf(5, batches, 100), await entriesOf(5, batches, 1)]
+    expect(slow.at(-1)).toBeLessThan(200_000)
+    expect(fast.at(-1)).toBeGreaterThan(450_000)
   })
 
   it.each([
