@@ -82,17 +82,15 @@ export class SealedLoglet implements Loglet {
     maxBytes: number,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
-    return this.use(
-      loglet => loglet.readNext(from, to, maxBytes, signal),
-      () => [{ kind: 'gap', gap: 'lost', from, to }],
-    )
+    return this.readHeads(from, to, maxBytes, undefined, signal)
   }
 
+  /** Without an offset, reads whole entries. */
   readHeads(
     from: Position,
     to: Position,
     maxBytes: number,
-    offset: number,
+    offset: number | undefined,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
     return this.use(
