@@ -55,6 +55,8 @@ export const errorDetailsLevel = 13
 export const compactStateLevel = 14
 /** Entries with heads, `striped:auto`, and log directories in the chain. */
 export const scaleOutLevel = 15
+/** Checkpoints on storage backends, a metastore in a bucket, `kafka://`, and more options for `s3://`. */
+export const remoteStateLevel = 16
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
