@@ -1,5 +1,6 @@
 // A minimal in-memory S3 server on 127.0.0.1. Tests can override its responses or drop requests.
 
+import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
 
@@ -90,10 +91,15 @@ export async function startFakeS3(): Promise<FakeS3> {
 function execute(objects: Map<string, Buffer>, request: FakeRequest): FakeResponse {
   const { method, key, query, headers, body } = request
   if (method === 'PUT') {
-    if (headers['if-none-match'] === '*' && objects.has(key))
+    const [previous, expected] = [objects.get(key), headers['if-match']]
+    if (headers['if-none-match'] === '*' && previous !== undefined)
       return errorResponse(412, 'PreconditionFailed')
+    if (expected !== undefined) {
+      if (previous === undefined) return errorResponse(404, 'NoSuchKey')
+      if (etagOf(previous) !== expected) return errorResponse(412, 'PreconditionFailed')
+    }
     objects.set(key, body)
-    return { status: 200 }
+    return { status: 200, headers: { etag: etagOf(body) } }
   }
   if (method === 'DELETE') {
     objects.delete(key)
@@ -106,15 +112,25 @@ function execute(objects: Map<string, Buffer>, request: FakeRequest): FakeRespon
   if (key === '') return list(objects, query)
   const object = objects.get(key)
   if (object === undefined) return errorResponse(404, 'NoSuchKey')
+  const etag = etagOf(object)
   const [, from, to] = /^bytes=(\d+)-(\d+)$/.exec(headers.range ?? '') ?? []
-  if (from === undefined) return { status: 200, body: object }
+  if (from === undefined) return { status: 200, headers: { etag }, body: object }
   if (Number(from) >= object.length) return errorResponse(416, 'InvalidRange')
   const end = Math.min(object.length, Number(to) + 1)
   return {
     status: 206,
-    headers: { 'content-range': `bytes ${from}-${end - 1}/${object.length}` },
+    headers: { etag, 'content-range': `bytes ${from}-${end - 1}/${object.length}` },
     body: object.subarray(Number(from), end),
   }
+}
+
+const etags = new WeakMap<Buffer, string>()
+
+/** As on S3 without KMS, equal contents have equal ETags. */
+function etagOf(object: Buffer): string {
+  const etag = etags.get(object) ?? `"${createHash('md5').update(object).digest('hex')}"`
+  etags.set(object, etag)
+  return etag
 }
 
 function list(objects: Map<string, Buffer>, query: URLSearchParams): FakeResponse {
