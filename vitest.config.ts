@@ -20,6 +20,8 @@ export default defineConfig({
     // Test files share processes to avoid reloading the broker for each. Helper modules are therefore loaded only once
     // and must not register hooks at import time.
     isolate: false,
+    // Without a key, the AWS SDK would ask the machine's metadata service for one. Child processes inherit this.
+    env: { AWS_EC2_METADATA_DISABLED: 'true' },
     setupFiles: ['test/after-each-file.ts'],
   },
 })

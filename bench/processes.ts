@@ -63,7 +63,12 @@ export function startProgram(
 ): BenchProcess {
   const child = spawn(program, args, {
     stdio: ['pipe', 'pipe', 'pipe'],
-    env: { ...process.env, BENCH_PARENT: String(process.pid), ...env },
+    env: {
+      ...process.env,
+      AWS_EC2_METADATA_DISABLED: 'true',
+      BENCH_PARENT: String(process.pid),
+      ...env,
+    },
   })
   running.add(child)
   let stderr = ''

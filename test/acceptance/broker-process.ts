@@ -54,7 +54,7 @@ export async function startBrokerProcess(options: StartOptions): Promise<BrokerP
   ]
   const child = spawn(command[0] as string, command.slice(1), {
     stdio: ['ignore', 'pipe', 'pipe'],
-    env: { ...process.env, ...options.env },
+    env: { ...process.env, AWS_EC2_METADATA_DISABLED: 'true', ...options.env },
   })
   let stderr = ''
   child.stderr.on('data', chunk => {

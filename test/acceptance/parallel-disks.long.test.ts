@@ -55,7 +55,11 @@ it.skipIf(!existsSync('/proc/self/task'))(
     const root = temporaryDirectory()
     const preload = join(root, 'preload.mjs')
     writeFileSync(preload, '')
-    const env = { PATH: process.env['PATH'], NODE_OPTIONS: `--import ${preload}` }
+    const env = {
+      PATH: process.env['PATH'],
+      NODE_OPTIONS: `--import ${preload}`,
+      AWS_EC2_METADATA_DISABLED: 'true',
+    }
     const child = spawn('sh', [launcherPath, 'start', '--loglet', 'memory', '--port', '0'], { env })
     onTestFinished(() => void child.kill('SIGKILL'))
     await once(child.stdout, 'data')

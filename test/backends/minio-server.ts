@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { S3Credentials } from '../../loglets/s3/signature.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
+import '../no-instance-metadata.ts'
 import { until } from '../until.ts'
 
 export interface MinioServer {

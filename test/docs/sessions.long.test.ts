@@ -100,6 +100,7 @@ class Shell {
         PATH: `${join(folder, '.bin')}:${process.env['PATH']}`,
         HOME: folder,
         TZ: 'UTC',
+        AWS_EC2_METADATA_DISABLED: 'true',
         LOGLOOM_PORT: String(port),
         LOGLOOM_DRAIN_MS: '500',
         LOGLOOM_URL: `ws://127.0.0.1:${port}`,

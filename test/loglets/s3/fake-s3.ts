@@ -3,6 +3,7 @@
 import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import '../../no-instance-metadata.ts'
 
 export interface FakeRequest {
   readonly method: string
