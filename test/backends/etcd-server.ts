@@ -7,6 +7,7 @@ import { get } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePort } from '../broker/cluster/free-port.ts'
+import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'
 
 export interface EtcdServersOptions {
@@ -123,7 +124,7 @@ export class EtcdServers {
 
   /** SIGSTOP: connections stay open but get no response. */
   pause(index: number): void {
-    this.member(index).child?.kill('SIGSTOP')
+    pauseProcess(this.member(index).child)
   }
 
   resume(index: number): void {

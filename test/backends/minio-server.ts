@@ -11,6 +11,7 @@ import { join } from 'node:path'
 import type { S3Credentials } from '../../loglets/s3/signature.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
 import '../no-instance-metadata.ts'
+import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'
 
 export interface MinioServer {
@@ -134,7 +135,7 @@ export async function startMinio(
     credentials,
     address: prefix => `${bucket}/${prefix}?endpoint=${endpoint}`,
     kill,
-    pause: () => void child?.kill('SIGSTOP'),
+    pause: () => pauseProcess(child),
     resume: async () => {
       child?.kill('SIGCONT')
       await ready().catch(async (error: Error) => {

@@ -7,6 +7,7 @@ import { connect } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { freePort } from '../broker/cluster/free-port.ts'
+import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'
 import { backendProgram } from './installed.ts'
 
@@ -101,7 +102,7 @@ async function startOnce(o: ZooKeeperServerOptions): Promise<ZooKeeperServers> {
       await kill(at(index))
       await start(program.path, at(index), o)
     },
-    pause: index => void at(index).process?.kill('SIGSTOP'),
+    pause: index => pauseProcess(at(index).process),
     resume: index => void at(index).process?.kill('SIGCONT'),
     leader: () =>
       until(async () => {

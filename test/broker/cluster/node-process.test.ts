@@ -3,6 +3,7 @@
 import type { ChildProcess } from 'node:child_process'
 import { afterEach, expect, it } from 'vitest'
 import type { PeerNet } from '../../../broker/cluster/rpc/peer-net.ts'
+import { pauseProcess } from '../../pause-process.ts'
 import { until } from '../../until.ts'
 import { startEchoNode } from './node-process.ts'
 import { openNode } from './nodes.ts'
@@ -36,7 +37,7 @@ it('calls to a killed node fail immediately', async () => {
 
 it('calls to a stopped node fail after the peer timeout, and succeed once it resumes', async () => {
   const [net, process] = await connected()
-  process.kill('SIGSTOP')
+  pauseProcess(process)
   const error = await failureOf(net.call('b', 'test.echo', {}, { timeoutMs: 30_000 }))
   expect(error).toMatchObject({ code: 'BROKEN', message: expect.stringContaining('silent') })
   expect(net.peers()[0]).toMatchObject({ connected: false })
