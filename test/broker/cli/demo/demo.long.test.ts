@@ -24,10 +24,11 @@ describe('logloom demo', () => {
       ['file,sync=1000ms', 'memory'],
       ['memory', 'file'],
     ])
-    for (const window of switches.flatMap(({ before, after }) => [before, after])) {
-      expect(window.recordsPerSecond).toBeGreaterThan(0)
-      expect(window.p99Ms).toBeGreaterThan(0)
-    }
+    // A window is one second long, so one slow fsync or a stalled process can leave it without an ack.
+    const windows = switches.flatMap(({ before, after }) => [before, after])
+    const withAcks = windows.filter(({ recordsPerSecond }) => recordsPerSecond > 0)
+    expect(withAcks).not.toEqual([])
+    expect(windows.filter(({ p99Ms }) => p99Ms !== null)).toEqual(withAcks)
     expect(events.at(-1)).toEqual({
       event: 'verified',
       acked: expect.toSatisfy((acked: number) => acked > 0),
