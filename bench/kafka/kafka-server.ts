@@ -1,5 +1,4 @@
-// Runs a single-node Kafka from its jars, for the speed comparison and for tests that send the same requests to both
-// brokers.
+// Runs Kafka nodes from their jars, for benchmarks and tests. test/backends/kafka-server.ts builds a cluster from them.
 
 import { execFileSync, spawnSync } from 'node:child_process'
 import { randomBytes } from 'node:crypto'
@@ -7,11 +6,15 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { freePorts } from '../brokers.ts'
-import { startProgram } from '../processes.ts'
+import { type BenchProcess, startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
 
-const logging = fileURLToPath(new URL('../../../bench/kafka/log4j2.properties', import.meta.url))
-const startTimeoutMs = 90_000
+/** vitest runs this file from the sources; everything else runs it from `dist`. */
+const sources = import.meta.url.endsWith('.ts') ? './' : '../../../bench/kafka/'
+const logging = fileURLToPath(new URL(`${sources}log4j2.properties`, import.meta.url))
+const propertiesFile = 'server.properties'
+const startTimeoutMs = 180_000
+const logBytesMax = 4000
 /** The heap and collector that Kafka's start script chooses. They override those of `javaOptions`. */
 const serverOptions = [
   '-Xms1G',
@@ -21,6 +24,11 @@ const serverOptions = [
   '-XX:InitiatingHeapOccupancyPercent=35',
   '-XX:+ExplicitGCInvokesConcurrent',
 ]
+
+/** Trades peak throughput for a short start and few threads. */
+export const quickStartOptions = ['-XX:+UseSerialGC', '-XX:TieredStopAtLevel=1', '-XX:-UsePerfData']
+
+export type KafkaProperties = Readonly<Record<string, string>>
 
 export interface KafkaServer {
   readonly bootstrap: string
@@ -61,21 +69,40 @@ function clientVersionOf(home: string): string | undefined {
   return names.flatMap(name => /^kafka-clients-(.+)\.jar$/.exec(name)?.[1] ?? [])[0]
 }
 
-/** @param settings override the single-broker defaults. @throws if Java or Kafka does not start */
+/** Starts a single node. @param settings override the defaults. @throws if Java or Kafka does not start */
 export async function startKafka(
   jars: string,
   folder: string,
-  settings: Readonly<Record<string, string>> = {},
+  settings: KafkaProperties = {},
 ): Promise<KafkaServer> {
   const [port, controller] = await freePorts(2)
   const bootstrap = `127.0.0.1:${port}`
-  const all = {
-    'process.roles': 'broker,controller',
+  await formatKafka(jars, folder, newClusterId(), {
     'node.id': '1',
     listeners: `PLAINTEXT://${bootstrap},CONTROLLER://127.0.0.1:${controller}`,
     'advertised.listeners': `PLAINTEXT://${bootstrap}`,
+    'controller.quorum.voters': `1@127.0.0.1:${controller}`,
+    ...settings,
+  })
+  const server = launchKafka(jars, folder, serverOptions)
+  await server.ready
+  return { bootstrap, pid: server.pid, stop: () => server.stop('SIGKILL') }
+}
+
+export function newClusterId(): string {
+  return randomBytes(16).toString('base64url')
+}
+
+/** Writes the configuration of a node that is broker and controller into `folder`, and formats its storage there. */
+export async function formatKafka(
+  jars: string,
+  folder: string,
+  clusterId: string,
+  settings: KafkaProperties,
+): Promise<void> {
+  const all = {
+    'process.roles': 'broker,controller',
     'controller.listener.names': 'CONTROLLER',
-    'controller.quorum.bootstrap.servers': `127.0.0.1:${controller}`,
     'log.dirs': join(folder, 'data'),
     'offsets.topic.replication.factor': '1',
     'transaction.state.log.replication.factor': '1',
@@ -83,37 +110,48 @@ export async function startKafka(
     'group.initial.rebalance.delay.ms': '0',
     ...settings,
   }
-  const file = join(folder, 'server.properties')
+  const file = join(folder, propertiesFile)
   const lines = Object.entries(all).map(([key, value]) => `${key}=${value}\n`)
   writeFileSync(file, lines.join(''))
-  const options = javaOptions(jars)
   // A single argument, because an id that starts with a dash would be taken for an option.
-  const id = `--cluster-id=${randomBytes(16).toString('base64url')}`
-  const format = ['kafka.tools.StorageTool', 'format', '--standalone', id, '-c', file]
-  await run([...options, ...format])
+  const format = ['kafka.tools.StorageTool', 'format', `--cluster-id=${clusterId}`, '-c', file]
+  await run([...javaOptions(jars), ...quickStartOptions, ...format])
+}
+
+/** Starts the node in a formatted `folder`. `ready` resolves once it serves clients, and rejects if it exits first. */
+export function launchKafka(
+  jars: string,
+  folder: string,
+  options: readonly string[],
+): BenchProcess & { readonly ready: Promise<void> } {
   const server = startProgram('java', [
     '-Dlevel=INFO',
+    ...javaOptions(jars),
     ...options,
-    ...serverOptions,
     'kafka.Kafka',
-    file,
+    join(folder, propertiesFile),
   ])
   // Its output is not read, and a full pipe would block it.
   server.child.stdout?.resume()
-  await new Promise<void>((resolve, reject) => {
-    const timer = setTimeout(
-      () => reject(new Error(`Kafka did not start within ${startTimeoutMs} ms`)),
-      startTimeoutMs,
-    )
-    server.child.once('error', reject)
-    server.child.once('exit', code => reject(new Error(`Kafka exited with ${code}`)))
-    server.child.stderr?.on('data', (chunk: string) => {
-      if (!chunk.includes('Kafka Server started')) return
+  const ready = new Promise<void>((resolve, reject) => {
+    let log = ''
+    const fail = (reason: string): void => {
+      clearTimeout(timer)
+      reject(new Error(`Kafka ${reason}: ${log}`))
+    }
+    const timer = setTimeout(fail, startTimeoutMs, `did not start within ${startTimeoutMs} ms`)
+    server.child.once('error', error => fail(`did not start (${error.message})`))
+    server.child.once('exit', (code, signal) => fail(`exited with ${signal ?? code}`))
+    server.child.stderr?.on('data', function onLog(chunk: string): void {
+      const isReady = (log + chunk).includes('Kafka Server started')
+      log = (log + chunk).slice(-logBytesMax)
+      if (!isReady) return
+      server.child.stderr?.off('data', onLog)
       clearTimeout(timer)
       resolve()
     })
   })
-  return { bootstrap, pid: server.pid, stop: () => server.stop('SIGKILL') }
+  return { ...server, ready }
 }
 
 /** Runs Java to completion. @throws with its output if it fails */

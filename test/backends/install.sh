@@ -1,7 +1,7 @@
 #!/usr/bin/env bash
 # install.sh DIR: installs the storage backends for the tests in this directory into DIR, outside the repository:
-# zookeeper/*.jar from Maven Central; bin/etcd and bin/minio from conda-forge, or else from PATH. Existing
-# installations are kept. The last line of output is the export that points the tests to DIR.
+# zookeeper/*.jar and kafka/*.jar from Maven Central; bin/etcd and bin/minio from conda-forge, or else from PATH.
+# Existing installations are kept. The last line of output is the export that points the tests to DIR.
 set -euo pipefail
 from=$(cd "$(dirname "${BASH_SOURCE[0]}")" && pwd)
 mkdir -p "${1:?usage: install.sh DIR}/bin"
@@ -20,10 +20,11 @@ if ((${#missing[@]} > 0)); then
   exit 1
 fi
 
-zookeeper() {
-  [[ ! -e zookeeper/.done ]] || return 0
-  mvn -q -f "$from/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/zookeeper"
-  touch zookeeper/.done
+# jars DIR POM: the POM pins the versions.
+jars() {
+  [[ ! -e $1/.done ]] || return 0
+  mvn -q -f "$2" dependency:copy-dependencies -DoutputDirectory="$PWD/$1"
+  touch "$1/.done"
 }
 
 # The newest versions on conda-forge; docs/backends.md lists them.
@@ -39,7 +40,10 @@ programs() {
   fi
 }
 
-zookeeper &
+{
+  jars zookeeper "$from/pom.xml"
+  jars kafka "$from/../kafka/server/pom.xml"
+} &
 programs
 wait $!
 echo "export LOGLOOM_TEST_ENGINES=$PWD"

@@ -1,13 +1,14 @@
-// Locates the backend programs. LOGLOOM_TEST_ENGINES names a directory with `zookeeper/*.jar`, `bin/etcd` and
-// `bin/minio`; `install.sh DIR` in this directory creates one.
+// Locates the backend programs. LOGLOOM_TEST_ENGINES names a directory with `zookeeper/*.jar`, `kafka/*.jar`,
+// `bin/etcd` and `bin/minio`; `install.sh DIR` in this directory creates one.
 
 import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 
-export type BackendProgram = 'zookeeper' | 'etcd' | 'minio'
+export type BackendProgram = 'zookeeper' | 'kafka' | 'etcd' | 'minio'
 
 const paths: Readonly<Record<BackendProgram, string>> = {
   zookeeper: 'zookeeper',
+  kafka: 'kafka',
   etcd: 'bin/etcd',
   minio: 'bin/minio',
 }

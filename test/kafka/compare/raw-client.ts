@@ -8,7 +8,6 @@ import { requestBytes } from '../../broker/kafka/codec/wire.ts'
 /** The response, or the reason why there was none. */
 export type Outcome = { readonly answer: unknown } | { readonly none: 'closed' | 'silent' }
 
-const silentAfterMs = 8000
 const apiVersionsKey = 18
 
 interface Waiting {
@@ -19,12 +18,14 @@ interface Waiting {
 
 export class RawClient {
   private readonly socket: Socket
+  private readonly silentAfterMs: number
   private readonly waiting = new Map<number, Waiting>()
   private received: Buffer = Buffer.alloc(0)
   private lastId = 0
   private isClosed = false
 
-  private constructor(socket: Socket) {
+  private constructor(socket: Socket, silentAfterMs: number) {
+    this.silentAfterMs = silentAfterMs
     this.socket = socket
     socket.on('data', bytes => this.receive(bytes))
     // An error is always followed by the close.
@@ -36,12 +37,12 @@ export class RawClient {
   }
 
   /** `address`: host:port. */
-  static async open(address: string): Promise<RawClient> {
+  static async open(address: string, silentAfterMs = 8000): Promise<RawClient> {
     const colon = address.lastIndexOf(':')
     const socket = connect(Number(address.slice(colon + 1)), address.slice(0, colon))
     socket.setNoDelay(true)
     await new Promise((resolve, reject) => socket.once('connect', resolve).once('error', reject))
-    return new RawClient(socket)
+    return new RawClient(socket, silentAfterMs)
   }
 
   /** `version` is sent as is; `readAs` is the response's version, if that differs. */
@@ -53,7 +54,7 @@ export class RawClient {
     size.writeInt32BE(body.length)
     if (this.isClosed) return Promise.resolve({ none: 'closed' })
     return new Promise(resolve => {
-      const timer = setTimeout(() => settle({ none: 'silent' }), silentAfterMs)
+      const timer = setTimeout(() => settle({ none: 'silent' }), this.silentAfterMs)
       const settle = (outcome: Outcome): void => {
         clearTimeout(timer)
         this.waiting.delete(correlationId)
