@@ -11,11 +11,8 @@ import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
+import { said, testMetaStoreContract, text } from './metastore-contract.ts'
 import { type PaxosNode, paxosNodes } from './paxos-nodes.ts'
-
-const text = (s: string): Uint8Array => new TextEncoder().encode(s)
-const said = (bytes: Uint8Array | undefined): string | undefined =>
-  bytes === undefined ? undefined : new TextDecoder().decode(bytes)
 
 let dir: string
 beforeEach(async () => {
@@ -54,41 +51,7 @@ describe.each([
   ['paxos (three nodes)', (): MetaStore => paxosStore(3)],
   ['paxos (five nodes)', (): MetaStore => paxosStore(5)],
 ])('the %s metastore', (_, make) => {
-  it('is at version 0 without a value before the first write', async () => {
-    expect(await make().read()).toEqual({ value: undefined, version: 0 })
-  })
-
-  it('writes only at the expected version, and otherwise returns the current value', async () => {
-    const store = make()
-    expect(await store.write(text('one'), 0)).toEqual({ ok: true, version: 1 })
-    expect(await store.write(text('two'), 1)).toEqual({ ok: true, version: 2 })
-    const stale = await store.write(text('late'), 1)
-    expect(stale.ok).toBe(false)
-    expect(stale.version).toBe(2)
-    expect(said(stale.ok ? undefined : stale.value)).toBe('two')
-    const { value, version } = await store.read()
-    expect([said(value), version]).toEqual(['two', 2])
-  })
-
-  it('lets exactly one of many racing writers win, round after round', async () => {
-    const store = make()
-    for (let version = 0; version < 20; version++) {
-      const results = await Promise.all(
-        Array.from({ length: 8 }, (_, i) => store.write(text(`${version}/${i}`), version)),
-      )
-      const winner = results.findIndex(r => r.ok)
-      expect(results.filter(r => r.ok)).toHaveLength(1)
-      expect(said((await store.read()).value)).toBe(`${version}/${winner}`)
-    }
-  })
-
-  it('keeps its own copy of what was written', async () => {
-    const store = make()
-    const value = text('mine')
-    await store.write(value, 0)
-    value.fill(0)
-    expect(said((await store.read()).value)).toBe('mine')
-  })
+  testMetaStoreContract(make)
 
   it('keeps notes by id', async () => {
     const { notes } = make()

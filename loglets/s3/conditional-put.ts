@@ -1,0 +1,85 @@
+// Compare-and-set on one S3 object, and a probe for it. Some stores accept `If-Match` but ignore it, which would let
+// two writers both win.
+
+import type { Random } from '../ports/ports.ts'
+import type { S3Client } from './s3-client.ts'
+
+export interface PutResult {
+  /** The new ETag; undefined if the condition did not hold. */
+  readonly etag: string | undefined
+  /** An earlier attempt of this request may have taken effect. */
+  readonly isAmbiguous: boolean
+}
+
+export interface ConditionalWrites {
+  /** Whether `If-Match` fails for a key that does not exist. Older MinIO releases create the object instead. */
+  readonly checksAbsentKeys: boolean
+}
+
+/** Cloudflare R2 allows one write per second to a key, and responds with 429 to a second one. */
+const probeRetryMs = 3500
+const unknownEtag = `"${'0'.repeat(32)}"`
+
+/** Writes the object if it still has the ETag, or without an ETag if it does not exist. @throws {StoreError} */
+export async function putIf(
+  client: S3Client,
+  key: string,
+  body: Uint8Array,
+  etag: string | undefined,
+  retryTimeoutMs: number,
+): Promise<PutResult> {
+  const { status, headers, isAmbiguous } = await client.send(
+    {
+      method: 'PUT',
+      key,
+      body: [body],
+      headers: etag === undefined ? { 'if-none-match': '*' } : { 'if-match': etag },
+      permission: 's3:PutObject',
+      expected: [412, 'NoSuchKey'],
+    },
+    { retryTimeoutMs },
+  )
+  if (status >= 300) return { etag: undefined, isAmbiguous }
+  if (headers.etag !== undefined) return { etag: headers.etag, isAmbiguous }
+  throw client.error('unsupported', 'unknown', 'its responses have no ETag: use another store')
+}
+
+/** Tests the conditions on temporary objects. @throws {StoreError} that says what is missing */
+export async function probeConditionalWrites(
+  client: S3Client,
+  random: Random,
+): Promise<ConditionalWrites> {
+  const [key, absentKey] = [`prove/${random.hex(8)}`, `prove/${random.hex(8)}`]
+  const put = (to: string, etag: string | undefined): Promise<PutResult> =>
+    putIf(client, to, Buffer.from(random.hex(8)), etag, probeRetryMs)
+  const unsupported = (problem: string): Error =>
+    client.error('unsupported', 'refused', `${problem}: use another store for the metastore`)
+  const etagOf = ({ etag, isAmbiguous }: PutResult, problem: string): string => {
+    if (etag !== undefined) return etag
+    throw isAmbiguous
+      ? client.error('unreachable', 'refused', 'the response to a probe was lost')
+      : unsupported(problem)
+  }
+  const remove = (gone: string): Promise<unknown> =>
+    client.send({
+      method: 'DELETE',
+      key: gone,
+      permission: 's3:DeleteObject',
+      expected: ['NoSuchKey'],
+    })
+  const first = etagOf(await put(key, undefined), 'it rejects the creation of a new object')
+  const written = [key]
+  try {
+    const [replaced, onAbsent] = await Promise.all([put(key, first), put(absentKey, unknownEtag)])
+    if (onAbsent.etag !== undefined) written.push(absentKey)
+    etagOf(replaced, 'it rejects If-Match with the current ETag')
+    const [stale, recreated] = await Promise.all([put(key, first), put(key, undefined)])
+    if (stale.etag !== undefined || recreated.etag !== undefined) {
+      const header = stale.etag === undefined ? 'If-None-Match' : 'If-Match'
+      throw unsupported(`it ignores ${header}, so writers would overwrite each other`)
+    }
+    return { checksAbsentKeys: onAbsent.etag === undefined && !onAbsent.isAmbiguous }
+  } finally {
+    await Promise.all(written.map(remove))
+  }
+}
