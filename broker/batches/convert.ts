@@ -5,6 +5,7 @@ import { compress } from '#platform'
 import { type BatchProducer, type BatchRecord, compressBatch } from '../../wire/batches/batch.ts'
 import { corrupt } from '../../wire/batches/batch-body.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
+import { crc32c } from '../../wire/bytes/crc32c.ts'
 import {
   at,
   attribute,
@@ -12,7 +13,6 @@ import {
   kafkaCodecs,
   kafkaHeaderBytes,
 } from '../../wire/kafka/kafka-batch.ts'
-import { crc32c } from './crc32c.ts'
 import { RecordWriter } from './record-writer.ts'
 import { readStoredHeader, walkStored } from './stored-batch.ts'
 

@@ -4,6 +4,7 @@
 
 import { compress } from '#platform'
 import { codecOf, compressBatch } from '../../wire/batches/batch.ts'
+import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
@@ -15,7 +16,6 @@ import {
 } from '../../wire/kafka/kafka-batch.ts'
 import { walkRecords } from '../../wire/kafka/kafka-records.ts'
 import { rebuild } from './convert.ts'
-import { withDecompressed } from './decompress.ts'
 import { readStoredHeader, setMaxTimestamp, storedHeaderBytes } from './stored-batch.ts'
 
 /** Keeps only the offset deltas in `kept`, which MUST match a record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */

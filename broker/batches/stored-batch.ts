@@ -10,9 +10,11 @@ import {
 } from '../../wire/batches/batch.ts'
 import type { RecordWalk } from '../../wire/batches/body-scan.ts'
 import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../../wire/bytes/crc32.ts'
+import { crc32c } from '../../wire/bytes/crc32c.ts'
 import { getU64, putU32 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
@@ -26,8 +28,6 @@ import {
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { walkRecords } from '../../wire/kafka/kafka-records.ts'
-import { crc32c } from './crc32c.ts'
-import { withDecompressed } from './decompress.ts'
 
 /** Neither CRC nor records are checked. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function readStoredHeader(batch: Uint8Array): StoredHeader {

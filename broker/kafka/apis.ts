@@ -1,5 +1,7 @@
 // The registry of supported Kafka APIs, and the ApiVersions handler.
 
+import { type RequestHeader, writeResponse } from '../../wire/kafka/codec/api.ts'
+import { apiVersions as apiVersionsApi } from '../../wire/kafka/messages/cluster.ts'
 import { type AnyApiHandler, defineHandler, withCoordinatorCodes } from './api-handler.ts'
 import * as acls from './apis/acls.ts'
 import * as addToTxn from './apis/add-to-txn.ts'
@@ -25,9 +27,7 @@ import * as scram from './apis/scram-users.ts'
 import * as topics from './apis/topics.ts'
 import { txnOffsetCommit } from './apis/txn-offset-commit.ts'
 import { writeTxnMarkers } from './apis/write-txn-markers.ts'
-import { type RequestHeader, writeResponse } from './codec/api.ts'
 import { kafkaError } from './errors.ts'
-import { apiVersions as apiVersionsApi } from './messages/cluster.ts'
 
 /** Before this ApiVersions version, clients reject a feature whose minimum version is 0 (KAFKA-17011). */
 const featuresSinceVersion = 4

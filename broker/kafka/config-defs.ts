@@ -1,8 +1,8 @@
 // Topic and broker configs as Kafka clients see them: Kafka's config names with the values in effect here.
 // docs/kafka.md lists which can be changed.
 
+import { configSources } from '../../wire/kafka/messages/configs.ts'
 import type { Settings } from '../config/settings.ts'
-import { configSources } from './messages/configs.ts'
 
 /** Kafka's config type codes. */
 export const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const

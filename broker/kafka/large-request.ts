@@ -9,8 +9,8 @@
 // one. Parsed requests that wait count toward the memory budget and use at most half of the share for writes.
 
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
+import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
-import { KafkaFormatError } from './codec/reader.ts'
 
 /** Requests with more elements than this need a permit. */
 const unlimitedElementsMax = 1000

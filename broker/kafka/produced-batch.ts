@@ -1,6 +1,7 @@
 // Validates a produced Kafka batch as Kafka does, and wraps it for the log.
 
 import { corrupt } from '../../wire/batches/batch-body.ts'
+import { crc32c } from '../../wire/bytes/crc32c.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
@@ -14,7 +15,6 @@ import {
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
-import { crc32c } from '../batches/crc32c.ts'
 import { setMaxTimestamp, walkStored, wrapInPlace } from '../batches/stored-batch.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import { ApiError, kafkaError } from './errors.ts'

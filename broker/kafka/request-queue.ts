@@ -7,6 +7,15 @@ import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import {
+  isLargeResponse,
+  type RequestHeader,
+  readLargeRequest,
+  readRequest,
+  writeLargeResponse,
+  writeResponse,
+} from '../../wire/kafka/codec/api.ts'
+import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
 import { type InboundFlow } from '../gateway/inbound.ts'
 import type { Output } from '../gateway/output.ts'
 import { enqueueBurst, isSliceOver } from '../load/request-scheduler.ts'
@@ -18,15 +27,6 @@ import type { AnyApiHandler, RequestContext } from './api-handler.ts'
 import { apis, unsupportedVersionResponse } from './apis.ts'
 import type { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
-import {
-  isLargeResponse,
-  type RequestHeader,
-  readLargeRequest,
-  readRequest,
-  writeLargeResponse,
-  writeResponse,
-} from './codec/api.ts'
-import { KafkaFormatError } from './codec/reader.ts'
 import { kafkaCodeOf } from './errors.ts'
 import { LargeRequest } from './large-request.ts'
 import { TopicResolver } from './topic-resolver.ts'

@@ -2,12 +2,17 @@
 // before authentication.
 
 import { LogloomError } from '../../wire/errors.ts'
+import {
+  type Api,
+  type RequestHeader,
+  readRequest,
+  writeResponse,
+} from '../../wire/kafka/codec/api.ts'
+import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
 import type { Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { apiVersionsResponse } from './apis.ts'
-import { type Api, type RequestHeader, readRequest, writeResponse } from './codec/api.ts'
 import { kafkaError } from './errors.ts'
-import { saslAuthenticate, saslHandshake } from './messages/security.ts'
 import { beginSasl, mechanismNames, type SaslExchange } from './sasl.ts'
 
 export interface SaslStep {

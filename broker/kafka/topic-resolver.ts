@@ -3,11 +3,11 @@
 // Guarantees: everything that existed before the request is found. The broker catches up with the log at most once per
 // request, however many names are unknown.
 
+import { uuidText } from '../../wire/kafka/codec/writer.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { Creator } from '../service/topic-directory.ts'
 import type { PartitionState, TopicState } from '../state/topics.ts'
 import type { ClusterMetadata } from './cluster-metadata.ts'
-import { uuidText } from './codec/writer.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 export class TopicResolver {

@@ -6,8 +6,8 @@
 // `zxid` then hold what the session needs to reconnect.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
+import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
 import type { Clock } from '../ports/ports.ts'
-import { type Frames, openFrames, type TlsFiles } from './frames.ts'
 import { JuteReader } from './jute.ts'
 import {
   authFrame,

@@ -9,6 +9,7 @@
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
+import type { TlsFiles } from '../ports/node-frames.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import {
   Connection,
@@ -18,7 +19,6 @@ import {
   type PendingRequest,
   type SessionKey,
 } from './connection.ts'
-import type { TlsFiles } from './frames.ts'
 import {
   childrenRequest,
   existsRequest,

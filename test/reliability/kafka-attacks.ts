@@ -1,9 +1,9 @@
 // Kafka protocol attacks: wrong lengths, huge lists, unread responses and decompression bombs.
 
-import { apiVersions, findCoordinator, metadata } from '../../broker/kafka/messages/cluster.ts'
-import { describeGroups, joinGroup } from '../../broker/kafka/messages/groups.ts'
-import { fetch, produce } from '../../broker/kafka/messages/records.ts'
 import { packFrame } from '../../wire/index.ts'
+import { apiVersions, findCoordinator, metadata } from '../../wire/kafka/messages/cluster.ts'
+import { describeGroups, joinGroup } from '../../wire/kafka/messages/groups.ts'
+import { fetch, produce } from '../../wire/kafka/messages/records.ts'
 import type { Attack } from './attacks.ts'
 import { kafkaBombs } from './kafka-bombs.ts'
 import { kafkaFrame, kafkaRequest } from './kafka-request.ts'

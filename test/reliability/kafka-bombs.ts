@@ -3,9 +3,9 @@
 
 import { gzipSync } from 'node:zlib'
 import { kafkaBatch } from '../../broker/batches/convert.ts'
-import { produce } from '../../broker/kafka/messages/records.ts'
 import { type Frame, packFrame, type WireError } from '../../wire/index.ts'
 import { kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
+import { produce } from '../../wire/kafka/messages/records.ts'
 import { lz4Block, lz4Frame, snappyBlock, uvarint, zstdFrame } from '../broker/batches/encoders.ts'
 import type { Attack } from './attacks.ts'
 import { kafkaRequest } from './kafka-request.ts'

@@ -10,7 +10,7 @@ export function kafkaFrame(bytes: Uint8Array, declared = bytes.length): Buffer {
   return Buffer.concat([size, bytes])
 }
 
-/** `api`: one of broker/kafka/messages. */
+/** `api`: one of wire/kafka/messages. */
 export function kafkaRequest(api: object, version: number, request: unknown): Buffer {
   const { key } = api as AnyApi
   const header = { key, version, correlationId: 7, clientId: 'x' }

@@ -147,7 +147,10 @@ describe('folders', () => {
 
   it('keep the log free of topics, partitions and groups', () => {
     const words = /\b(topic|partition|consumerGroup)s?\b/i
-    const offenders = sourceFiles('loglets').filter(file => words.test(codeOf(file)))
+    // The `kafka` loglet is stored in the topics of another system.
+    const offenders = sourceFiles('loglets').filter(
+      file => !file.startsWith('loglets/kafka/') && words.test(codeOf(file)),
+    )
     expect(offenders).toEqual([])
   })
 
@@ -159,7 +162,7 @@ describe('folders', () => {
 
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
-      /^wire\/(?!bytes\/native-crc\.ts|transport\/(platform\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
+      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|transport\/(platform\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
     const shared = imports.filter(({ file }) => file.startsWith('client/') || wire.test(file))
     expect(shared.filter(({ target }) => target.startsWith('node:'))).toEqual([])
     const offenders = [
@@ -180,7 +183,7 @@ describe('time, randomness and files', () => {
   const adapters = new Set([
     'loglets/ports/node-disk.ts',
     'loglets/ports/node-clock.ts',
-    'loglets/zookeeper/frames.ts',
+    'loglets/ports/node-frames.ts',
     'loglets/etcd/grpc.ts',
     'loglets/ports/read-worker.ts',
     'loglets/s3/credentials.ts',

@@ -1,13 +1,13 @@
 // DescribeAcls, CreateAcls, DeleteAcls.
 
-import type { AclBinding } from '../../security/acl.ts'
-import { bindingsOf, foldBindings, matchesFilter } from '../acls.ts'
-import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import {
   createAcls as createApi,
   deleteAcls as deleteApi,
   describeAcls as describeApi,
-} from '../messages/security.ts'
+} from '../../../wire/kafka/messages/security.ts'
+import type { AclBinding } from '../../security/acl.ts'
+import { bindingsOf, foldBindings, matchesFilter } from '../acls.ts'
+import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 
 async function allAcls(ctx: RequestContext): Promise<ReturnType<typeof foldBindings>> {
   const { bindings } = await ctx.run('listAcls', {})

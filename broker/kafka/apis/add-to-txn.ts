@@ -2,16 +2,16 @@
 // The first of them begins the transaction.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
-import { proposeOrThrow } from '../../service/propose.ts'
-import { defineHandler, type RequestContext } from '../api-handler.ts'
-import { mapPartitions } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { kafkaError } from '../errors.ts'
-import { groupCodeOf } from '../groups/coordinator.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import {
   addOffsetsToTxn as addOffsetsApi,
   addPartitionsToTxn as addPartitionsApi,
-} from '../messages/transactions.ts'
+} from '../../../wire/kafka/messages/transactions.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { defineHandler, type RequestContext } from '../api-handler.ts'
+import { mapPartitions } from '../by-topic.ts'
+import { kafkaError } from '../errors.ts'
+import { groupCodeOf } from '../groups/coordinator.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
 
 type Request = RequestOf<typeof addPartitionsApi>

@@ -1,11 +1,11 @@
 // DescribeCluster.
 
+import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { describeCluster as describeClusterApi } from '../../../wire/kafka/messages/brokers.ts'
+import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
 import { defineHandler } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
-import type { ResponseOf } from '../codec/api.ts'
 import { kafkaError } from '../errors.ts'
-import { describeCluster as describeClusterApi } from '../messages/brokers.ts'
-import { operationsOmitted } from '../messages/cluster.ts'
 
 /** Endpoint types (KIP-919). */
 const brokerEndpoint = 1

@@ -2,18 +2,18 @@
 // members of either protocol.
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
+import {
+  heartbeat as heartbeatApi,
+  joinGroup as joinApi,
+  leaveGroup as leaveApi,
+  syncGroup as syncApi,
+} from '../../../wire/kafka/messages/groups.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { groupSessionTimeoutMsMax, rebalanceTimeoutMsMax } from '../../state/group-limits.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 import type { JoinRequest, MemberIdentity } from '../groups/messages.ts'
-import {
-  heartbeat as heartbeatApi,
-  joinGroup as joinApi,
-  leaveGroup as leaveApi,
-  syncGroup as syncApi,
-} from '../messages/groups.ts'
 
 /** First version that requires a member id before joining (KIP-394). */
 const memberIdRequiredSince = 4

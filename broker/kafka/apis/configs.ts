@@ -2,6 +2,14 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import {
+  alterConfigs as alterApi,
+  configSources,
+  describeConfigs as describeApi,
+  incrementalAlterConfigs as incrementalApi,
+  listConfigResources as listApi,
+  resourceTypes,
+} from '../../../wire/kafka/messages/configs.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import {
   type DescribedConfig,
@@ -12,14 +20,6 @@ import {
 import { parseConfigEntries, requireValue } from '../config-entries.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'
-import {
-  alterConfigs as alterApi,
-  configSources,
-  describeConfigs as describeApi,
-  incrementalAlterConfigs as incrementalApi,
-  listConfigResources as listApi,
-  resourceTypes,
-} from '../messages/configs.ts'
 
 interface Resource {
   readonly resourceType: number

@@ -3,6 +3,11 @@
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
+import {
+  consumerGroupDescribe as describeApi,
+  consumerGroupHeartbeat as heartbeatApi,
+} from '../../../wire/kafka/messages/consumer-groups.ts'
 import type { Claim } from '../../state/groups/claim.ts'
 import { type Group, isConsumerGroup } from '../../state/groups/group.ts'
 import { groupEpochOf } from '../../state/groups/member-epoch.ts'
@@ -11,11 +16,6 @@ import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import { operationsOmitted } from '../messages/cluster.ts'
-import {
-  consumerGroupDescribe as describeApi,
-  consumerGroupHeartbeat as heartbeatApi,
-} from '../messages/consumer-groups.ts'
 
 export const consumerGroupHeartbeat = defineHandler({
   api: heartbeatApi,

@@ -3,6 +3,12 @@
 
 import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import {
+  describeTransactions as describeApi,
+  listTransactions as listApi,
+  describeProducers as producersApi,
+} from '../../../wire/kafka/messages/transactions.ts'
 import { clusterName } from '../../security/grant.ts'
 import {
   clientTransactionalId,
@@ -18,13 +24,7 @@ import {
 } from '../../state/transactions/transaction.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { byTopic, mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
-import {
-  describeTransactions as describeApi,
-  listTransactions as listApi,
-  describeProducers as producersApi,
-} from '../messages/transactions.ts'
 
 /** Kafka's state names. Its transient states never occur here. */
 const stateNames: Readonly<Record<TransactionState, string>> = {

@@ -1,10 +1,10 @@
 // EndTxn: commits or aborts a transaction. From version 5, this bumps the producer epoch, which fences late requests of
 // the finished transaction (KIP-890).
 
+import { endTxn as api } from '../../../wire/kafka/messages/transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { isOpen } from '../../state/transactions/transaction.ts'
 import { defineHandler } from '../api-handler.ts'
-import { endTxn as api } from '../messages/transactions.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
 
 const epochBumpSince = 5

@@ -2,12 +2,13 @@
 // If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { fetch as api } from '../../../wire/kafka/messages/records.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
 import { visibleEnd } from '../../engine/read-plan.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { lastStableOffset, type PartitionState } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
-import type { ResponseOf } from '../codec/api.ts'
 import { kafkaCodeOf } from '../errors.ts'
 import type { FetchLimits } from '../fetch/fetch-reader.ts'
 import { type PartitionRecords, ResponseRecords } from '../fetch/response-records.ts'
@@ -20,7 +21,6 @@ import {
   type ReadablePartition,
 } from '../fetch/session.ts'
 import { isFullFetch } from '../fetch/session-cache.ts'
-import { fetch as api } from '../messages/records.ts'
 
 type Response = ResponseOf<typeof api>
 type PartitionData = Response['topics'][number]['partitions'][number]

@@ -2,22 +2,22 @@
 // coordinates, and admin clients query all brokers.
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
+import {
+  deleteGroups as deleteApi,
+  describeGroups as describeApi,
+  listGroups as listApi,
+} from '../../../wire/kafka/messages/groups.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { writeAssignment, writeSubscription } from '../../service/consumer-protocol.ts'
 import { type Group, isConsumerGroup, membersOf } from '../../state/groups/group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 import type { MemberDescription } from '../groups/messages.ts'
-import { operationsOmitted } from '../messages/cluster.ts'
-import {
-  deleteGroups as deleteApi,
-  describeGroups as describeApi,
-  listGroups as listApi,
-} from '../messages/groups.ts'
 import { consumerStateOf } from './consumer-groups.ts'
 
 type DescribedGroup = ResponseOf<typeof describeApi>['groups'][number]

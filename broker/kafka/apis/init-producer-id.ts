@@ -1,13 +1,13 @@
 // InitProducerId: allocates a producer id and epoch for idempotence and transactions. Kafka and native producers share
 // ids, epochs and sequence numbers.
 
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
+import { initProducerId as api } from '../../../wire/kafka/messages/transactions.ts'
 import { kafkaTransactionalId, ownerName } from '../../service/producer-owner.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { initProducer } from '../../service/topic-admin.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
-import type { RequestOf } from '../codec/api.ts'
 import { ApiError, kafkaError } from '../errors.ts'
-import { initProducerId as api } from '../messages/transactions.ts'
 import { transactionCodeOf } from '../transactional.ts'
 
 type Request = RequestOf<typeof api>

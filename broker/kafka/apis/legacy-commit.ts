@@ -2,16 +2,16 @@
 // during a rolling upgrade from 0.2.0. Old brokers only accept commits for partitions that the member owns, up to the
 // end offset.
 
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import type { offsetCommit as api } from '../../../wire/kafka/messages/offsets.ts'
 import { countCommit } from '../../service/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { claimKey } from '../../state/groups/claim.ts'
 import type { ClassicOffset, OffsetCommit } from '../../state/groups/commands.ts'
 import type { Group } from '../../state/groups/group.ts'
 import type { RequestContext } from '../api-handler.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import type { offsetCommit as api } from '../messages/offsets.ts'
 
 type Commit = RequestOf<typeof api>
 type Response = ResponseOf<typeof api>

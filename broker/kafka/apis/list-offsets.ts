@@ -1,11 +1,11 @@
 // ListOffsets: the earliest and latest offset of a partition, and the first offset at or after a timestamp.
 
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { listOffsets as api } from '../../../wire/kafka/messages/records.ts'
 import { lastStableOffset } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
-import { listOffsets as api } from '../messages/records.ts'
 
 type PartitionResult = ResponseOf<typeof api>['topics'][number]['partitions'][number]
 type PartitionQuery = RequestOf<typeof api>['topics'][number]['partitions'][number]

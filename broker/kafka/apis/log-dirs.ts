@@ -4,11 +4,11 @@
 // so a partition's size is divided among them in proportion to the log's files in each. Sums by partition, topic and
 // broker are exact.
 
+import { describeLogDirs as describeLogDirsApi } from '../../../wire/kafka/messages/brokers.ts'
 import { diskSpace } from '../../host/disk-space.ts'
 import type { LogDirStatus } from '../../host/log-dir-status.ts'
 import { defineHandler } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
-import { describeLogDirs as describeLogDirsApi } from '../messages/brokers.ts'
 
 type Directory = Omit<LogDirStatus, 'id' | 'writtenBytes'>
 

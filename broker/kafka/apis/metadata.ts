@@ -1,17 +1,17 @@
 // Metadata, FindCoordinator: discovery of brokers, partition leaders and coordinators.
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
-import type { TopicState } from '../../state/topics.ts'
-import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
-import { authorizedOperations } from '../authorized-operations.ts'
-import type { BrokerNode } from '../cluster-metadata.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { kafkaCodeOf, kafkaError } from '../errors.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import {
   findCoordinator as findCoordinatorApi,
   metadata as metadataApi,
   operationsOmitted,
-} from '../messages/cluster.ts'
+} from '../../../wire/kafka/messages/cluster.ts'
+import type { TopicState } from '../../state/topics.ts'
+import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
+import { authorizedOperations } from '../authorized-operations.ts'
+import type { BrokerNode } from '../cluster-metadata.ts'
+import { kafkaCodeOf, kafkaError } from '../errors.ts'
 
 type Request = RequestOf<typeof metadataApi>
 type Topic = ResponseOf<typeof metadataApi>['topics'][number]

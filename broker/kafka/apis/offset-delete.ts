@@ -1,6 +1,7 @@
 // OffsetDelete: deletes a group's offsets for topics that it no longer subscribes to.
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
+import { offsetDelete as api } from '../../../wire/kafka/messages/offsets.ts'
 import { isTopicName } from '../../../wire/topic-name.ts'
 import { readSubscription } from '../../service/consumer-protocol.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
@@ -9,7 +10,6 @@ import { matchesPattern } from '../../state/groups/pattern.ts'
 import { defineHandler, reportError } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import { offsetDelete as api } from '../messages/offsets.ts'
 
 export const offsetDelete = defineHandler({
   api,

@@ -1,6 +1,11 @@
 // OffsetCommit, OffsetFetch. Kafka and native consumers share the same committed offsets.
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import {
+  offsetCommit as commitApi,
+  offsetFetch as fetchApi,
+} from '../../../wire/kafka/messages/offsets.ts'
 import { countCommit } from '../../service/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import type { Command } from '../../state/commands.ts'
@@ -11,10 +16,8 @@ import { committed, type Group, isConsumerGroup } from '../../state/groups/group
 import { epochFloorOf, groupEpochOf } from '../../state/groups/member-epoch.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import { offsetCommit as commitApi, offsetFetch as fetchApi } from '../messages/offsets.ts'
 import { commitAtOldLevel } from './legacy-commit.ts'
 
 type Commit = RequestOf<typeof commitApi>
@@ -151,7 +154,13 @@ function commitCodeOf(error: unknown, isConsumer: boolean): number {
   return code === kafkaError.nonEmptyGroup ? kafkaError.unknownMemberId : code
 }
 
-type GroupOffsets = NonNullable<ResponseOf<typeof fetchApi>['groups']>[number]
+type TopicOffsets = NonNullable<ResponseOf<typeof fetchApi>['topics']>[number]
+
+interface GroupOffsets {
+  readonly groupId: string
+  readonly errorCode: number
+  readonly topics: readonly TopicOffsets[]
+}
 type RequestedTopics = readonly { readonly name: string; readonly partitions: readonly number[] }[]
 
 interface RequestedGroup {
@@ -191,7 +200,7 @@ async function offsetsOf(
   ctx: RequestContext,
   { groupId, memberEpoch, memberId, topics: requested }: RequestedGroup,
   requireStable: boolean,
-): Promise<GroupOffsets & { readonly errorCode: number }> {
+): Promise<GroupOffsets> {
   const { caller, context, groups, version } = ctx
   const { broker } = context
   try {
@@ -253,7 +262,7 @@ function topicOffsets(
   { caller, context }: RequestContext,
   group: Group | undefined,
   { isPending, name, partitions }: TopicQuery,
-): GroupOffsets['topics'][number] {
+): TopicOffsets {
   if (caller.access?.may('topic', name, 'describe') === false)
     return topicWithoutOffsets(name, partitions, kafkaError.topicAuthorizationFailed)
   const topic = context.broker.topicByName(name)
@@ -274,15 +283,12 @@ function topicWithoutOffsets(
   name: string,
   partitions: readonly number[],
   errorCode = 0,
-): GroupOffsets['topics'][number] & { readonly name: string } {
+): TopicOffsets {
   return {
     name,
     partitions: partitions.map(index => ({ index, offset: -1, metadata: '', errorCode })),
   }
 }
 
-const withoutOffsets = (
-  topics: RequestedTopics,
-  errorCode: number,
-): readonly ReturnType<typeof topicWithoutOffsets>[] =>
+const withoutOffsets = (topics: RequestedTopics, errorCode: number): readonly TopicOffsets[] =>
   topics.map(({ name, partitions }) => topicWithoutOffsets(name, partitions, errorCode))

@@ -4,6 +4,8 @@
 // wait: for the broker to catch up, or for its records to be decoded.
 
 import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { messageBytesMax } from '../../service/produce.ts'
 import { rejectionError } from '../../service/propose.ts'
 import type { Command, Decision } from '../../state/commands.ts'
@@ -11,10 +13,8 @@ import { cleanupPolicy } from '../../state/topic-policy.ts'
 import type { TopicState } from '../../state/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ensureProducerOwner } from '../expired-producer.ts'
-import { produce as api } from '../messages/records.ts'
 import {
   InvalidRecordsError,
   type ProducedBatch,

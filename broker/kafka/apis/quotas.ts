@@ -1,14 +1,14 @@
 // DescribeClientQuotas, AlterClientQuotas: the principal quotas that have a Kafka equivalent.
 
-import { everyone } from '../../security/acl.ts'
-import type { Quota } from '../../security/quota.ts'
-import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
-import type { RequestOf } from '../codec/api.ts'
-import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import {
   alterClientQuotas as alterApi,
   describeClientQuotas as describeApi,
-} from '../messages/security.ts'
+} from '../../../wire/kafka/messages/security.ts'
+import { everyone } from '../../security/acl.ts'
+import type { Quota } from '../../security/quota.ts'
+import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
+import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 
 type QuotaKey = 'producerByteRate' | 'consumerByteRate'
 

@@ -3,14 +3,14 @@
 // The log handles replication and any broker can serve any partition, so these are no-ops. The responses are those of a
 // Kafka cluster that is already balanced.
 
-import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
-import { mapPartitionsAsync } from '../by-topic.ts'
-import { ApiError, kafkaError } from '../errors.ts'
 import {
   alterPartitionReassignments as alterApi,
   electLeaders as electApi,
   listPartitionReassignments as listApi,
-} from '../messages/topics.ts'
+} from '../../../wire/kafka/messages/topics.ts'
+import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
+import { mapPartitionsAsync } from '../by-topic.ts'
+import { ApiError, kafkaError } from '../errors.ts'
 
 interface PartitionResult {
   readonly index: number

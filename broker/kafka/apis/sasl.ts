@@ -1,12 +1,12 @@
 // SaslHandshake and SaslAuthenticate on a connection that is already authenticated or does not need to be.
 // sasl-authenticator.ts handles them before authentication.
 
-import { defineHandler } from '../api-handler.ts'
-import { kafkaError } from '../errors.ts'
 import {
   saslAuthenticate as authenticateApi,
   saslHandshake as handshakeApi,
-} from '../messages/security.ts'
+} from '../../../wire/kafka/messages/security.ts'
+import { defineHandler } from '../api-handler.ts'
+import { kafkaError } from '../errors.ts'
 
 export const saslHandshake = defineHandler({
   api: handshakeApi,

@@ -1,12 +1,12 @@
 // DescribeUserScramCredentials, AlterUserScramCredentials. SCRAM users are API keys, so Kafka tools cannot alter them.
 
 import { viewOf } from '../../../wire/bytes/view.ts'
-import { defineHandler, errorFields } from '../api-handler.ts'
-import { kafkaError } from '../errors.ts'
 import {
   alterUserScramCredentials as alterApi,
   describeUserScramCredentials as describeApi,
-} from '../messages/security.ts'
+} from '../../../wire/kafka/messages/security.ts'
+import { defineHandler, errorFields } from '../api-handler.ts'
+import { kafkaError } from '../errors.ts'
 
 const scramMechanisms = [1, 2]
 

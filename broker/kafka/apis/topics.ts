@@ -2,21 +2,21 @@
 
 import { allSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { pluralize } from '../../../wire/text/plural.ts'
-import { defineHandler, errorFields, type RequestContext, reportError } from '../api-handler.ts'
-import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
-import { describeTopicConfigs } from '../config-defs.ts'
-import { parseConfigEntries } from '../config-entries.ts'
-import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
-import { findDuplicates } from '../find-duplicates.ts'
-import { zeroUuid } from '../messages/records.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import {
   createPartitions as createPartitionsApi,
   createTopics as createTopicsApi,
   deleteRecords as deleteRecordsApi,
   deleteTopics as deleteTopicsApi,
-} from '../messages/topics.ts'
+} from '../../../wire/kafka/messages/topics.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { defineHandler, errorFields, type RequestContext, reportError } from '../api-handler.ts'
+import { mapPartitions, mapPartitionsAsync } from '../by-topic.ts'
+import { describeTopicConfigs } from '../config-defs.ts'
+import { parseConfigEntries } from '../config-entries.ts'
+import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { findDuplicates } from '../find-duplicates.ts'
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 type CreatedTopic = ResponseOf<typeof createTopicsApi>['topics'][number]

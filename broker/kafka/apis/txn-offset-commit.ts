@@ -1,8 +1,8 @@
 // TxnOffsetCommit: commits a group's offsets as part of a transaction.
 
+import { txnOffsetCommit as api } from '../../../wire/kafka/messages/transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { defineHandler } from '../api-handler.ts'
-import { txnOffsetCommit as api } from '../messages/transactions.ts'
 import { producerOf, transactionCodeOf } from '../transactional.ts'
 import { commitErrorResponse, handleCommit } from './offsets.ts'
 

@@ -2,11 +2,11 @@
 // whole transaction rather than one partition.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
+import { writeTxnMarkers as api } from '../../../wire/kafka/messages/transactions.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
-import type { RequestOf } from '../codec/api.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
-import { writeTxnMarkers as api } from '../messages/transactions.ts'
 
 type Request = RequestOf<typeof api>
 type Marker = Request['markers'][number]

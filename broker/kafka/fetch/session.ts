@@ -5,14 +5,14 @@
 // therefore costs time only for partitions with records, errors or new bounds.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
+import type { fetch } from '../../../wire/kafka/messages/records.ts'
 import { visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
-import type { RequestOf } from '../codec/api.ts'
 import { ApiError, kafkaError } from '../errors.ts'
-import type { fetch } from '../messages/records.ts'
 import { TopicResolver } from '../topic-resolver.ts'
 
 export type FetchRequest = RequestOf<typeof fetch>

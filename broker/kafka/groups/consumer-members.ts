@@ -8,6 +8,8 @@
 
 import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
+import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import type { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { mayJoin } from '../../service/permissions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
@@ -20,9 +22,7 @@ import { checkPattern } from '../../state/groups/pattern.ts'
 import { byTopic } from '../by-topic.ts'
 import type { KafkaCaller } from '../caller.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
-import type { RequestOf, ResponseOf } from '../codec/api.ts'
 import { ApiError, kafkaError } from '../errors.ts'
-import type { consumerGroupHeartbeat } from '../messages/consumer-groups.ts'
 import { MemberConnection } from './member-connection.ts'
 import type { MemberIdentity } from './messages.ts'
 

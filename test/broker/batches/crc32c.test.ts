@@ -2,7 +2,7 @@
 
 import { assert, constantFrom, double, nat, oneof, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { crc32c, portableCrc32c } from '../../../broker/batches/crc32c.ts'
+import { crc32c, portableCrc32c } from '../../../wire/bytes/crc32c.ts'
 
 /** The bitwise reference implementation (RFC 3720, B.4). */
 function reference(bytes: Uint8Array): number {

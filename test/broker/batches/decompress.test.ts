@@ -4,7 +4,7 @@
 import { readFileSync } from 'node:fs'
 import { array, assert, asyncProperty, integer, oneof, record, uint8Array } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { withDecompressed } from '../../../broker/batches/decompress.ts'
+import { withDecompressed } from '../../../wire/kafka/decompressors.ts'
 import type { KafkaCodec } from '../../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../../wire/limits.ts'
 import {

@@ -1,7 +1,6 @@
 import { gzipSync } from 'node:zlib'
 import { describe, expect, it } from 'vitest'
 import { fillerBatch, kafkaBatch, toKafka, toNative } from '../../../broker/batches/convert.ts'
-import { crc32c } from '../../../broker/batches/crc32c.ts'
 import { RecordWriter } from '../../../broker/batches/record-writer.ts'
 import { retainRecords } from '../../../broker/batches/retain-records.ts'
 import {
@@ -11,6 +10,7 @@ import {
   wrapInPlace,
 } from '../../../broker/batches/stored-batch.ts'
 import { type BatchRecord, decodeBatch, encodeBatch } from '../../../wire/batches/batch.ts'
+import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { at, recordsOf as bodyOf, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 
 const bytes = (text: string): Uint8Array => new TextEncoder().encode(text)

@@ -1,9 +1,9 @@
 // Kafka producer batches, ready to be proposed.
 
 import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { crc32c } from '../../../broker/batches/crc32c.ts'
 import { RecordWriter } from '../../../broker/batches/record-writer.ts'
 import { wrapInPlace } from '../../../broker/batches/stored-batch.ts'
+import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import type { StoredHeader } from '../../../wire/kafka/kafka-batch.ts'
 import { at, attribute, readKafkaHeader, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 

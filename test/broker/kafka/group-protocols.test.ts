@@ -7,23 +7,23 @@ import { join } from 'node:path'
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
-import { metadata } from '../../../broker/kafka/messages/cluster.ts'
-import { incrementalAlterConfigs } from '../../../broker/kafka/messages/configs.ts'
+import { connect } from '../../../client/index.ts'
+import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { incrementalAlterConfigs } from '../../../wire/kafka/messages/configs.ts'
 import {
   consumerGroupDescribe,
   consumerGroupHeartbeat,
-} from '../../../broker/kafka/messages/consumer-groups.ts'
+} from '../../../wire/kafka/messages/consumer-groups.ts'
 import {
   deleteGroups,
   describeGroups,
   joinGroup,
   leaveGroup,
   listGroups,
-} from '../../../broker/kafka/messages/groups.ts'
-import { offsetCommit, offsetDelete, offsetFetch } from '../../../broker/kafka/messages/offsets.ts'
-import { createTopics } from '../../../broker/kafka/messages/topics.ts'
-import { addOffsetsToTxn, txnOffsetCommit } from '../../../broker/kafka/messages/transactions.ts'
-import { connect } from '../../../client/index.ts'
+} from '../../../wire/kafka/messages/groups.ts'
+import { offsetCommit, offsetDelete, offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
+import { createTopics } from '../../../wire/kafka/messages/topics.ts'
+import { addOffsetsToTxn, txnOffsetCommit } from '../../../wire/kafka/messages/transactions.ts'
 import { settled } from '../../kafka/compare/cases/consumer-groups.ts'
 import {
   beatOf,

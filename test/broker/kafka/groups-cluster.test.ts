@@ -2,11 +2,11 @@
 // coordinator stops.
 
 import { expect, it, onTestFinished } from 'vitest'
-import { consumerGroupHeartbeat } from '../../../broker/kafka/messages/consumer-groups.ts'
-import { heartbeat } from '../../../broker/kafka/messages/groups.ts'
-import { offsetCommit, offsetFetch } from '../../../broker/kafka/messages/offsets.ts'
-import { addOffsetsToTxn, txnOffsetCommit } from '../../../broker/kafka/messages/transactions.ts'
 import { integrityLevel } from '../../../broker/state/feature-level.ts'
+import { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
+import { heartbeat } from '../../../wire/kafka/messages/groups.ts'
+import { offsetCommit, offsetFetch } from '../../../wire/kafka/messages/offsets.ts'
+import { addOffsetsToTxn, txnOffsetCommit } from '../../../wire/kafka/messages/transactions.ts'
 import { beatOf, groupProtocols, joinWith } from '../../kafka/compare/members.ts'
 import type { Side } from '../../kafka/compare/side.ts'
 import { end, makeTopic, transactional, write } from '../../kafka/compare/steps.ts'

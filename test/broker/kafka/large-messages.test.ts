@@ -9,10 +9,10 @@ import {
   readRequest,
   writeLargeResponse,
   writeResponse,
-} from '../../../broker/kafka/codec/api.ts'
-import { kafkaElementsMax } from '../../../broker/kafka/codec/reader.ts'
-import { metadata } from '../../../broker/kafka/messages/cluster.ts'
-import { fetch } from '../../../broker/kafka/messages/records.ts'
+} from '../../../wire/kafka/codec/api.ts'
+import { kafkaElementsMax } from '../../../wire/kafka/codec/reader.ts'
+import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { fetch } from '../../../wire/kafka/messages/records.ts'
 import { requestBytes } from './codec/wire.ts'
 import { startKafkaBroker, withAdmin } from './start-kafka-broker.ts'
 

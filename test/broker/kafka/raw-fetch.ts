@@ -1,7 +1,7 @@
 // Fetch requests of a raw client, and a summary of their responses.
 
-import type { RequestOf } from '../../../broker/kafka/codec/api.ts'
-import { fetch } from '../../../broker/kafka/messages/records.ts'
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
+import { fetch } from '../../../wire/kafka/messages/records.ts'
 import { describeBatches } from '../../kafka/compare/batches.ts'
 import type { Loose, Side, Topic } from '../../kafka/compare/side.ts'
 

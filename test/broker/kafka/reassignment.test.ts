@@ -5,7 +5,7 @@ import {
   alterPartitionReassignments,
   electLeaders,
   listPartitionReassignments,
-} from '../../../broker/kafka/messages/topics.ts'
+} from '../../../wire/kafka/messages/topics.ts'
 import { useClient } from './use-client.ts'
 
 const timeoutMs = 5000

@@ -9,16 +9,16 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { producersPerOwnerMax } from '../../../broker/state/producers.ts'
+import { connect } from '../../../client/index.ts'
 import {
   consumerGroupDescribe,
   consumerGroupHeartbeat,
-} from '../../../broker/kafka/messages/consumer-groups.ts'
-import { leaveGroup } from '../../../broker/kafka/messages/groups.ts'
-import { saslAuthenticate, saslHandshake } from '../../../broker/kafka/messages/security.ts'
-import { createTopics } from '../../../broker/kafka/messages/topics.ts'
-import { initProducerId } from '../../../broker/kafka/messages/transactions.ts'
-import { producersPerOwnerMax } from '../../../broker/state/producers.ts'
-import { connect } from '../../../client/index.ts'
+} from '../../../wire/kafka/messages/consumer-groups.ts'
+import { leaveGroup } from '../../../wire/kafka/messages/groups.ts'
+import { saslAuthenticate, saslHandshake } from '../../../wire/kafka/messages/security.ts'
+import { createTopics } from '../../../wire/kafka/messages/topics.ts'
+import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
 import { beatOf, groupProtocols, joinWith } from '../../kafka/compare/members.ts'
 import type { Side, Topic } from '../../kafka/compare/side.ts'
 import { makeTopic, write } from '../../kafka/compare/steps.ts'

@@ -1,6 +1,6 @@
 // A raw client of a broker under test.
 
-import { apiVersions } from '../../../broker/kafka/messages/cluster.ts'
+import { apiVersions } from '../../../wire/kafka/messages/cluster.ts'
 import { Side, type Topic } from '../../kafka/compare/side.ts'
 import type { AnyApi } from './codec/schemas.ts'
 

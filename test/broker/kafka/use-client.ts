@@ -1,7 +1,7 @@
 // A broker with the topic `orders` and a raw client, shared by all tests of a file.
 
 import { afterAll, beforeAll } from 'vitest'
-import { createTopics } from '../../../broker/kafka/messages/topics.ts'
+import { createTopics } from '../../../wire/kafka/messages/topics.ts'
 import type { Side } from '../../kafka/compare/side.ts'
 import { sideOf } from './side-of.ts'
 import { type KafkaTestBroker, startKafkaBroker } from './start-kafka-broker.ts'

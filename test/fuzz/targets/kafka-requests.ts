@@ -2,8 +2,8 @@
 //
 // Invariants: a request is decoded or rejected as malformed, and its length bounds the decoded size.
 
-import { readHeader, readRequest } from '../../../broker/kafka/codec/api.ts'
-import { KafkaFormatError } from '../../../broker/kafka/codec/reader.ts'
+import { readHeader, readRequest } from '../../../wire/kafka/codec/api.ts'
+import { KafkaFormatError } from '../../../wire/kafka/codec/reader.ts'
 import { randomRequest } from '../../broker/kafka/codec/random-message.ts'
 import { apiOf, apis, versionsOf } from '../../broker/kafka/codec/schemas.ts'
 import { valuesIn } from '../../broker/kafka/codec/wire-order.ts'

@@ -1,8 +1,8 @@
 // Builds valid and invalid record batches.
 
 import { kafkaBatch } from '../../../broker/batches/convert.ts'
-import { crc32c } from '../../../broker/batches/crc32c.ts'
 import { RecordWriter } from '../../../broker/batches/record-writer.ts'
+import { crc32c } from '../../../wire/bytes/crc32c.ts'
 import { at } from '../../../wire/kafka/kafka-batch.ts'
 import type { Codec } from './codecs.ts'
 

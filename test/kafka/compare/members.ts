@@ -1,8 +1,8 @@
 // A group member of either protocol, so that one test or case covers `classic` and `consumer`.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { consumerGroupHeartbeat } from '../../../broker/kafka/messages/consumer-groups.ts'
-import { leaveGroup } from '../../../broker/kafka/messages/groups.ts'
+import { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
+import { leaveGroup } from '../../../wire/kafka/messages/groups.ts'
 import { settled } from './cases/consumer-groups.ts'
 import type { Side } from './side.ts'
 import { member } from './steps.ts'

@@ -1,6 +1,6 @@
 // Makes the responses of two brokers comparable: broker-chosen values become placeholders, and lists are sorted.
 
-import { zeroUuid } from '../../../broker/kafka/messages/records.ts'
+import { zeroUuid } from '../../../wire/kafka/messages/records.ts'
 import { describeBatches } from './batches.ts'
 
 /** Human-readable messages and throttle times. */

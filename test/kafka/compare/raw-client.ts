@@ -1,7 +1,7 @@
 // A raw Kafka connection. It sends requests without validating them and reports the outcome.
 
 import { connect, type Socket } from 'node:net'
-import { KafkaReader } from '../../../broker/kafka/codec/reader.ts'
+import { KafkaReader } from '../../../wire/kafka/codec/reader.ts'
 import type { AnyApi } from '../../broker/kafka/codec/schemas.ts'
 import { requestBytes } from '../../broker/kafka/codec/wire.ts'
 

@@ -1,9 +1,9 @@
 // Sets up the topics that both brokers need before the first case, and cleans up afterward.
 
-import { apiVersions, metadata } from '../../../broker/kafka/messages/cluster.ts'
-import { deleteGroups, listGroups } from '../../../broker/kafka/messages/groups.ts'
-import { deleteAcls, describeAcls } from '../../../broker/kafka/messages/security.ts'
-import { deleteTopics } from '../../../broker/kafka/messages/topics.ts'
+import { apiVersions, metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { deleteGroups, listGroups } from '../../../wire/kafka/messages/groups.ts'
+import { deleteAcls, describeAcls } from '../../../wire/kafka/messages/security.ts'
+import { deleteTopics } from '../../../wire/kafka/messages/topics.ts'
 import type { AnyApi } from '../../broker/kafka/codec/schemas.ts'
 import { someTime } from './batches.ts'
 import { Side, type Topic } from './side.ts'

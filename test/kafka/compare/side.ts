@@ -1,7 +1,7 @@
 // One of the two brokers, as seen by a case. It records the responses to the case's requests.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { Api } from '../../../broker/kafka/codec/api.ts'
+import type { Api } from '../../../wire/kafka/codec/api.ts'
 import type { AnyApi } from '../../broker/kafka/codec/schemas.ts'
 import { RawClient } from './raw-client.ts'
 

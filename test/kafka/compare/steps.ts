@@ -1,17 +1,17 @@
 // Setup steps that many cases share.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { ResponseOf } from '../../../broker/kafka/codec/api.ts'
-import { findCoordinator } from '../../../broker/kafka/messages/cluster.ts'
-import { heartbeat, joinGroup, syncGroup } from '../../../broker/kafka/messages/groups.ts'
-import { fetch, listOffsets, produce } from '../../../broker/kafka/messages/records.ts'
-import { createTopics } from '../../../broker/kafka/messages/topics.ts'
+import { writeAssignment, writeSubscription } from '../../../broker/service/consumer-protocol.ts'
+import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { findCoordinator } from '../../../wire/kafka/messages/cluster.ts'
+import { heartbeat, joinGroup, syncGroup } from '../../../wire/kafka/messages/groups.ts'
+import { fetch, listOffsets, produce } from '../../../wire/kafka/messages/records.ts'
+import { createTopics } from '../../../wire/kafka/messages/topics.ts'
 import {
   addPartitionsToTxn,
   endTxn,
   initProducerId,
-} from '../../../broker/kafka/messages/transactions.ts'
-import { writeAssignment, writeSubscription } from '../../../broker/service/consumer-protocol.ts'
+} from '../../../wire/kafka/messages/transactions.ts'
 import { type BatchOptions, batchOf, describeBatches } from './batches.ts'
 import type { Decoded, Side, Topic, TopicPartition } from './side.ts'
 

@@ -1,6 +1,6 @@
 // The cases of one API. Each runs in all versions that both brokers support.
 
-import type { Api } from '../../../broker/kafka/codec/api.ts'
+import type { Api } from '../../../wire/kafka/codec/api.ts'
 import type { AnyApi } from '../../broker/kafka/codec/schemas.ts'
 import type { Side } from './side.ts'
 

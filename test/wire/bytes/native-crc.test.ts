@@ -3,7 +3,7 @@
 import { crc32 as zlibCrc } from 'node:zlib'
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { portableCrc32c } from '../../../broker/batches/crc32c.ts'
+import { portableCrc32c } from '../../../wire/bytes/crc32c.ts'
 import { loadVerified, nativeCrcFor } from '../../../wire/bytes/native-crc.ts'
 
 const portable = { crc32: zlibCrc, crc32c: portableCrc32c }

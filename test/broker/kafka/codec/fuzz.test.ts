@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest'
-import { readHeader, readRequest } from '../../../../broker/kafka/codec/api.ts'
-import { KafkaFormatError } from '../../../../broker/kafka/codec/reader.ts'
+import { readHeader, readRequest } from '../../../../wire/kafka/codec/api.ts'
+import { KafkaFormatError } from '../../../../wire/kafka/codec/reader.ts'
 import { Mutator } from '../../../fuzz/mutator.ts'
 import { FuzzRandom } from '../../../fuzz/random.ts'
 import { randomRequest } from './random-message.ts'

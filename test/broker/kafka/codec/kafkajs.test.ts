@@ -8,8 +8,8 @@ import {
   type ResponseOf,
   readRequest,
   writeResponse,
-} from '../../../../broker/kafka/codec/api.ts'
-import type { fetch, produce } from '../../../../broker/kafka/messages/records.ts'
+} from '../../../../wire/kafka/codec/api.ts'
+import type { fetch, produce } from '../../../../wire/kafka/messages/records.ts'
 import { randomMessage } from './random-message.ts'
 import { type AnyApi, apiOf, versionsOf } from './schemas.ts'
 import { writable } from './wire.ts'

@@ -8,9 +8,9 @@ import {
   type ResponseOf,
   readRequest,
   writeResponse,
-} from '../../../../broker/kafka/codec/api.ts'
-import type { metadata } from '../../../../broker/kafka/messages/cluster.ts'
-import { type fetch, type produce, zeroUuid } from '../../../../broker/kafka/messages/records.ts'
+} from '../../../../wire/kafka/codec/api.ts'
+import type { metadata } from '../../../../wire/kafka/messages/cluster.ts'
+import { type fetch, type produce, zeroUuid } from '../../../../wire/kafka/messages/records.ts'
 import { randomMessage } from './random-message.ts'
 import { type AnyApi, apiOf } from './schemas.ts'
 import { writable } from './wire.ts'

@@ -1,7 +1,7 @@
 // Generates random messages. A schema reads from a fake reader that invents each value, so every field is covered
 // without a second description of the schema.
 
-import { KafkaFormatError, KafkaReader } from '../../../../broker/kafka/codec/reader.ts'
+import { KafkaFormatError, KafkaReader } from '../../../../wire/kafka/codec/reader.ts'
 import { FuzzRandom } from '../../../fuzz/random.ts'
 import type { AnyApi, AnyType } from './schemas.ts'
 import { requestBytes } from './wire.ts'

@@ -4,8 +4,8 @@ import {
   readHeader,
   readRequest,
   writeResponse,
-} from '../../../../broker/kafka/codec/api.ts'
-import { KafkaReader } from '../../../../broker/kafka/codec/reader.ts'
+} from '../../../../wire/kafka/codec/api.ts'
+import { KafkaReader } from '../../../../wire/kafka/codec/reader.ts'
 import { randomMessage } from './random-message.ts'
 import { apis, versionsOf } from './schemas.ts'
 import { requestBytes, writable } from './wire.ts'

@@ -1,8 +1,8 @@
 // All message schemas, discovered from their files so that new ones are tested automatically.
 
 import { readdirSync } from 'node:fs'
-import type { Api } from '../../../../broker/kafka/codec/api.ts'
-import type { Type } from '../../../../broker/kafka/codec/types.ts'
+import type { Api } from '../../../../wire/kafka/codec/api.ts'
+import type { Type } from '../../../../wire/kafka/codec/types.ts'
 
 /** Untyped, because tests generate the values at run time. */
 export type AnyType = Type<unknown, unknown>
@@ -11,7 +11,7 @@ export interface AnyApi extends Omit<Api<unknown, unknown>, 'request' | 'respons
   readonly response: AnyType
 }
 
-const folder = new URL('../../../../broker/kafka/messages/', import.meta.url)
+const folder = new URL('../../../../wire/kafka/messages/', import.meta.url)
 
 export const apis: readonly AnyApi[] = (
   await Promise.all(

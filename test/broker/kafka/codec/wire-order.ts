@@ -1,6 +1,6 @@
 // Compares other clients' codecs with our schemas by wire order, since their field names differ.
 
-import { KafkaWriter } from '../../../../broker/kafka/codec/writer.ts'
+import { KafkaWriter } from '../../../../wire/kafka/codec/writer.ts'
 import type { AnyType } from './schemas.ts'
 
 /** The values of a struct in wire order, without tagged fields and fields that the version lacks. */

@@ -1,7 +1,7 @@
 // The client side of the codec, which the broker does not need.
 
-import type { RequestHeader } from '../../../../broker/kafka/codec/api.ts'
-import { KafkaWriter } from '../../../../broker/kafka/codec/writer.ts'
+import type { RequestHeader } from '../../../../wire/kafka/codec/api.ts'
+import { KafkaWriter } from '../../../../wire/kafka/codec/writer.ts'
 import type { AnyApi } from './schemas.ts'
 
 /** Encodes a request without its length prefix. */

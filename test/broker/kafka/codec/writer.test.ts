@@ -1,8 +1,8 @@
 // The writer at chunk boundaries.
 
 import { describe, expect, it } from 'vitest'
-import { KafkaReader } from '../../../../broker/kafka/codec/reader.ts'
-import { KafkaWriter } from '../../../../broker/kafka/codec/writer.ts'
+import { KafkaReader } from '../../../../wire/kafka/codec/reader.ts'
+import { KafkaWriter } from '../../../../wire/kafka/codec/writer.ts'
 
 describe('the writer', () => {
   it('writes numbers correctly across chunk boundaries', () => {

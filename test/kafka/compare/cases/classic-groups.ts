@@ -1,7 +1,8 @@
 // JoinGroup, SyncGroup, Heartbeat, LeaveGroup, DescribeGroups and ListGroups.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RequestOf } from '../../../../broker/kafka/codec/api.ts'
+import { writeAssignment } from '../../../../broker/service/consumer-protocol.ts'
+import type { RequestOf } from '../../../../wire/kafka/codec/api.ts'
 import {
   deleteGroups,
   describeGroups,
@@ -10,8 +11,7 @@ import {
   leaveGroup,
   listGroups,
   syncGroup,
-} from '../../../../broker/kafka/messages/groups.ts'
-import { writeAssignment } from '../../../../broker/service/consumer-protocol.ts'
+} from '../../../../wire/kafka/messages/groups.ts'
 import type { Loose, Side } from '../side.ts'
 import { coordinatorOf, type JoinOptions, joinOf, member, untilRebalancing } from '../steps.ts'
 import { type Case, suite } from '../suite.ts'

@@ -1,8 +1,8 @@
 // Discovery APIs (versions, coordinators, brokers, log directories), and malformed requests.
 
-import { struct } from '../../../../broker/kafka/codec/types.ts'
-import { describeCluster, describeLogDirs } from '../../../../broker/kafka/messages/brokers.ts'
-import { apiVersions, findCoordinator } from '../../../../broker/kafka/messages/cluster.ts'
+import { struct } from '../../../../wire/kafka/codec/types.ts'
+import { describeCluster, describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
+import { apiVersions, findCoordinator } from '../../../../wire/kafka/messages/cluster.ts'
 import { type AnyApi, apis } from '../../../broker/kafka/codec/schemas.ts'
 import type { Side } from '../side.ts'
 import { type Case, suite } from '../suite.ts'

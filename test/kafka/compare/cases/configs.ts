@@ -6,7 +6,7 @@ import {
   incrementalAlterConfigs,
   listConfigResources,
   resourceTypes,
-} from '../../../../broker/kafka/messages/configs.ts'
+} from '../../../../wire/kafka/messages/configs.ts'
 import type { Side } from '../side.ts'
 import { makeTopic } from '../steps.ts'
 import { type Case, suite } from '../suite.ts'

@@ -1,12 +1,12 @@
 // ConsumerGroupHeartbeat and ConsumerGroupDescribe: groups with broker-side assignment (KIP-848).
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RequestOf } from '../../../../broker/kafka/codec/api.ts'
+import type { RequestOf } from '../../../../wire/kafka/codec/api.ts'
 import {
   consumerGroupDescribe,
   consumerGroupHeartbeat,
-} from '../../../../broker/kafka/messages/consumer-groups.ts'
-import { offsetCommit, offsetFetch } from '../../../../broker/kafka/messages/offsets.ts'
+} from '../../../../wire/kafka/messages/consumer-groups.ts'
+import { offsetCommit, offsetFetch } from '../../../../wire/kafka/messages/offsets.ts'
 import type { Loose, Side } from '../side.ts'
 import { coordinatorOf, member } from '../steps.ts'
 import { type Case, suite } from '../suite.ts'

@@ -1,8 +1,8 @@
 // Fetch sessions (KIP-227). Before version 7, the same requests are full fetches.
 
-import type { RequestOf } from '../../../../broker/kafka/codec/api.ts'
-import { fetch } from '../../../../broker/kafka/messages/records.ts'
-import { deleteRecords } from '../../../../broker/kafka/messages/topics.ts'
+import type { RequestOf } from '../../../../wire/kafka/codec/api.ts'
+import { fetch } from '../../../../wire/kafka/messages/records.ts'
+import { deleteRecords } from '../../../../wire/kafka/messages/topics.ts'
 import type { Loose, Side, Topic } from '../side.ts'
 import { write } from '../steps.ts'
 import { suite, writing } from '../suite.ts'

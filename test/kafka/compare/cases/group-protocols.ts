@@ -1,19 +1,15 @@
 // Offsets, transactions and group administration, with a member of each group protocol.
 
-import { metadata } from '../../../../broker/kafka/messages/cluster.ts'
-import { consumerGroupHeartbeat } from '../../../../broker/kafka/messages/consumer-groups.ts'
+import { metadata } from '../../../../wire/kafka/messages/cluster.ts'
+import { consumerGroupHeartbeat } from '../../../../wire/kafka/messages/consumer-groups.ts'
 import {
   deleteGroups,
   joinGroup,
   leaveGroup,
   listGroups,
-} from '../../../../broker/kafka/messages/groups.ts'
-import {
-  offsetCommit,
-  offsetDelete,
-  offsetFetch,
-} from '../../../../broker/kafka/messages/offsets.ts'
-import { addOffsetsToTxn, txnOffsetCommit } from '../../../../broker/kafka/messages/transactions.ts'
+} from '../../../../wire/kafka/messages/groups.ts'
+import { offsetCommit, offsetDelete, offsetFetch } from '../../../../wire/kafka/messages/offsets.ts'
+import { addOffsetsToTxn, txnOffsetCommit } from '../../../../wire/kafka/messages/transactions.ts'
 import {
   beatOf,
   type Committer,

@@ -1,7 +1,7 @@
 // Groups with several members, and groups of one protocol accessed through the APIs of the other.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { consumerGroupHeartbeat } from '../../../../broker/kafka/messages/consumer-groups.ts'
+import { consumerGroupHeartbeat } from '../../../../wire/kafka/messages/consumer-groups.ts'
 import {
   deleteGroups,
   describeGroups,
@@ -9,8 +9,8 @@ import {
   leaveGroup,
   listGroups,
   syncGroup,
-} from '../../../../broker/kafka/messages/groups.ts'
-import { offsetCommit, offsetDelete } from '../../../../broker/kafka/messages/offsets.ts'
+} from '../../../../wire/kafka/messages/groups.ts'
+import { offsetCommit, offsetDelete } from '../../../../wire/kafka/messages/offsets.ts'
 import type { Side } from '../side.ts'
 import { joinOf, member, untilRebalancing } from '../steps.ts'
 import { suite } from '../suite.ts'

@@ -1,10 +1,6 @@
 // OffsetCommit, OffsetFetch, OffsetDelete.
 
-import {
-  offsetCommit,
-  offsetDelete,
-  offsetFetch,
-} from '../../../../broker/kafka/messages/offsets.ts'
+import { offsetCommit, offsetDelete, offsetFetch } from '../../../../wire/kafka/messages/offsets.ts'
 import type { Side } from '../side.ts'
 import { coordinatorOf, type JoinOptions, member, noTopicId } from '../steps.ts'
 import { type Case, suite } from '../suite.ts'

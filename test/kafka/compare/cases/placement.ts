@@ -4,7 +4,7 @@ import {
   alterPartitionReassignments,
   electLeaders,
   listPartitionReassignments,
-} from '../../../../broker/kafka/messages/topics.ts'
+} from '../../../../wire/kafka/messages/topics.ts'
 import { type Case, suite } from '../suite.ts'
 
 const timeoutMs = 5000

@@ -1,9 +1,9 @@
 // Produce, Fetch, ListOffsets, DeleteRecords.
 
-import { fetch, listOffsets, produce } from '../../../../broker/kafka/messages/records.ts'
-import { deleteRecords } from '../../../../broker/kafka/messages/topics.ts'
-import { initProducerId } from '../../../../broker/kafka/messages/transactions.ts'
 import { at } from '../../../../wire/kafka/kafka-batch.ts'
+import { fetch, listOffsets, produce } from '../../../../wire/kafka/messages/records.ts'
+import { deleteRecords } from '../../../../wire/kafka/messages/topics.ts'
+import { initProducerId } from '../../../../wire/kafka/messages/transactions.ts'
 import { type BatchOptions, batchOf, someTime } from '../batches.ts'
 import type { Side, TopicPartition } from '../side.ts'
 import {

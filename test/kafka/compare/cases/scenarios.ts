@@ -1,19 +1,19 @@
 // Scenarios with several requests: compression round trips, long polls, fenced producers and recreated topics.
 
-import { findCoordinator } from '../../../../broker/kafka/messages/cluster.ts'
-import { fetch, listOffsets, produce } from '../../../../broker/kafka/messages/records.ts'
+import { findCoordinator } from '../../../../wire/kafka/messages/cluster.ts'
+import { fetch, listOffsets, produce } from '../../../../wire/kafka/messages/records.ts'
 import {
   createTopics,
   deleteRecords,
   deleteTopics,
-} from '../../../../broker/kafka/messages/topics.ts'
+} from '../../../../wire/kafka/messages/topics.ts'
 import {
   addOffsetsToTxn,
   addPartitionsToTxn,
   endTxn,
   initProducerId,
   txnOffsetCommit,
-} from '../../../../broker/kafka/messages/transactions.ts'
+} from '../../../../wire/kafka/messages/transactions.ts'
 import { type BatchOptions, batchOf, someTime } from '../batches.ts'
 import { codecs } from '../codecs.ts'
 import type { Side, TopicPartition } from '../side.ts'

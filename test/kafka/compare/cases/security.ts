@@ -1,7 +1,7 @@
 // ACLs, quotas, SCRAM credentials, and SASL on a listener without authentication.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import type { RequestOf } from '../../../../broker/kafka/codec/api.ts'
+import type { RequestOf } from '../../../../wire/kafka/codec/api.ts'
 import {
   alterClientQuotas,
   alterUserScramCredentials,
@@ -12,7 +12,7 @@ import {
   describeUserScramCredentials,
   saslAuthenticate,
   saslHandshake,
-} from '../../../../broker/kafka/messages/security.ts'
+} from '../../../../wire/kafka/messages/security.ts'
 import type { Loose, Side } from '../side.ts'
 import { type Case, suite } from '../suite.ts'
 

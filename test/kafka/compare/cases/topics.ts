@@ -1,11 +1,11 @@
 // CreateTopics, DeleteTopics, CreatePartitions, Metadata.
 
-import { metadata } from '../../../../broker/kafka/messages/cluster.ts'
+import { metadata } from '../../../../wire/kafka/messages/cluster.ts'
 import {
   createPartitions,
   createTopics,
   deleteTopics,
-} from '../../../../broker/kafka/messages/topics.ts'
+} from '../../../../wire/kafka/messages/topics.ts'
 import type { Side } from '../side.ts'
 import { makeTopic, noTopicId, wrongTopicId } from '../steps.ts'
 import { type Case, suite } from '../suite.ts'

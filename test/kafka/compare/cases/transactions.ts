@@ -1,7 +1,7 @@
 // Transactional producers, and the APIs that describe transactions.
 
-import type { RequestOf } from '../../../../broker/kafka/codec/api.ts'
-import { offsetFetch } from '../../../../broker/kafka/messages/offsets.ts'
+import type { RequestOf } from '../../../../wire/kafka/codec/api.ts'
+import { offsetFetch } from '../../../../wire/kafka/messages/offsets.ts'
 import {
   addOffsetsToTxn,
   addPartitionsToTxn,
@@ -12,7 +12,7 @@ import {
   listTransactions,
   txnOffsetCommit,
   writeTxnMarkers,
-} from '../../../../broker/kafka/messages/transactions.ts'
+} from '../../../../wire/kafka/messages/transactions.ts'
 import type { Loose, Side } from '../side.ts'
 import {
   begin,

@@ -1,10 +1,10 @@
 // The broker's decompressors for Kafka batches. Unlike the SDK, it loads them at startup, so a read cannot fail on one.
 
-import { type Decompressor, decompressGzip, withOutput } from '../../wire/kafka/decompress.ts'
-import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
-import { decompressLz4 } from '../../wire/kafka/lz4.ts'
-import { decompressSnappy } from '../../wire/kafka/snappy.ts'
-import { decompressZstd } from '../../wire/kafka/zstd.ts'
+import { type Decompressor, decompressGzip, withOutput } from './decompress.ts'
+import type { KafkaCodec } from './kafka-batch.ts'
+import { decompressLz4 } from './lz4.ts'
+import { decompressSnappy } from './snappy.ts'
+import { decompressZstd } from './zstd.ts'
 
 const decompressors: Readonly<Record<Exclude<KafkaCodec, 'none'>, Decompressor>> = {
   gzip: decompressGzip,

@@ -1,6 +1,6 @@
 // CRC-32C (Castagnoli; RFC 3720, B.4), the checksum of Kafka batches. Node's zlib provides only CRC-32.
 
-import { nativeCrcFor } from '../../wire/bytes/native-crc.ts'
+import { nativeCrcFor } from './native-crc.ts'
 
 const polynomial = 0x82f6_3b78
 

@@ -7,7 +7,7 @@ import {
   int16,
   int32,
   int64,
-  nullableBytes,
+  nullableRecords,
   nullableString,
   nullableStructArray,
   records,
@@ -44,7 +44,7 @@ export const produce = api({
     topics: structArray({
       name: until(12, string, ''),
       topicId: since(13, uuid, zeroUuid),
-      partitions: structArray({ index: int32, records: nullableBytes }),
+      partitions: structArray({ index: int32, records: nullableRecords }),
     }),
   },
   response: {

@@ -4,7 +4,7 @@
 // `flexible` selects the encoding of flexible versions (KIP-482): lengths are varints of n + 1, and every struct ends
 // with tagged fields.
 
-import { viewOf } from '../../../wire/bytes/view.ts'
+import { viewOf } from '../../bytes/view.ts'
 
 /** The bytes are not a valid request of this version. The client gets no response. */
 export class KafkaFormatError extends Error {
@@ -23,12 +23,19 @@ export class KafkaReader {
   readonly flexible: boolean
   private readonly bytes: Uint8Array
   private readonly view: DataView
+  private readonly elementsMax: number
   private at = 0
   /** Number of elements declared so far. */
   elements = 0
   private steps = 0
 
-  constructor(bytes: Uint8Array, version: number, flexible: boolean) {
+  constructor(
+    bytes: Uint8Array,
+    version: number,
+    flexible: boolean,
+    elementsMax = kafkaElementsMax,
+  ) {
+    this.elementsMax = elementsMax
     this.bytes = bytes
     this.view = viewOf(bytes)
     this.version = version
@@ -119,8 +126,8 @@ export class KafkaReader {
     // Every element takes at least one byte.
     if (length > this.remaining) this.tooShort(length)
     this.elements += length
-    if (this.elements > kafkaElementsMax)
-      throw new KafkaFormatError(`more than ${kafkaElementsMax} elements (kafkaElementsMax)`)
+    if (this.elements > this.elementsMax)
+      throw new KafkaFormatError(`more than ${this.elementsMax} elements (kafkaElementsMax)`)
     return length
   }
 

@@ -1,6 +1,6 @@
 // The definition of a Kafka API (its key, versions, and request and response schemas), and its serialization.
 
-import { runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { runSliced, yieldIfNeeded } from '../../async/time-slice.ts'
 import { KafkaReader } from './reader.ts'
 import { type Fields, struct, type Type } from './types.ts'
 import { KafkaWriter } from './writer.ts'
@@ -16,15 +16,16 @@ export interface RequestHeader {
   readonly clientId: string | null
 }
 
-export interface Api<Request, Response> {
+/** A server reads `Request` and writes `Response`; a client writes `Sent` and reads `Received`. */
+export interface Api<Request, Response, Sent = never, Received = unknown> {
   readonly key: number
   readonly name: string
   /** First and last version that the schemas describe. */
   readonly versions: readonly [first: number, last: number]
   /** First version with tagged fields. */
   readonly flexibleFrom: number
-  readonly request: Type<Request, never>
-  readonly response: Type<unknown, Response>
+  readonly request: Type<Request, Sent>
+  readonly response: Type<Received, Response>
 }
 
 interface ApiDefinition<Q extends Fields, R extends Fields> {
@@ -42,7 +43,7 @@ type Written<F extends Fields> = Parameters<StructOf<F>['write']>[1]
 
 export function api<Q extends Fields, R extends Fields>(
   definition: ApiDefinition<Q, R>,
-): Api<Read<Q>, Written<R>> {
+): Api<Read<Q>, Written<R>, Written<Q>, Read<R>> {
   const { request, response, flexibleFrom = Number.POSITIVE_INFINITY } = definition
   return { ...definition, flexibleFrom, request: struct(request), response: struct(response) }
 }
@@ -114,15 +115,50 @@ function readerOf(
   reader.skip(8)
   // The client id.
   reader.skip(Math.max(0, reader.int16()))
-  if (flexible)
-    for (let tags = reader.tagCount(); tags > 0; tags--) {
-      reader.uvarint()
-      reader.take(reader.uvarint())
-    }
+  if (flexible) skipTags(reader)
   return reader
 }
 
+function skipTags(reader: KafkaReader): void {
+  for (let tags = reader.tagCount(); tags > 0; tags--) {
+    reader.uvarint()
+    reader.skip(reader.uvarint())
+  }
+}
+
 const apiVersionsKey = 18
+/** The Metadata response of a large cluster has an element for each replica. */
+const responseElementsMax = 10_000_000
+
+/** Serializes a request, including its length prefix, into chunks. */
+export function writeRequest<S>(
+  api: Api<unknown, never, S>,
+  { version, correlationId, clientId }: Omit<RequestHeader, 'key'>,
+  value: S,
+): readonly Uint8Array[] {
+  const writer = new KafkaWriter(version, version >= api.flexibleFrom, true)
+  writer.int16(api.key)
+  writer.int16(version)
+  writer.int32(correlationId)
+  const name = clientId === null ? undefined : Buffer.from(clientId)
+  writer.int16(name?.length ?? -1)
+  if (name !== undefined) writer.raw(name)
+  if (writer.flexible) writer.uvarint(0)
+  api.request.write(writer, value)
+  return writer.chunks()
+}
+
+/** Parses a response that starts with its correlation id. @throws KafkaFormatError */
+export function readResponse<R>(
+  api: Api<unknown, never, never, R>,
+  version: number,
+  bytes: Uint8Array,
+): R {
+  const reader = new KafkaReader(bytes, version, version >= api.flexibleFrom, responseElementsMax)
+  reader.skip(4)
+  if (reader.flexible && api.key !== apiVersionsKey) skipTags(reader)
+  return api.response.read(reader)
+}
 
 /** Serializes a response, including its length prefix, into chunks. */
 export function writeResponse<R>(

@@ -1,4 +1,4 @@
-// Length-prefixed frames over TCP or TLS: a four-byte length, then the message. Only this file touches the network.
+// Length-prefixed frames over TCP or TLS: a four-byte length, then the message. ZooKeeper and Kafka use them.
 
 import { connect as connectTcp, isIP, type Socket } from 'node:net'
 import { connect as connectTls } from 'node:tls'
@@ -25,11 +25,13 @@ export interface Frames {
   end(reason: string): void
 }
 
-/** Enough for roughly a million child names. */
-const responseBytesMax = 16 << 20
-
-/** `host`: `HOST:PORT`, IPv6 in brackets. */
-export function openFrames(host: string, tls: TlsFiles | undefined, events: FrameEvents): Frames {
+/** `host`: `HOST:PORT`, IPv6 in brackets. The default limit is enough for a million names of znodes. */
+export function openFrames(
+  host: string,
+  tls: TlsFiles | undefined,
+  events: FrameEvents,
+  responseBytesMax = 16 << 20,
+): Frames {
   let hasEnded = false
   let isCorked = false
   const socket = open(host, tls)

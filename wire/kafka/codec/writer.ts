@@ -1,7 +1,7 @@
 // Writes the primitive types of the Kafka protocol. Large values remain separate chunks, so that batches reach the
 // socket without being copied.
 
-import { viewOf } from '../../../wire/bytes/view.ts'
+import { viewOf } from '../../bytes/view.ts'
 import { elementsPerStep } from './reader.ts'
 
 /** Size of the first chunk. Node allocates it from its pool, which serves only sizes below 4 KiB. */

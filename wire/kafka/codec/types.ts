@@ -99,13 +99,21 @@ export const bytes: Type<Uint8Array> = {
   read: reader => notNull(reader.data()),
   write: (writer, value) => writer.data(value),
 }
-/** Consecutive batches, written as chunks. Never null, because clients reject that. */
+/** Consecutive batches, written as chunks. Never written as null, because clients reject that. */
 export const records: Type<Uint8Array, readonly Uint8Array[]> = {
-  read: reader => notNull(reader.data()),
+  read: reader => reader.data() ?? new Uint8Array(0),
   write: (writer, chunks) => {
     writer.dataLength(chunks.reduce((sum, chunk) => sum + chunk.length, 0))
     for (const chunk of chunks) writer.raw(chunk)
   },
+}
+/** The batches of a Produce request, written as one buffer or as chunks. */
+export const nullableRecords: Type<Uint8Array | null, Uint8Array | readonly Uint8Array[] | null> = {
+  read: reader => reader.data(),
+  write: (writer, value) =>
+    value === null || value instanceof Uint8Array
+      ? writer.data(value)
+      : records.write(writer, value),
 }
 
 export function nullableArrayOf<T, In>(
