@@ -5,7 +5,6 @@
 
 import { setMaxListeners } from 'node:events'
 import type { Lsn } from '../loglets/contract.ts'
-import { isAuto, parseSpec } from '../loglets/spec.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
@@ -78,7 +77,6 @@ import {
   delaysLevel,
   featureLevel,
   lowestLevel,
-  requireSpecLevel,
   scaleOutLevel,
 } from './state/feature-level.ts'
 import type { Claim } from './state/groups/claim.ts'
@@ -272,8 +270,7 @@ export class Broker {
       log,
       clock,
       checkSpec: async spec => {
-        if (isAuto(parseSpec(spec))) this.levels.require(`the loglet ${spec}`, scaleOutLevel)
-        requireSpecLevel(spec, this.peers())
+        this.levels.requireSpec(spec)
         await options.prove?.(spec)
       },
       durableSpec: settings.durableSpec,

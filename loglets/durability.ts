@@ -3,11 +3,25 @@
 import { pluralize } from '../wire/text/plural.ts'
 import { syncIntervalOf } from './file/sync-interval.ts'
 import { decodePlacement } from './native/placement.ts'
+import { s3LocationOf } from './s3/s3-address.ts'
 import { formatSpec, leafKindOf, leafOf, parseSpec } from './spec.ts'
 
 /** The spec without its `striped` levels. @throws {LogletSpecError} */
 export function leafSpecOf(spec: string): string {
   return formatSpec(leafOf(parseSpec(spec)))
+}
+
+/**
+ * Equal for specs whose loglets share a namespace on a storage backend, whatever their stripes and options. For
+ * comparisons only. @throws {LogletSpecError}
+ */
+export function locationOf(spec: string): string {
+  const leaf = leafOf(parseSpec(spec))
+  if (leaf.address === undefined) return leaf.kind
+  if (leaf.kind === 's3') return `s3://${s3LocationOf(leaf.address)}`
+  // The options of a custom backend may be part of its location.
+  const isBuiltIn = Object.hasOwn(backendGuarantees, leaf.kind)
+  return isBuiltIn ? formatSpec(leaf).replace(/\/?(\?.*)?$/s, '') : formatSpec(leaf)
 }
 
 /** How long acked records may stay unsynced; undefined if acks wait for a sync. @throws {LogletSpecError} */

@@ -5,6 +5,7 @@ import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../loglets/metastore/metastore.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import type { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import type { Settings } from '../config/settings.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
@@ -29,6 +30,7 @@ export interface OpenBackends {
   findings(): readonly Finding[]
   /** How long each kind of backend has been unresponsive; 0 for unused ones. */
   unresponsiveTimes(): readonly BackendUnresponsiveTime[]
+  readonly s3Stats: S3Stats
   /** Closes all connections. Close the log first. Idempotent. */
   close(): Promise<void>
 }
@@ -51,11 +53,8 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     isReadOnly: () => directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
   }
-  const builtIn = [
-    zookeeperBackend(settings, logger, policy),
-    etcdBackend(settings, policy),
-    s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy }),
-  ]
+  const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy })
+  const builtIn = [zookeeperBackend(settings, logger, policy), etcdBackend(settings, policy), s3]
   return {
     registers: merged(
       builtIn.flatMap(({ metastore }) => metastore ?? []),
@@ -73,6 +72,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
         engine: backend.kind,
         ms: Math.max(0, ...backend.monitors().map(({ unresponsiveMs }) => unresponsiveMs)),
       })),
+    s3Stats: s3.stats,
     close: async () => {
       await Promise.all(builtIn.map(backend => backend.close()))
     },

@@ -2,14 +2,16 @@
 
 import { createHash } from 'node:crypto'
 import type { OpenStore } from '../../loglets/block/block-provider.ts'
+import { CachedFiles } from '../../loglets/block/cached-files.ts'
 import { openDiskCache } from '../../loglets/block/disk-cache.ts'
 import { isBlockKey } from '../../loglets/block/keys.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { readS3Credentials } from '../../loglets/s3/credentials.ts'
-import { parseS3Address } from '../../loglets/s3/s3-address.ts'
+import { parseS3Address, withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../loglets/s3/s3-metastore.ts'
+import { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../loglets/s3/s3-store.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { Backend, WritePolicy } from './backend.ts'
@@ -25,33 +27,29 @@ export interface S3BackendOptions {
 
 const cacheDir = 'cache'
 
-export function s3Backend({ disk, cacheBytesMax, logger, policy }: S3BackendOptions): Backend {
-  const cached = (address: string, store: ProbeableStore): OpenStore => {
-    if (disk === undefined || cacheBytesMax === 0) return store
-    const name = createHash('sha256').update(address).digest('hex').slice(0, 16)
-    return openDiskCache({
-      store,
-      disk,
-      dir: `${cacheDir}/${name}`,
-      bytesMax: cacheBytesMax,
-      clock: nodeClock,
-      isImmutable: isBlockKey,
-      onError: error => logger.warn({ error: error.message }, 'cannot write to the S3 disk cache'),
-    })
-  }
+export function s3Backend(options: S3BackendOptions): Backend & { readonly stats: S3Stats } {
+  const stats = new S3Stats()
+  const s3OptionsOf = (address: string): S3Options => ({
+    address: parseS3Address(address),
+    credentials: () => readS3Credentials(process.env),
+    clock: nodeClock,
+    random: nodeRandom,
+    stats,
+  })
   const metastores: S3MetaStore[] = []
   return {
     ...objectStoreBackend({
       kind: 's3',
-      policy,
+      policy: options.policy,
       parse: address => {
         parseS3Address(address)
         return address
       },
       nameOf: address => `s3://${address}`,
       open: address => openS3Store(s3OptionsOf(address)),
-      cached,
+      cached: diskCaches(options),
     }),
+    stats,
     metastore: {
       kind: 's3',
       validate: parseS3Address,
@@ -67,11 +65,22 @@ export function s3Backend({ disk, cacheBytesMax, logger, policy }: S3BackendOpti
   }
 }
 
-function s3OptionsOf(address: string): S3Options {
-  return {
-    address: parseS3Address(address),
-    credentials: () => readS3Credentials(process.env),
-    clock: nodeClock,
-    random: nodeRandom,
+/** Addresses that differ only in how they write share one cache. */
+function diskCaches({
+  disk,
+  cacheBytesMax: bytesMax,
+  logger,
+}: S3BackendOptions): (address: string, store: ProbeableStore) => OpenStore {
+  if (disk === undefined || bytesMax === 0) return (_, store) => store
+  const onError = (error: Error): void =>
+    logger.warn({ error: error.message }, 'cannot write to the S3 disk cache')
+  const byDir = new Map<string, CachedFiles>()
+  return (address, store) => {
+    const name = createHash('sha256').update(withoutWriteOptions(address)).digest('hex')
+    const dir = `${cacheDir}/${name.slice(0, 16)}`
+    const options = { disk, dir, bytesMax, clock: nodeClock, onError }
+    const files = byDir.get(dir) ?? new CachedFiles(options)
+    byDir.set(dir, files)
+    return openDiskCache({ ...options, files, store, isImmutable: isBlockKey })
   }
 }

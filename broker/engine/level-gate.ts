@@ -10,10 +10,12 @@ import {
   featureLevel,
   integrityLevel,
   levelOf,
+  levelOfSpec,
   lowestLevel,
   type NodeLevel,
   nodesBelow,
   notFinalized,
+  requireSpecLevel,
   withoutLeaderEpochs,
 } from '../state/feature-level.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -52,6 +54,13 @@ export class LevelGate {
   /** @throws UNSUPPORTED_VERSION naming the nodes that must be upgraded first */
   require(feature: string, level: number): void {
     if (!this.has(level)) throw notFinalized(feature, level, this.finalized, this.others())
+  }
+
+  /** @throws UNSUPPORTED_VERSION if a member could not open a loglet of this spec; LogletSpecError */
+  requireSpec(spec: string): void {
+    const needed = levelOfSpec(spec)
+    if (needed <= baseLevel) requireSpecLevel(spec, this.options.sessions())
+    else this.require(`the loglet ${spec}`, needed)
   }
 
   /** Returns the command in a form that all members can read. @throws UNSUPPORTED_VERSION if there is none */

@@ -2,14 +2,13 @@
 // read at scrape time.
 
 import { collectDefaultMetrics, Registry } from 'prom-client'
-import type { BackendUnresponsiveTime } from '../backends/open-backends.ts'
 import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
 import { diskSpace } from '../host/disk-space.ts'
 import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
 import type { AuthFailures } from '../security/authenticator.ts'
 import type { Certificate } from '../security/certificate.ts'
-import { backendMetrics } from './backend-metrics.ts'
+import { type BackendSources, backendMetrics } from './backend-metrics.ts'
 import type { CanaryStats } from './canary.ts'
 import { Families } from './families.ts'
 import { groupMetrics, shareGroupMetrics } from './group-metrics.ts'
@@ -23,7 +22,7 @@ import { topicMetrics } from './topic-metrics.ts'
 import { connectionMetrics, loadMetrics, trafficMetrics } from './traffic-metrics.ts'
 import { transactionMetrics } from './transaction-metrics.ts'
 
-export interface MetricsOptions extends LogDirSources {
+export interface MetricsOptions extends LogDirSources, BackendSources {
   readonly version: string
   /** The commit of this build, or `unknown`. */
   readonly commit: string
@@ -40,7 +39,6 @@ export interface MetricsOptions extends LogDirSources {
   readonly replicas?: () => readonly ReplicaCount[]
   readonly authFailures?: AuthFailures
   readonly certificates?: () => readonly Certificate[]
-  readonly silences?: () => readonly BackendUnresponsiveTime[]
   readonly droppedLogLines?: () => number
   /** The directory whose file system is reported; absent for an in-memory broker. */
   readonly dataPath?: string

@@ -302,6 +302,7 @@ async function start(
         logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],
         authFailures: authenticator.failures,
         silences: () => backends.unresponsiveTimes(),
+        s3: backends.s3Stats,
         droppedLogLines: () => logger.dropped ?? 0,
         certificates,
         ...(directory === undefined ? {} : { dataPath: directory.path }),

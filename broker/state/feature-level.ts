@@ -8,7 +8,9 @@
 //
 // A release with such changes increments `featureLevel` and adds its commands to `levelOf`.
 
-import { backendOf, unsyncedMsOf } from '../../loglets/durability.ts'
+import { unsyncedMsOf } from '../../loglets/durability.ts'
+import { withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
+import { isAuto, leafOf, parseSpec } from '../../loglets/spec.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { featureLevel, firstFeatureLevel } from '../host/release-level.ts'
@@ -153,14 +155,21 @@ function batchHeadersOf(command: Command): readonly StoredHeader[] {
     : []
 }
 
+/** The level that a broker needs to open a loglet of this spec. @throws {LogletSpecError} */
+export function levelOfSpec(spec: string): number {
+  const parsed = parseSpec(spec)
+  const { kind, address } = leafOf(parsed)
+  if (kind === 'kafka') return remoteStateLevel
+  if (kind === 's3' && address?.includes('=') && withoutWriteOptions(address) !== address)
+    return remoteStateLevel
+  if (isAuto(parsed)) return scaleOutLevel
+  if (address !== undefined) return backendsLevel
+  return unsyncedMsOf(spec) === undefined ? firstFeatureLevel : syncIntervalLevel
+}
+
 /** @throws UNSUPPORTED_VERSION when a peer could not open a loglet of this spec; LogletSpecError */
 export function requireSpecLevel(spec: string, peers: Iterable<NodeLevel>): void {
-  const needed =
-    backendOf(spec) !== undefined
-      ? backendsLevel
-      : unsyncedMsOf(spec) !== undefined
-        ? syncIntervalLevel
-        : firstFeatureLevel
+  const needed = levelOfSpec(spec)
   const outdated = [...peers].filter(({ level }) => level < needed)
   if (outdated.length > 0) throw tooOld(`the loglet ${spec}`, needed, outdated)
 }

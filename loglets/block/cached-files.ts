@@ -45,6 +45,7 @@ export class CachedFiles {
   private readonly options: CachedFilesOptions
   /** In LRU order, oldest first. */
   private readonly files = new Map<string, CachedFile>()
+  private opened: Promise<void> | undefined
   private bytes = 0
   private pausedUntil = Number.NEGATIVE_INFINITY
   /** The temporary limit after a disk-full error. */
@@ -54,8 +55,13 @@ export class CachedFiles {
     this.options = options
   }
 
-  /** Loads the files left by earlier processes. Never rejects. */
-  async open(): Promise<void> {
+  /** Loads the files left by earlier processes, once. Never rejects. */
+  open(): Promise<void> {
+    this.opened ??= this.load()
+    return this.opened
+  }
+
+  private async load(): Promise<void> {
     const { disk, dir } = this.options
     try {
       await disk.mkdir(dir)

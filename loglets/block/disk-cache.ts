@@ -17,6 +17,8 @@ export interface DiskCacheOptions extends CachedFilesOptions {
    * must check validity themselves, as block readers do with `markers.ts`.
    */
   readonly isImmutable: (key: string) => boolean
+  /** The files of `dir`, if several stores of the same objects share them and their size limit. */
+  readonly files?: CachedFiles
 }
 
 export type DiskCache = BlockStore & { close(): Promise<void> }
@@ -52,7 +54,7 @@ class CachingStore implements DiskCache {
     this.options = options
     this.blockBytes = options.store.blockBytes
     this.concurrency = options.store.concurrency
-    this.files = new CachedFiles(options)
+    this.files = options.files ?? new CachedFiles(options)
     this.opened = this.files.open()
   }
 

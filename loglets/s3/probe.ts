@@ -18,7 +18,7 @@ const rewriteRetryMs = 3500
 /** @throws {StoreError} */
 export async function probeStore(
   client: S3Client,
-  storeWith: (retry: S3RetryOptions) => BlockStore,
+  storeWith: (retry: S3RetryOptions, usesClass: boolean) => BlockStore,
   { clock, random }: Pick<S3Options, 'clock' | 'random'>,
 ): Promise<void> {
   const message = `no response within ${probeTimeoutMs / 1000} s: is it up?`
@@ -29,8 +29,9 @@ export async function probeStore(
     if (!holds) throw client.error('unsupported', 'refused', `${problem}: use another store`)
   }
   await withAbortTimeout(clock, probeTimeoutMs, timedOut, async signal => {
-    const store = storeWith({ signal, retryTimeoutMs })
-    const rewriter = storeWith({ signal, retryTimeoutMs: rewriteRetryMs })
+    // A log has objects with and without its storage class, and a bucket policy may deny either.
+    const store = storeWith({ signal, retryTimeoutMs }, true)
+    const rewriter = storeWith({ signal, retryTimeoutMs: rewriteRetryMs }, false)
     try {
       check(await store.create(key, [first]), 'it rejects the creation of a new object')
       check(

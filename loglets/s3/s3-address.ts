@@ -1,12 +1,13 @@
-// Parses the address of an `s3` loglet: `s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME&path-style=true]`.
+// Parses the address of an `s3` loglet: `s3://BUCKET[/PREFIX][?endpoint=URL&region=NAME&…]`.
 //
 // Every broker must resolve an address to the same objects, so the endpoint never comes from the environment. The
 // region may, because AWS bucket names are global and AWS redirects to the right region.
 
 import { parseAddress } from '../backend-address.ts'
 import { LogletSpecError } from '../contract.ts'
+import { type PutOptions, parsePutOptions, putOptionNames } from './put-options.ts'
 
-export interface S3Address {
+export interface S3Address extends PutOptions {
   readonly bucket: string
   /** Prefix of every key: empty, or ending in a slash. */
   readonly prefix: string
@@ -26,6 +27,9 @@ export interface S3Target {
   readonly path: string
 }
 
+/** The options that say how to reach the bucket. All others say how to write to it. */
+const connectionOptionNames = ['endpoint', 'region', 'path-style']
+
 const example = 's3://my-bucket/logloom?region=eu-west-1'
 const bucketPattern = /^[a-z0-9][a-z0-9.-]{1,61}[a-z0-9]$/
 /** Restrictive, because the region becomes part of a host name. */
@@ -38,7 +42,7 @@ export function parseS3Address(address: string): S3Address {
     new LogletSpecError(`s3://: ${problem}; for example ${example}`)
   const { hosts, path, options } = parseAddress('s3', address, {
     hostsMax: 1,
-    options: ['endpoint', 'region', 'path-style'],
+    options: [...connectionOptionNames, ...putOptionNames],
     example,
   })
   const [bucket = ''] = hosts
@@ -57,13 +61,14 @@ export function parseS3Address(address: string): S3Address {
     options.endpoint === undefined ? undefined : endpointOf(options.endpoint, invalid)
   // AWS prefers virtual-hosted style, but its certificate does not cover bucket names with dots. Other stores rarely
   // have a DNS name per bucket.
-  const isAws = endpoint === undefined || awsPattern.test(new URL(endpoint).host)
+  const needsPath = !isAws(endpoint) || bucket.includes('.')
   return {
     bucket,
     prefix: path === '' ? '' : `${path}/`,
     ...(endpoint === undefined ? {} : { endpoint }),
     ...(region === undefined ? {} : { region }),
-    pathStyle: style === undefined ? !isAws || bucket.includes('.') : style === 'true',
+    pathStyle: style === undefined ? needsPath : style === 'true',
+    ...parsePutOptions(options, invalid),
   }
 }
 
@@ -76,6 +81,25 @@ export function targetOf({ bucket, endpoint, pathStyle }: S3Address, region: str
     host: pathStyle ? url.host : `${bucket}.${url.host}`,
     path: pathStyle ? `${path}/${bucket}` : path,
   }
+}
+
+/** Equal for all addresses of the same objects. @throws {LogletSpecError} */
+export function s3LocationOf(address: string): string {
+  const { bucket, prefix, endpoint } = parseS3Address(address)
+  return `${bucket}/${prefix}${isAws(endpoint) ? '' : `?endpoint=${endpoint}`}`
+}
+
+/** The address with only the options that a reader needs, and otherwise unchanged. */
+export function withoutWriteOptions(address: string): string {
+  const [, path = '', query = ''] = /^([^?]*)\??(.*)$/s.exec(address) ?? []
+  const kept = query
+    .split('&')
+    .filter(pair => connectionOptionNames.includes(pair.split('=')[0] ?? ''))
+  return kept.length === 0 ? path : `${path}?${kept.join('&')}`
+}
+
+function isAws(endpoint: string | undefined): boolean {
+  return endpoint === undefined || awsPattern.test(new URL(endpoint).host)
 }
 
 function awsDomainOf(region: string): string {

@@ -16,6 +16,7 @@ import {
   type S3Failure,
   type S3Permission,
 } from './s3-error.ts'
+import type { S3Outcome, S3Stats } from './s3-stats.ts'
 import {
   checksumHeaderOf,
   emptyBodyHash,
@@ -37,6 +38,7 @@ export interface S3Options {
   readonly random: Random
   /** PEM certificates of the CAs to trust instead of Node's defaults. */
   readonly ca?: string
+  readonly stats?: S3Stats
 }
 
 export interface S3Request {
@@ -119,7 +121,8 @@ export class S3Client {
     try {
       const bodyHash = await this.hash(request.body)
       const checksum = request.body === undefined ? {} : await checksumHeaderOf(request.body)
-      const checked = { ...request, headers: { ...request.headers, ...checksum } }
+      const encryption = request.method === 'PUT' ? this.address.encryption : {}
+      const checked = { ...request, headers: { ...request.headers, ...checksum, ...encryption } }
       let isAmbiguous = false
       for (let attempts = 0, corrections = 0; ; attempts++) {
         stop.signal.throwIfAborted()
@@ -175,20 +178,24 @@ export class S3Client {
     const signable = { method, host, path, query, headers: request.headers ?? {}, bodyHash }
     const headers = signedHeaders(signable, credentials, region, atMs)
     const url = query === '' ? path : `${path}?${query}`
+    const { stats } = this.options
+    let response: HttpResponse
     try {
-      const response = await this.http.send({ method, host, path: url, headers, body }, signal)
-      if (response.status < 300 || expected.includes(response.status)) return { response }
-      const failure = classifyResponse(
-        response,
-        this.address.bucket,
-        permission,
-        credentials.source,
-      )
-      return expected.includes(failure.code) ? { response } : { failure, response }
+      response = await this.http.send({ method, host, path: url, headers, body }, signal)
     } catch (error) {
+      stats?.count(permission, 'error', (error as HttpError).wasSent ? body : [])
       signal.throwIfAborted()
       return { failure: classifyTransportError(error as HttpError), cause: error }
     }
+    const { status } = response
+    const failure =
+      status < 300
+        ? undefined
+        : classifyResponse(response, this.address.bucket, permission, credentials.source)
+    stats?.count(permission, outcomeOf(status, failure), body, response.body)
+    if (failure === undefined || expected.includes(status) || expected.includes(failure.code))
+      return { response }
+    return { failure, response }
   }
 
   /** Adjusts the region, clock offset or credentials after a rejection. True if an immediate retry may succeed. */
@@ -239,4 +246,10 @@ export class S3Client {
     if (body === undefined) return emptyBodyHash
     return this.http.isSecure ? unsignedBody : hashOf(body)
   }
+}
+
+function outcomeOf(status: number, failure: S3Failure | undefined): S3Outcome {
+  if (failure === undefined || status === 304) return 'ok'
+  if (failure.code === 'NoSuchKey' || status === 416) return 'missing'
+  return status === 409 || status === 412 ? 'conflict' : 'error'
 }

@@ -3,6 +3,7 @@
 
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import type { BlockStore, ListOptions } from '../block/block-store.ts'
+import { isBlockKey } from '../block/keys.ts'
 import { type ObjectPart, ObjectReader } from './object-reader.ts'
 import { probeStore } from './probe.ts'
 import { S3Client, type S3Options, type S3RetryOptions } from './s3-client.ts'
@@ -26,6 +27,10 @@ const keysMax = 1000
 const deleteConcurrency = 8
 /** Limit on empty pages in one listing; delete markers can cause them. */
 const emptyPagesMax = 1000
+/** The cheaper storage classes bill a smaller object as this size. */
+const classBytesMin = 128 << 10
+/** Loglets with other ids, such as checkpoints, are deleted long before a class's minimum duration ends. */
+const segmentKeyPattern = /^\d{6,}-[0-9a-f]+[./]/
 
 /** Connects lazily, on first use. */
 export function openS3Store(options: S3Options): S3Store {
@@ -33,23 +38,39 @@ export function openS3Store(options: S3Options): S3Store {
   const store = storeOf(client)
   return {
     ...store,
-    probe: () => probeStore(client, retry => storeOf(client, retry), options),
+    probe: () =>
+      probeStore(client, (retry, usesClass) => storeOf(client, retry, () => usesClass), options),
     close: async () => client.close(),
   }
 }
 
-function storeOf(client: S3Client, retry: S3RetryOptions = {}): BlockStore {
+/** Whether an object gets the address's storage class instead of the bucket's default. */
+function isLargeSegmentBlock(key: string, body: readonly Uint8Array[]): boolean {
+  const bytes = body.reduce((sum, { length }) => sum + length, 0)
+  return bytes >= classBytesMin && isBlockKey(key) && segmentKeyPattern.test(key)
+}
+
+function storeOf(
+  client: S3Client,
+  retry: S3RetryOptions = {},
+  usesClass: typeof isLargeSegmentBlock = isLargeSegmentBlock,
+): BlockStore {
+  const { storageClass } = client.address
   const reader = new ObjectReader()
   return {
     blockBytes,
     concurrency,
     create: async (key, body, signal = retry.signal) => {
+      const hasClass = storageClass !== undefined && usesClass(key, body)
       const { status, isAmbiguous } = await client.send(
         {
           method: 'PUT',
           key,
           body,
-          headers: { 'if-none-match': '*' },
+          headers: {
+            'if-none-match': '*',
+            ...(hasClass && { 'x-amz-storage-class': storageClass }),
+          },
           permission: 's3:PutObject',
           expected: [412],
         },

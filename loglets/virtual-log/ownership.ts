@@ -12,7 +12,7 @@
 
 import { type Chain, ChainInvalidError, withEpoch } from '../chain.ts'
 import { LogletExistsError, LogletLostError } from '../contract.ts'
-import { backendOf, leafSpecOf } from '../durability.ts'
+import { backendOf, leafSpecOf, locationOf } from '../durability.ts'
 import type { LogletRegistry } from '../registry.ts'
 
 /** The part of `ChainView` that is needed here. */
@@ -122,9 +122,11 @@ export class Ownership {
     return this.view.chain.epoch ?? 0
   }
 
+  /** One for each location, with its newest options: a marker can be created there only once. */
   private addresses(): readonly string[] {
     const specs = new Set(this.view.chain.segments.map(({ spec }) => spec))
-    return [...new Set([...specs].filter(spec => backendOf(spec) !== undefined).map(leafSpecOf))]
+    const remote = [...specs].filter(spec => backendOf(spec) !== undefined)
+    return [...new Map(remote.map(spec => [locationOf(spec), leafSpecOf(spec)])).values()]
   }
 
   private markerOf(epoch: number): string {

@@ -209,6 +209,17 @@ export const log = baseDashboard(
     }),
   )
   .withPanel(
+    graph('S3 requests', 'Includes retries. A PUT or LIST costs far more than a GET.', 'reqps', {
+      '{{kind}}': rate(ofCluster('logloom_s3_requests_total'), 'kind'),
+      errors: rate(ofCluster('logloom_s3_requests_total', 'outcome="error"')),
+    }),
+  )
+  .withPanel(
+    graph('S3 traffic', 'Request and response bodies.', 'Bps', {
+      '{{direction}}': rate(ofCluster('logloom_s3_bytes_total'), 'direction'),
+    }),
+  )
+  .withPanel(
     graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
       moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
     }),
