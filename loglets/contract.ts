@@ -88,6 +88,8 @@ export interface Loglet {
   readonly kind: string
   /** Bytes that must be in flight to saturate the loglet. A bulk copy keeps at least this many in flight. */
   readonly copyBytes?: number
+  /** Entries that are appended in the same tick are stored together, in blocks of up to this size. Default 0. */
+  readonly blockBytes?: number
   /** Number of stores that take appends in rotation; a writer must keep all of them busy. Default 1. */
   readonly stripeCount?: number
 
@@ -157,6 +159,9 @@ export interface Loglet {
    * or past the tail of the first `{ tail, sealed: true }` result.
    */
   seal(): Promise<void>
+
+  /** The number of untrimmed blocks, each of which takes a request to read. Absent or 0 without `blockBytes`. */
+  countBlocks?(): Promise<number>
 
   /** Makes everything that was acked before the call durable. Absent if every acked entry is durable already. */
   sync?(): Promise<void>

@@ -64,6 +64,7 @@ const pollBackoff = { baseMs: 20, maxMs: 500 }
 export class BlockLoglet implements Loglet {
   readonly kind: string
   readonly copyBytes: number
+  readonly blockBytes: number
   readonly markers: Markers
   private readonly options: BlockLogletOptions
   private readonly watch = new TailWatch()
@@ -93,6 +94,7 @@ export class BlockLoglet implements Loglet {
       this.reader.readHeader(block, this.isTailed)
     this.kind = kind
     this.copyBytes = copyBytesOf(options.store)
+    this.blockBytes = store.blockBytes
     this.options = options
     this.store = store
     this.markers = markers
@@ -199,6 +201,13 @@ export class BlockLoglet implements Loglet {
     const waiting = this.watch.wait(beyond, signal)
     if (this.watch.watched) this.polling ??= this.poll()
     return waiting
+  }
+
+  countBlocks(): Promise<number> {
+    return this.run(undefined, async () => {
+      await this.blocks.catchUp()
+      return this.blocks.end.block - (this.markers.trim?.resumePoint.block ?? 0)
+    })
   }
 
   prefixTrim(before: Position): Promise<Position> {

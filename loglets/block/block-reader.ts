@@ -1,5 +1,8 @@
 // Reads byte ranges of blocks in 1 MiB parts, several in parallel, with read-ahead for sequential readers.
 //
+// The read-ahead window is measured in bytes, so it spans many small blocks. A reader that stays sequential gets large
+// blocks with one request each.
+//
 // Stores with small blocks are read in whole objects, because most of them do not support range reads.
 
 import { setRecent } from '../../wire/lru.ts'
@@ -8,7 +11,7 @@ import { headerBytes } from './format.ts'
 import type { Block } from './index-page.ts'
 import { blockKey } from './keys.ts'
 import type { Markers } from './markers.ts'
-import type { PartCache } from './part-cache.ts'
+import { type PartCache, prefetchesMax } from './part-cache.ts'
 
 export interface BlockReaderOptions {
   readonly id: string
@@ -26,6 +29,11 @@ export const partBytes = 1 << 20
 const wholeBytesMax = 2 << 20
 /** Maximum number of sequential readers tracked for read-ahead. */
 const streamsMax = 32
+/** The read-ahead window of one reader, and the longer one in which large blocks are fetched whole. */
+const windowBytes = 4 << 20
+const wholeWindowBytes = 16 << 20
+/** Consecutive parts that a reader must have requested before large blocks are fetched whole. */
+const wholeRunMin = 4
 
 /** A byte range of an object, held as one or more immutable parts. */
 export class ObjectRange {
@@ -83,6 +91,16 @@ export class BlockReader {
   /** The first `length` bytes of a block, which hold its entry table. Does not trigger read-ahead. */
   readTable(block: Block, length: number): Promise<ObjectRange | undefined> {
     return this.readParts(block, 0, length, () => {})
+  }
+
+  /** Prefetches the entry tables of the blocks that a reader needs next, as far as the window allows. */
+  prefetchTables(blocks: readonly Block[]): void {
+    let bytes = 0
+    for (const block of blocks) {
+      if (bytes >= windowBytes || !this.options.cache.canReadAhead) return
+      this.prefetchPart(block, 0)
+      bytes += this.sizeOf(block, 0)
+    }
   }
 
   private async readParts(
@@ -151,14 +169,40 @@ export class BlockReader {
   }
 
   private readPart(block: number, i: number, size: number): Promise<Uint8Array | undefined> {
-    const { cache, marks, store, id } = this.options
-    return cache.get(this.cacheKey(block, i), size, async () => {
-      const found = await marks.withFreshMarkers(() =>
-        store.get(blockKey(id, block), this.rangeOf(i)),
+    return this.options.cache.get(this.cacheKey(block, i), size, () =>
+      this.fetch(block, this.rangeOf(i)),
+    )
+  }
+
+  private prefetchPart(block: Block, i: number): void {
+    this.options.cache.prefetch(this.cacheKey(block.block, i), this.sizeOf(block, i), () =>
+      this.fetch(block.block, this.rangeOf(i)),
+    )
+  }
+
+  /** Prefetches all parts of a block with one request. */
+  private prefetchWhole(block: Block): void {
+    const object = this.fetch(block.block, undefined)
+    for (let i = 0; i * partBytes < block.bytes; i++)
+      this.options.cache.prefetch(
+        this.cacheKey(block.block, i),
+        this.sizeOf(block, i),
+        async () => {
+          const part = (await object)?.subarray(i * partBytes, (i + 1) * partBytes)
+          // A view would keep the whole object in memory after the other parts are evicted.
+          return part && new Uint8Array(part)
+        },
       )
-      const isFreed = marks.isGone || block < (marks.trim?.resumePoint.block ?? 0)
-      return isFreed ? undefined : found
-    })
+  }
+
+  private async fetch(
+    block: number,
+    range: ByteRange | undefined,
+  ): Promise<Uint8Array | undefined> {
+    const { marks, store, id } = this.options
+    const found = await marks.withFreshMarkers(() => store.get(blockKey(id, block), range))
+    const isFreed = marks.isGone || block < (marks.trim?.resumePoint.block ?? 0)
+    return isFreed ? undefined : found
   }
 
   private next(block: Block, i: number): { readonly block: Block; readonly i: number } | undefined {
@@ -169,7 +213,7 @@ export class BlockReader {
 
   /** Doubles the read-ahead window with each consecutive part that a reader requests. */
   private readAhead(block: Block, i: number): void {
-    const { cache, store } = this.options
+    const { cache } = this.options
     let next = this.next(block, i)
     if (next === undefined) return
     const current = this.cacheKey(block.block, i)
@@ -178,11 +222,21 @@ export class BlockReader {
     const run = (this.streams.get(current) ?? 0) + 1
     this.streams.delete(current)
     setRecent(this.streams, expected, run, streamsMax)
-    const count = run === 1 ? 0 : Math.min(2 ** (run - 1), store.concurrency)
-    for (let n = 0; n < count && next !== undefined && cache.canReadAhead; n++) {
-      if (!cache.has(this.cacheKey(next.block.block, next.i)))
-        this.readPart(next.block.block, next.i, this.sizeOf(next.block, next.i)).catch(() => {})
+    const count = run === 1 ? 0 : Math.min(2 ** (run - 1), prefetchesMax)
+    let bytes = 0
+    for (let n = 0; n < count && bytes < wholeWindowBytes && next !== undefined; n++) {
+      if (!cache.canReadAhead) return
+      if (run >= wholeRunMin && next.i === 0 && this.canFetchWhole(next.block))
+        this.prefetchWhole(next.block)
+      else if (bytes < windowBytes) this.prefetchPart(next.block, next.i)
+      bytes += this.sizeOf(next.block, next.i)
       next = this.next(next.block, next.i)
     }
+  }
+
+  /** Checks the second part, because the first may have been read for its entry table alone. */
+  private canFetchWhole({ block, bytes }: Block): boolean {
+    const { cache } = this.options
+    return bytes > this.partBytes && !cache.has(this.cacheKey(block, 1)) && cache.hasRoomFor(bytes)
   }
 }

@@ -46,6 +46,8 @@ export interface BlocksOptions {
 
 const listPageSize = 1000
 const cachedPagesMax = 16
+const smallBlockBytes = 64 << 10
+const smallHeadersMax = 32
 const origin: ResumePoint = { block: 0, first: 0, nonce: noNonce }
 
 export class Blocks {
@@ -59,6 +61,7 @@ export class Blocks {
   /** First position after each stored page. */
   private pageTails: number[] = []
   private readonly pageCache = new Map<number, IndexPage>()
+  private readonly pageLoads = new Map<number, Promise<IndexPage | undefined>>()
   private loading: Promise<void> | undefined
   private readonly catchingUp = new CoalescedTask(() => this.catchUpNow())
   private storing: Promise<void> | undefined
@@ -116,7 +119,7 @@ export class Blocks {
     return (await this.page(i))?.find(position)
   }
 
-  /** The next block with entries, if it is known without a store request. */
+  /** The next block with entries, if it is known without a store request. Otherwise prefetches its index page. */
   nextBlock({ block }: Block): Block | undefined {
     for (const indexPage of [this.openPage, ...this.unstoredPages, ...this.pageCache.values()])
       for (
@@ -125,6 +128,8 @@ export class Blocks {
         next = indexPage.at(next.block + 1)
       )
         if (next.count > 0) return next
+    // A reader that needs the page gets the error.
+    this.page(Math.floor((block + 1) / pageBlocks) - this.firstPage).catch(() => {})
     return undefined
   }
 
@@ -135,9 +140,9 @@ export class Blocks {
   }
 
   private async catchUpNow(): Promise<void> {
-    const { markers, readHeader, store } = this.options
+    const { markers, readHeader } = this.options
     await this.load()
-    for (let window = 1; !this.sealed; window = Math.min(window * 2, store.concurrency)) {
+    for (let window = 1; !this.sealed; window = Math.min(window * 2, this.headersMax)) {
       const from = this.openPage.next
       const requests = Array.from({ length: window }, (_, i) => readHeader(from + i))
       const found = await markers.withFreshMarkers(() => Promise.all(requests))
@@ -152,6 +157,12 @@ export class Blocks {
         this.addBlock(from + i, this.decode(from + i, bytes))
       }
     }
+  }
+
+  /** Concurrent header reads. Each may fetch a whole part, so there are more only while the blocks are small. */
+  private get headersMax(): number {
+    const isSmall = (this.openPage.sizes.at(-1) ?? 0) <= smallBlockBytes
+    return isSmall ? smallHeadersMax : this.options.store.concurrency
   }
 
   private decode(block: number, bytes: Uint8Array): BlockHeader {
@@ -224,13 +235,22 @@ export class Blocks {
     const page = this.firstPage + i
     let indexPage = this.pageCache.get(page)
     if (indexPage === undefined) {
-      const key = pageKey(this.options.id, page, tail)
-      const bytes = await this.options.store.get(key)
-      if (bytes === undefined) return undefined
-      indexPage = IndexPage.decode(bytes) ?? (await this.rebuild(i))
-      if (indexPage.tail !== tail) throw new Error(`the index page ${key} is corrupt: restore it`)
+      const loading =
+        this.pageLoads.get(page) ??
+        this.loadPage(i, tail).finally(() => this.pageLoads.delete(page))
+      this.pageLoads.set(page, loading)
+      indexPage = await loading
     }
-    setRecent(this.pageCache, page, indexPage, cachedPagesMax)
+    if (indexPage !== undefined) setRecent(this.pageCache, page, indexPage, cachedPagesMax)
+    return indexPage
+  }
+
+  private async loadPage(i: number, tail: number): Promise<IndexPage | undefined> {
+    const key = pageKey(this.options.id, this.firstPage + i, tail)
+    const bytes = await this.options.store.get(key)
+    if (bytes === undefined) return undefined
+    const indexPage = IndexPage.decode(bytes) ?? (await this.rebuild(i))
+    if (indexPage.tail !== tail) throw new Error(`the index page ${key} is corrupt: restore it`)
     return indexPage
   }
 

@@ -1,12 +1,22 @@
 // An in-memory LRU cache of object parts, bounded in bytes and shared by all loglets of a provider. Concurrent readers
-// of a part share one fetch.
+// of a part share one fetch. It also bounds the read-ahead of all readers together.
+
+type Load = () => Promise<Uint8Array | undefined>
+
+/** Read-ahead stops at this many parts in flight, which leaves connections for writes. */
+export const prefetchesMax = 64
+/** The memory that a cached part takes besides its bytes. */
+const partOverheadBytes = 512
 
 export class PartCache {
   readonly bytesMax: number
   private bytes = 0
   private bytesLoading = 0
+  private bytesUnread = 0
   private readonly parts = new Map<string, Uint8Array>()
   private readonly loading = new Map<string, Promise<Uint8Array | undefined>>()
+  /** Sizes of the prefetched parts, cached or in flight, that no reader has requested yet. */
+  private readonly unread = new Map<string, number>()
 
   constructor(bytesMax: number) {
     this.bytesMax = bytesMax
@@ -17,45 +27,39 @@ export class PartCache {
     return this.parts.has(key) || this.loading.has(key)
   }
 
-  /** False while too many bytes are being loaded to allow read-ahead. */
+  /** False while too much is being loaded to allow read-ahead. */
   get canReadAhead(): boolean {
-    return this.bytesLoading < this.bytesMax / 2
+    return this.bytesLoading < this.bytesMax / 2 && this.loading.size < prefetchesMax
+  }
+
+  /** Whether `bytes` more can be prefetched without evicting other prefetched parts. */
+  hasRoomFor(bytes: number): boolean {
+    return this.bytesUnread + bytes <= this.bytesMax / 2
   }
 
   /** Returns the part from the cache or from `load`, which should yield about `size` bytes. Do not modify it. */
-  get(
-    key: string,
-    size: number,
-    load: () => Promise<Uint8Array | undefined>,
-  ): Promise<Uint8Array | undefined> {
+  get(key: string, size: number, load: Load): Promise<Uint8Array | undefined> {
+    this.markRead(key)
     const part = this.parts.get(key)
-    if (part !== undefined) {
-      this.parts.delete(key)
-      this.parts.set(key, part)
-      return Promise.resolve(part)
-    }
-    let loading = this.loading.get(key)
-    if (loading === undefined) {
-      this.bytesLoading += size
-      loading = load()
-        .then(found => {
-          if (found !== undefined) this.put(key, found)
-          return found
-        })
-        .finally(() => {
-          this.bytesLoading -= size
-          this.loading.delete(key)
-        })
-      this.loading.set(key, loading)
-    }
-    return loading
+    if (part === undefined) return this.loading.get(key) ?? this.load(key, size, load)
+    this.parts.delete(key)
+    this.parts.set(key, part)
+    return Promise.resolve(part)
+  }
+
+  /** Starts loading a part unless it is cached. Only readers that wait for it see a failure; later ones retry. */
+  prefetch(key: string, size: number, load: Load): void {
+    if (this.has(key)) return
+    this.unread.set(key, size)
+    this.bytesUnread += size
+    this.load(key, size, load).catch(() => {})
   }
 
   put(key: string, part: Uint8Array): void {
-    this.drop(key)
+    if (this.parts.has(key)) this.drop(key)
     if (part.length > this.bytesMax) return
     this.parts.set(key, part)
-    this.bytes += part.length
+    this.bytes += part.length + partOverheadBytes
     for (const oldest of this.parts.keys()) {
       if (this.bytes <= this.bytesMax) break
       this.drop(oldest)
@@ -63,7 +67,31 @@ export class PartCache {
   }
 
   drop(key: string): void {
-    this.bytes -= this.parts.get(key)?.length ?? 0
+    const part = this.parts.get(key)
+    if (part === undefined) return
+    this.bytes -= part.length + partOverheadBytes
     this.parts.delete(key)
+    this.markRead(key)
+  }
+
+  private load(key: string, size: number, load: Load): Promise<Uint8Array | undefined> {
+    this.bytesLoading += size
+    const loading = load()
+      .then(found => {
+        if (found !== undefined) this.put(key, found)
+        return found
+      })
+      .finally(() => {
+        this.bytesLoading -= size
+        this.loading.delete(key)
+        if (!this.parts.has(key)) this.markRead(key)
+      })
+    this.loading.set(key, loading)
+    return loading
+  }
+
+  private markRead(key: string): void {
+    this.bytesUnread -= this.unread.get(key) ?? 0
+    this.unread.delete(key)
   }
 }

@@ -27,6 +27,7 @@ import type { Blocks } from './blocks.ts'
 import { decodeTable, preambleBytes } from './format.ts'
 import type { Block } from './index-page.ts'
 import type { Markers } from './markers.ts'
+import { prefetchesMax } from './part-cache.ts'
 
 export interface ReadContext {
   readonly id: string
@@ -101,9 +102,15 @@ export function readSlices(
   slices: readonly Slice[],
 ): Promise<readonly SliceResult[]> {
   return readSorted(slices, positionOfSlice, async sorted => {
-    const runs = await splitByBlock(context, sorted)
+    const { runs, blocks } = await splitByBlock(context, sorted)
     const concurrency = Math.max(1, Math.floor(context.concurrency / runs.length))
-    return readRuns(runs, context.concurrency, run => readBlockSlices(context, run, concurrency))
+    let started = 0
+    return readRuns(runs, context.concurrency, run => {
+      // The slices may skip blocks, which sequential read-ahead would not follow.
+      context.reader.prefetchTables(blocks.slice(started, started + prefetchesMax))
+      started++
+      return readBlockSlices(context, run, concurrency)
+    })
   })
 }
 
@@ -111,20 +118,22 @@ export function readSlices(
 async function splitByBlock(
   context: ReadContext,
   slices: readonly Slice[],
-): Promise<readonly (readonly Slice[])[]> {
+): Promise<{ readonly runs: readonly (readonly Slice[])[]; readonly blocks: readonly Block[] }> {
   const runs: (readonly Slice[])[] = []
+  const blocks: Block[] = []
   for (let i = 0; i < slices.length; ) {
     const at = (slices[i] as Slice).position
     let to = context.markers.trim?.before ?? 0
     if (at >= to) {
       const block = await findBlock(context, at)
       to = block === undefined ? at + 1 : block.first + block.count
+      if (block !== undefined) blocks.push(block)
     }
     const run = slices.slice(i, runEnd(slices, i, to, positionOfSlice))
     runs.push(run)
     i += run.length
   }
-  return runs
+  return { runs, blocks }
 }
 
 async function readBlockSlices(

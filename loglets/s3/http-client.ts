@@ -37,7 +37,7 @@ export class HttpError extends Error {
 /** A connection that is inactive for this long is closed. */
 const idleTimeoutMs = 10_000
 /** Further requests wait for a free connection. */
-const socketsMax = 32
+const socketsMax = 128
 /** Limit for a response and for an object. The largest blocks hold a 16 MiB entry plus the rest of its group. */
 export const responseBytesMax = 64 << 20
 /**

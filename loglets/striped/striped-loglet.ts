@@ -87,6 +87,7 @@ interface Caller {
 export class StripedLoglet implements Loglet {
   readonly kind = 'striped'
   readonly copyBytes: number
+  readonly blockBytes: number
   readonly stripeCount: number
   private readonly stripes: readonly Loglet[]
   private readonly ports: StripedPorts
@@ -116,6 +117,7 @@ export class StripedLoglet implements Loglet {
     this.stripes = stripes
     this.ports = ports
     this.copyBytes = stripes.reduce((sum, { copyBytes = 0 }) => sum + copyBytes, 0)
+    this.blockBytes = stripes.reduce((sum, { blockBytes = 0 }) => sum + blockBytes, 0)
     this.stripeCount = stripes.reduce((sum, { stripeCount = 1 }) => sum + stripeCount, 0)
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
@@ -223,6 +225,11 @@ export class StripedLoglet implements Loglet {
       this.stripes.map((loglet, i) => loglet.prefixTrim(position(localBelow(i, limit, count)))),
     )
     return position(openTail(trims))
+  }
+
+  async countBlocks(): Promise<number> {
+    const counts = await Promise.all(this.stripes.map(async loglet => loglet.countBlocks?.() ?? 0))
+    return counts.reduce((sum, count) => sum + count, 0)
   }
 
   async seal(): Promise<void> {

@@ -7,7 +7,6 @@
 // gap. The first segment may have been open for years, so its copy omits a long trimmed prefix and starts later.
 // Several reads and writes are in flight, and the copy yields to the event loop regularly, since it may take hours.
 
-import { abortable } from '../../wire/async/abortable.ts'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { type Hole, holesMax, isRecordedAsLost } from '../chain.ts'
 import {
@@ -24,6 +23,7 @@ import { readAhead } from './read-ahead.ts'
 import { sealAndDrain } from './reconfigure.ts'
 import type { LsnItem, SegmentReader } from './segment.ts'
 import { EntryDigest, verifyCopy } from './verify-copy.ts'
+import { WriteWindow } from './write-window.ts'
 
 export interface CopyOptions {
   readonly clock: Clock
@@ -150,70 +150,6 @@ function rejectUnrecordedLoss({ segment }: SegmentReader, { from, to }: Omit<Hol
 
 async function sourceTrimPoint(source: SegmentReader): Promise<Lsn> {
   return source.toLsn((await source.loglet?.prefixTrim(position(0))) ?? position(0))
-}
-
-/** Bytes in flight to the copy, unless its `copyBytes` is higher. Loglets refuse appends beyond a backlog of 64 MiB. */
-const inFlightBytesMax = 32 << 20
-/** Added to each entry's size, which limits small entries to a few thousand acks per event loop iteration. */
-const entryOverheadBytes = 16 << 10
-
-/** Appends to the copy that are in flight. */
-class WriteWindow {
-  private readonly copy: Loglet
-  private readonly signal: AbortSignal
-  private readonly bytesMax: number
-  private bytes = 0
-  private failure: Error | undefined
-  private wake: (() => void) | undefined
-
-  constructor(copy: Loglet, signal: AbortSignal) {
-    this.copy = copy
-    this.bytesMax = Math.max(inFlightBytesMax, copy.copyBytes ?? 0)
-    this.signal = signal
-  }
-
-  /** Appends an entry that must get position `at`. Waits while too much is in flight. @throws the first failure */
-  async add(at: number, entry: Entry, length: number): Promise<void> {
-    const cost = length + entryOverheadBytes
-    while (this.bytes > 0 && this.bytes + cost > this.bytesMax) await this.progress()
-    if (this.failure !== undefined) throw this.failure
-    this.bytes += cost
-    this.copy.append(entry).then(
-      actual => {
-        if (actual !== at)
-          this.failure ??= new LogletFailedError(
-            `position ${at} was copied to ${actual}`,
-            'unknown',
-          )
-        this.settled(cost)
-      },
-      error => {
-        this.failure ??= error as Error
-        this.settled(cost)
-      },
-    )
-  }
-
-  /** Resolves once everything is written. @throws the first failure */
-  async done(): Promise<void> {
-    while (this.bytes > 0 && this.failure === undefined) await this.progress()
-    if (this.failure !== undefined) throw this.failure
-  }
-
-  private progress(): Promise<void> {
-    if (this.failure !== undefined) return Promise.reject(this.failure)
-    const settled = new Promise<void>(resolve => {
-      this.wake = resolve
-    })
-    return abortable(settled, this.signal)
-  }
-
-  private settled(cost: number): void {
-    this.bytes -= cost
-    const { wake } = this
-    this.wake = undefined
-    wake?.()
-  }
 }
 
 function addHole(holes: Hole[], gap: Hole['gap'], from: Lsn, to: Lsn): void {

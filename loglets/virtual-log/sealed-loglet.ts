@@ -115,6 +115,13 @@ export class SealedLoglet implements Loglet {
     )
   }
 
+  countBlocks(): Promise<number> {
+    return this.use(
+      async loglet => loglet.countBlocks?.() ?? 0,
+      () => 0,
+    )
+  }
+
   /** Closes the handle until the next use; returns false while it is in use. */
   evict(): boolean {
     if (this.users > 0) return false
