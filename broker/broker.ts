@@ -147,7 +147,7 @@ export class Broker {
 
   private constructor(options: EngineOptions, machine: StateMachine) {
     const settings = { ...defaultBrokerSettings, ...options.settings }
-    const { log, clock, defer } = options
+    const { log, clock, defer, readOnly } = options
     const onFatal = (error: Error): void => this.fail(error)
     this.options = options
     // Each tail check adds a listener.
@@ -171,6 +171,7 @@ export class Broker {
       // Other readers near the tail would fetch the same batches from another node.
       cachesAfter: settings.shared ? () => machine.logTime - nearTailMs : undefined,
       onCorruption: (lsn, detail) => this.reportCorruption(lsn, detail),
+      onTrimmed: readOnly && (lsn => readOnly.onTrimmed(lsn)),
       sync: () => this.sync(),
       defer,
     })
@@ -378,6 +379,8 @@ export class Broker {
    * @throws THROTTLED, STORAGE_FULL, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN
    */
   propose(command: Command): Promise<ProposalResult> {
+    const { readOnly } = this.options
+    if (readOnly?.allows(command) === false) return Promise.reject(readOnly.writeError())
     if (this.persister.stalled)
       return Promise.reject(
         new LogloomError(
@@ -663,23 +666,23 @@ export class Broker {
   }
 
   switchLog(spec: string, expectedIndex?: number): Promise<SwitchResult> {
-    return this.logOperations.switchTo(spec, expectedIndex)
+    return this.ifWritable(() => this.logOperations.switchTo(spec, expectedIndex))
   }
 
   checkSwitch(spec: string): Promise<SwitchCheck> {
-    return this.logOperations.checkSwitch(spec)
+    return this.ifWritable(() => this.logOperations.checkSwitch(spec))
   }
 
   sealLog(): Promise<SwitchResult> {
-    return this.logOperations.switchTo(undefined)
+    return this.ifWritable(() => this.logOperations.switchTo(undefined))
   }
 
   moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
-    return this.logOperations.moveSegment(index, spec, options)
+    return this.ifWritable(() => this.logOperations.moveSegment(index, spec, options))
   }
 
   trimLog(before: number, force: boolean): Promise<number> {
-    return this.trimmer.trim(before, force)
+    return this.ifWritable(() => this.trimmer.trim(before, force))
   }
 
   verifyLog(): Promise<VerifyResult> {
@@ -702,7 +705,8 @@ export class Broker {
       ...storageFindings(this.options, this.persister, this.proposer),
       ...this.maintenance.clockFindings(),
       ...(this.healer.problem === undefined ? [] : [unavailable(this.healer.problem)]),
-      ...logFindings(this.options.log, this.settings.durableSpec),
+      ...(this.options.readOnly?.findings() ??
+        logFindings(this.options.log, this.settings.durableSpec)),
       ...this.maintenance.tierFindings(),
       ...transactionFindings(this.machine, this.now),
       ...corruptionFindings(this.corruptRanges),
@@ -727,6 +731,12 @@ export class Broker {
   ): Promise<void> {
     this.closing ??= this.shutDown(options.drainMs ?? 10_000, options.hopeless)
     return this.closing
+  }
+
+  /** @throws READ_ONLY */
+  private ifWritable<T>(change: () => Promise<T>): Promise<T> {
+    const { readOnly } = this.options
+    return readOnly === undefined ? change() : Promise.reject(readOnly.writeError())
   }
 
   /** Cleans up after a failed `open`. The log and the store stay open. */

@@ -49,6 +49,7 @@ const table = {
   POLICY_VIOLATION: noRetry(
     'set cleanup.policy=compact,delete on the topic first, or write a tombstone for each key to delete',
   ),
+  READ_ONLY: noRetry('send writes to a broker that was started without --read-only'),
   INVALID_RECORD: noRetry(
     'give every record of a topic with cleanup.policy=compact a key, or change the policy',
   ),

@@ -8,6 +8,7 @@ import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
 import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store.ts'
+import type { ReadOnlyMode } from './read-only.ts'
 
 /** Limits of the broker core. docs/configuration.md explains what happens when each is reached. */
 export interface BrokerSettings {
@@ -114,6 +115,8 @@ export interface BrokerOptions {
   readonly members?: () => readonly NodeLevel[]
   /** Called when the finalized feature level is first known or rises, before data of that level is stored here. */
   readonly onLevel?: (level: number) => void
+  /** Set if `log` is a private fork of another log. */
+  readonly readOnly?: ReadOnlyMode | undefined
   readonly nodeId: string
   readonly settings?: Partial<BrokerSettings>
   readonly observe?: BrokerObserver

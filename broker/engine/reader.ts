@@ -78,6 +78,8 @@ export interface ReaderOptions {
   /** Batches that were appended after this log time are cached when they are read. Default: none. */
   readonly cachesAfter?: (() => number) | undefined
   readonly onCorruption: (lsn: number, detail: string) => void
+  /** Called instead of `onCorruption` for a live batch whose position is trimmed. Its error fails the read. */
+  readonly onTrimmed?: ((lsn: number) => never) | undefined
   /** Resolves when all writes that any broker has acknowledged so far are applied locally. */
   readonly sync: () => Promise<void>
   /** Runs a function once the reads to be joined have started. Default: in a microtask. */
@@ -324,7 +326,7 @@ export class Reader {
 
   /** Reads uncached batches. A batch that is relocated concurrently is read again from its new location. */
   private async readCold(state: PartitionState, entries: readonly IndexEntry[]): Promise<ColdRead> {
-    const { cache, cachesAfter, onCorruption, sync } = this.options
+    const { cache, cachesAfter, onCorruption, onTrimmed, sync } = this.options
     const found: ColdRead = { batches: new Map(), gone: new Map() }
     let pending = entries.map(entry => ({ requested: entry, current: entry }))
     for (let moves = 0; pending.length > 0; moves++) {
@@ -348,6 +350,7 @@ export class Reader {
           (indexed.lsn !== current.lsn || indexed.start !== current.start)
         )
           return [{ requested, current: indexed }]
+        else if (slice.trimmed && onTrimmed !== undefined) onTrimmed(current.lsn)
         else onCorruption(current.lsn, slice.detail)
         return []
       })

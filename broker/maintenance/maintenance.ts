@@ -15,6 +15,7 @@ import { SparseSegments } from './cleaner/sparse-segments.ts'
 import type { JobContext } from './job-context.ts'
 import { runPeriodicJobs } from './periodic-jobs.ts'
 import { Retention } from './retention.ts'
+import { sweepGroupsOnce, sweepShareGroupsOnce } from './sweeps.ts'
 import { tierFindings } from './tiering/tier-health.ts'
 import { Tiering } from './tiering/tiering.ts'
 
@@ -104,6 +105,7 @@ export class Maintenance {
 
   /** Starts the jobs. The promises resolve after the signal is aborted, and never reject. */
   start(signal: AbortSignal): Promise<void>[] {
+    if (this.options.readOnly !== undefined) return [this.expireMembers()]
     const { deps, options, settings, tiering } = this
     return [
       this.retention.run(signal),
@@ -121,6 +123,17 @@ export class Maintenance {
     ]
   }
 
+  /** The only job of a read-only broker: members and record locks time out, and nothing is deleted. */
+  private expireMembers(): Promise<void> {
+    const { deps, options, settings } = this
+    const retentionMs = Number.MAX_SAFE_INTEGER
+    const sweep = { ...deps, clock: options.clock, retentionMs, startedAt: deps.now() }
+    return deps.jobs.every('group-sweep', settings.groupSweepIntervalMs, async () => {
+      await sweepGroupsOnce(sweep)
+      await sweepShareGroupsOnce(sweep)
+    })
+  }
+
   scheduleCheck(): void {
     this.retention.scheduleCheck()
     this.cleaner.scheduleCheck()
@@ -131,6 +144,7 @@ export class Maintenance {
    * retention would delete recent data, so it is suspended long enough for the clock to be corrected.
    */
   checkClock(): void {
+    if (this.options.readOnly !== undefined) return
     const { clock, expectedTime, doubtMs = 0, logger } = this.options
     const { machine, wall } = this.deps
     const { logTime, topics } = machine
