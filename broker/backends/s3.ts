@@ -7,13 +7,13 @@ import { openDiskCache } from '../../loglets/block/disk-cache.ts'
 import { isBlockKey } from '../../loglets/block/keys.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import { readS3Credentials } from '../../loglets/s3/credentials.ts'
 import { parseS3Address, withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../loglets/s3/s3-client.ts'
 import { S3MetaStore } from '../../loglets/s3/s3-metastore.ts'
 import { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import { openS3Store } from '../../loglets/s3/s3-store.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import { AwsEnvironment } from './aws-environment.ts'
 import type { Backend, WritePolicy } from './backend.ts'
 import { objectStoreBackend, type ProbeableStore } from './object-store-backend.ts'
 
@@ -28,10 +28,10 @@ export interface S3BackendOptions {
 const cacheDir = 'cache'
 
 export function s3Backend(options: S3BackendOptions): Backend & { readonly stats: S3Stats } {
+  const aws = new AwsEnvironment(options.logger)
   const stats = new S3Stats()
   const s3OptionsOf = (address: string): S3Options => ({
-    address: parseS3Address(address),
-    credentials: () => readS3Credentials(process.env),
+    ...aws.optionsFor(parseS3Address(address)),
     clock: nodeClock,
     random: nodeRandom,
     stats,

@@ -2,6 +2,7 @@
 
 import * as http from 'node:http'
 import * as https from 'node:https'
+import { createSecureContext } from 'node:tls'
 
 export interface HttpRequest {
   readonly method: string
@@ -56,8 +57,12 @@ export class HttpClient {
   constructor(isSecure: boolean, ca?: string) {
     this.isSecure = isSecure
     const options = { keepAlive: true, maxSockets: socketsMax, timeout: idleTimeoutMs } as const
+    // With `ca` itself as an option, each connection would parse all certificates again.
     this.agent = isSecure
-      ? new https.Agent({ ...options, ...(ca === undefined ? {} : { ca }) })
+      ? new https.Agent({
+          ...options,
+          ...(ca === undefined ? {} : { secureContext: createSecureContext({ ca }) }),
+        })
       : new http.Agent(options)
   }
 

@@ -19,8 +19,10 @@ const rewriteRetryMs = 3500
 export async function probeStore(
   client: S3Client,
   storeWith: (retry: S3RetryOptions, usesClass: boolean) => BlockStore,
-  { clock, random }: Pick<S3Options, 'clock' | 'random'>,
+  { clock, credentials, random }: S3Options,
 ): Promise<void> {
+  // They have their own timeout, whose error names the right service.
+  await credentials()
   const message = `no response within ${probeTimeoutMs / 1000} s: is it up?`
   const timedOut = client.error('unreachable', 'unknown', message)
   const key = `prove/${random.hex(8)}`

@@ -4,6 +4,7 @@
 // Writes are retried too, with the same bytes. A caller that uses `If-None-Match` must check `isAmbiguous`, because an
 // earlier attempt may have created the object.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { StoreError } from '../block/block-store.ts'
 import type { Clock, Random } from '../ports/ports.ts'
@@ -32,8 +33,8 @@ import {
 export interface S3Options {
   /** From `parseS3Address`. */
   readonly address: S3Address
-  /** Called on first use, on expiry, and when the store rejects the credentials. @throws {StoreError} */
-  readonly credentials: () => Promise<S3Credentials>
+  /** Called for each attempt, and again if the store has rejected the result; see `CredentialCache`. */
+  readonly credentials: (rejected?: S3Credentials) => Promise<S3Credentials>
   readonly clock: Clock
   readonly random: Random
   /** PEM certificates of the CAs to trust instead of Node's defaults. */
@@ -74,8 +75,6 @@ type Attempt = FailedAttempt | { readonly failure?: undefined; readonly response
 
 const retryTimeoutMsDefault = 2000
 const backoff = { baseMs: 50, maxMs: 2000 }
-/** Credentials are reloaded this long before they expire. */
-const refreshAheadMs = 60_000
 
 export class S3Client {
   readonly address: S3Address
@@ -85,7 +84,6 @@ export class S3Client {
   private readonly http: HttpClient
   private readonly inFlight = new Set<AbortController>()
   private isClosed = false
-  private credentials: S3Credentials | undefined
   private region: string | undefined
   /** How far the store's clock is ahead of ours. Set after a RequestTimeTooSkewed error. */
   private clockOffsetMs = 0
@@ -118,27 +116,31 @@ export class S3Client {
     const abort = (): void => stop.abort(signal?.reason)
     this.inFlight.add(stop)
     signal?.addEventListener('abort', abort)
+    let isAmbiguous = false
     try {
       const bodyHash = await this.hash(request.body)
       const checksum = request.body === undefined ? {} : await checksumHeaderOf(request.body)
       const encryption = request.method === 'PUT' ? this.address.encryption : {}
       const checked = { ...request, headers: { ...request.headers, ...checksum, ...encryption } }
-      let isAmbiguous = false
       for (let attempts = 0, corrections = 0; ; attempts++) {
-        stop.signal.throwIfAborted()
-        const credentials = await this.currentCredentials()
+        const credentials = await abortable(this.options.credentials(), stop.signal)
         const result = await this.attempt(checked, bodyHash, credentials, stop.signal)
         if (result.failure === undefined) return { ...result.response, isAmbiguous }
         // Limit the corrections, in case the store keeps rejecting them.
-        if (corrections++ < 3 && (await this.correct(result, credentials))) continue
+        if (corrections++ < 3 && (await abortable(this.correct(result, credentials), stop.signal)))
+          continue
         const { failure, cause } = result
         isAmbiguous ||= failure.isAmbiguous
-        const outcome = isAmbiguous ? 'unknown' : 'refused'
         const delayMs = backoffMs(backoff, attempts) * (0.5 + random.next())
         if (!failure.isTransient || clock.now() + delayMs > retryDeadline)
-          throw this.error(failure.reason, outcome, failure.description, cause)
+          throw this.error(failure.reason, 'refused', failure.description, cause)
         await clock.sleep(delayMs, stop.signal)
       }
+    } catch (error) {
+      // Whatever ended the retries, an earlier attempt may have taken effect.
+      if (!isAmbiguous || !(error instanceof StoreError) || error === stop.signal.reason)
+        throw error
+      throw new StoreError(error.reason, 'unknown', error.message, error.cause)
     } finally {
       this.inFlight.delete(stop)
       signal?.removeEventListener('abort', abort)
@@ -191,7 +193,7 @@ export class S3Client {
     const failure =
       status < 300
         ? undefined
-        : classifyResponse(response, this.address.bucket, permission, credentials.source)
+        : classifyResponse(response, this.address, permission, credentials.source)
     stats?.count(permission, outcomeOf(status, failure), body, response.body)
     if (failure === undefined || expected.includes(status) || expected.includes(failure.code))
       return { response }
@@ -219,22 +221,12 @@ export class S3Client {
       return true
     }
     if (!failure.isCredentialError) return false
-    this.credentials = undefined
-    const { accessKeyId, secretAccessKey, sessionToken } = await this.currentCredentials()
+    const { accessKeyId, secretAccessKey, sessionToken } = await this.options.credentials(used)
     return (
       accessKeyId !== used.accessKeyId ||
       secretAccessKey !== used.secretAccessKey ||
       sessionToken !== used.sessionToken
     )
-  }
-
-  private async currentCredentials(): Promise<S3Credentials> {
-    const { clock, credentials } = this.options
-    const cached = this.credentials
-    if (cached !== undefined && clock.wall() < (cached.expiresAtMs ?? Infinity) - refreshAheadMs)
-      return cached
-    this.credentials = await credentials()
-    return this.credentials
   }
 
   private regionFor({ region }: S3Credentials): string {

@@ -2,6 +2,7 @@
 
 import type { StoreErrorReason } from '../block/block-store.ts'
 import type { HttpError, HttpResponse } from './http-client.ts'
+import type { S3Address } from './s3-address.ts'
 import { textOf } from './xml.ts'
 
 /** The IAM action that a request needs. */
@@ -43,7 +44,7 @@ const errorBytes = 4096
 /** `keySource` says where the credentials came from. */
 export function classifyResponse(
   response: HttpResponse,
-  bucket: string,
+  { bucket, storageClass }: S3Address,
   permission: S3Permission,
   keySource: string,
 ): S3Failure {
@@ -70,13 +71,28 @@ export function classifyResponse(
     return failure('failed', `bucket ${bucket} does not exist: create it`)
   if (code === 'RequestTimeTooSkewed')
     return failure('denied', "this machine's clock differs from the store's: correct it")
-  if (code === 'AccessDenied')
+  if (code === 'AccessDenied') {
+    const remedy = deniedRemedy(text, `${permission} on ${bucket}`, keySource)
+    return failure('denied', remedy, { isCredentialError: true })
+  }
+  if (code === 'KMS.ThrottlingException' || code === 'ThrottlingException')
+    return failure('unreachable', 'KMS limits the request rate: use sse=aws:kms&bucket-key=true', {
+      isTransient: true,
+    })
+  // AWS has `KMS.DisabledException` and others; MinIO has `kms:KeyNotFound`.
+  if (/^kms[.:]/i.test(code) && status < 500)
     return failure(
       'denied',
-      `grant ${permission} on ${bucket} to the access key from ${keySource}`,
-      {
-        isCredentialError: true,
-      },
+      `the KMS key cannot be used: ${detail}: name an enabled key in the bucket's region with kms-key`,
+    )
+  if (code === 'NotImplemented' && /encryption|KMS/.test(detail))
+    return failure('unsupported', `${detail}: set up the store's KMS, or remove sse and kms-key`)
+  if (code === 'InvalidStorageClass')
+    return failure('unsupported', `the store has no class ${storageClass}: change storage-class`)
+  if (code === 'InvalidObjectState')
+    return failure(
+      'denied',
+      'an object is archived: restore it, and do not archive objects under this prefix',
     )
   if (credentialCodes.has(code) || status === 401 || status === 403)
     return failure('denied', `the access key from ${keySource} was rejected: correct or renew it`, {
@@ -108,6 +124,16 @@ export function classifyResponse(
   return failure('failed', detail)
 }
 
+/** AWS names the missing action and the kind of policy in its message, unless the caller is in another account. */
+function deniedRemedy(text: string, needed: string, keySource: string): string {
+  const grantee = `the access key from ${keySource}`
+  if (text.includes('kms:'))
+    return `grant kms:GenerateDataKey and kms:Decrypt on the KMS key to ${grantee}`
+  if (text.includes('explicit deny'))
+    return `a policy denies ${needed} to ${grantee}: change it, or add the sse or kms-key option that it requires`
+  return `grant ${needed} to ${grantee}`
+}
+
 const certificateCodes = /^(?:CERT_|ERR_TLS_CERT|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_)/
 
 /** Classifies a request that got no complete response. */
@@ -120,7 +146,9 @@ export function classifyTransportError({
   return {
     reason: 'unreachable',
     code,
-    description: isCertificate ? `${message}: add the issuing CA to NODE_EXTRA_CA_CERTS` : message,
+    description: isCertificate
+      ? `${message}: add the issuing CA to NODE_EXTRA_CA_CERTS or AWS_CA_BUNDLE`
+      : message,
     isTransient: !isCertificate,
     isAmbiguous: wasSent,
     isCredentialError: false,

@@ -13,6 +13,8 @@ const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/
 /** Files that the package must not contain. */
 const unwanted =
   /^(dist\/)?bench\/|(^|\/)(test|fixtures|corpus)(\/|$)|\.(tsbuildinfo|map)$|(^|\/)\.(npmrc|ci|git)|\.mjs$/
+/** The AWS SDK's own dependencies must be bundled too, or an installation would resolve their newest versions. */
+const bundledFile = 'node_modules/@smithy/core/package.json'
 
 export interface PackageReport {
   readonly files: number
@@ -38,8 +40,10 @@ export async function packageRun(directory: string): Promise<PackageReport> {
   const [packed] = JSON.parse(stdout.slice(stdout.indexOf('['))) as [Packed]
   const paths = packed.files.map(({ path }) => path)
   const faults = [
-    ...paths.filter(path => unwanted.test(path)).map(path => `${path} is in the package`),
-    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/cli/main.js']
+    ...paths
+      .filter(path => !path.startsWith('node_modules/') && unwanted.test(path))
+      .map(path => `${path} is in the package`),
+    ...['dist/sbom.cdx.json', 'LICENSE', 'README.md', 'dist/broker/cli/main.js', bundledFile]
       .filter(path => !paths.includes(path))
       .map(path => `${path} is not in the package`),
   ]

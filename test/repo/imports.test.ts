@@ -15,6 +15,7 @@ const importers: Readonly<Record<string, RegExp>> = {
   jose: /^broker\/security\/(jwt|jwks)\.ts$/,
   re2js: /^broker\/state\/groups\/pattern\.ts$/,
   fzstd: /^wire\/kafka\/zstd\.ts$/,
+  '@aws-sdk/credential-provider-node': /^broker\/backends\/aws-sdk\.ts$/,
   commander: /^broker\/cli\//,
 }
 

@@ -15,8 +15,15 @@ import { build, type Plugin } from 'esbuild'
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const launcher = join(root, 'broker/cli/logloom.cjs')
 const main = join(root, 'dist/broker/cli/main.js')
-/** Native addons, and packages that load their own files. */
-const external = ['@node-rs/crc32', 'bufferutil', 'lmdb', 'msgpackr-extract', 'pino']
+/** Native addons, packages that load their own files, and one that few commands load. */
+const external = [
+  '@aws-sdk/credential-provider-node',
+  '@node-rs/crc32',
+  'bufferutil',
+  'lmdb',
+  'msgpackr-extract',
+  'pino',
+]
 
 /** Builds the bundle and publishes its path to the tests. @returns the teardown function */
 export async function setup(): Promise<() => void> {

@@ -2,6 +2,7 @@
 
 import { createHash } from 'node:crypto'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { StoreError } from '../../../loglets/block/block-store.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
@@ -211,16 +212,16 @@ describe('credentials', () => {
     expect(await store.create('k', bytes)).toBe(true)
   })
 
-  it('are cached, and reloaded before they expire', async () => {
-    let reads = 0
-    const expiresAtMs = Date.now() + 1000
-    const credentials = async (): Promise<typeof key> => ({
-      ...key,
-      ...(reads++ === 0 && { expiresAtMs }),
+  it('that cannot be renewed between two attempts leave the outcome unknown', async () => {
+    fake.after = first<InjectedFault>('drop')
+    const credentials = async (): Promise<typeof key> => {
+      if (fake.requests.length > 0) throw new StoreError('denied', 'refused', 'no credentials')
+      return key
+    }
+    await expect(open({ credentials }).create('k', bytes)).rejects.toMatchObject({
+      reason: 'denied',
+      outcome: 'unknown',
     })
-    const store = open({ credentials })
-    for (let i = 0; i < 3; i++) await store.create(`k${i}`, bytes)
-    expect(reads).toBe(2)
   })
 
   it('that stay invalid cause an error that names their source', async () => {
