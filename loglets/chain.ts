@@ -38,6 +38,8 @@ export interface Segment {
   readonly isTrimmed?: true
   /** Earlier positions read as trimmed, whatever the loglet returns: a copied segment has placeholders there. */
   readonly trimmedTo?: Lsn
+  /** The segment was rewritten into full blocks. Later copies have full blocks too, so they keep this flag. */
+  readonly isMerged?: true
 }
 
 /** `[from, to)`: read as a gap. */
@@ -177,7 +179,7 @@ export function modify(
   index: number,
   expectedId: string,
   plan: SegmentPlan &
-    Partial<Pick<Segment, 'start' | 'isTrimmed' | 'trimmedTo'>> & {
+    Partial<Pick<Segment, 'start' | 'isTrimmed' | 'trimmedTo' | 'isMerged'>> & {
       readonly holes: readonly Hole[]
     },
 ): Chain {

@@ -58,10 +58,13 @@ export class SegmentMoves {
       await this.checkSpec(spec)
       if (log.isVolatile(spec))
         throw new LogletSpecError(`${spec} is volatile: sealed segments cannot be moved there`)
-      const { spec: from } = this.sealed(index)
+      const { spec: from, isMerged } = this.sealed(index)
       if (from === spec && !force) return { index, moved: false, from, to: spec }
       const { installed } = await log.modify(index, spec)
       if (installed) return { index, moved: true, from, to: spec }
+      // A background merge won the race. It happens only once per segment, so the move starts over.
+      if (isMerged !== true && segmentByIndex(log.chain, index)?.isMerged === true)
+        return await this.start(index, spec, force)
       throw new LogloomError(
         'RECONFIGURE_CONFLICT',
         `segment ${index} was moved or trimmed concurrently`,

@@ -22,6 +22,7 @@ const consequences = {
   'ownership-check': 'a takeover of the remote storage would go unnoticed',
   'tier-seal': 'new records do not move to tiered storage',
   'tier-cleanup': 'unneeded segments stay in tiered storage',
+  'block-merge': 'small objects on S3 stay slow and expensive to read',
   'volatile-copy': 'sealed segments stay in memory',
   'session-watch': 'failed brokers are not detected',
   'feature-level': 'the features of this release stay disabled',

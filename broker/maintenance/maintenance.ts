@@ -1,4 +1,4 @@
-// Assembles and runs a broker's maintenance jobs: retention, cleaning, tiering and the periodic sweeps.
+// Assembles and runs a broker's maintenance jobs: retention, cleaning, tiering, merging and the periodic sweeps.
 
 import { segmentAt } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
@@ -9,10 +9,13 @@ import type { LogTrimmer } from '../engine/log-trimmer.ts'
 import type { WallClock } from '../engine/wall-clock.ts'
 import type { BackgroundJobs } from '../host/background-jobs.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
+import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
 import { IoThrottle } from './cleaner/io-throttle.ts'
 import { SparseSegments } from './cleaner/sparse-segments.ts'
 import type { JobContext } from './job-context.ts'
+import { BlockMerger } from './merging/block-merger.ts'
+import { isExpiring } from './merging/merge-plan.ts'
 import { runPeriodicJobs } from './periodic-jobs.ts'
 import { Retention } from './retention.ts'
 import { sweepGroupsOnce, sweepShareGroupsOnce } from './sweeps.ts'
@@ -36,6 +39,7 @@ const clockDoubtMs = 3_600_000
 export class Maintenance {
   readonly cleaner: Cleaner
   readonly tiering: Tiering | undefined
+  private readonly merger: BlockMerger
   private readonly retention: Retention
   private readonly options: BrokerOptions
   private readonly settings: BrokerSettings
@@ -45,7 +49,7 @@ export class Maintenance {
 
   constructor(options: BrokerOptions, settings: BrokerSettings, deps: MaintenanceDependencies) {
     const { clock, log, logger } = options
-    const { backlogBytes, canClean, jobs, liveBatches, logOperations, trimmer } = deps
+    const { backlogBytes, canClean, jobs, liveBatches, logOperations, machine, trimmer } = deps
     const bytesPerSecond = settings.logCleanerIoMaxBytesPerSecond
     const common = { ...deps, clock, log, intervalMs: settings.retentionCheckIntervalMs }
     this.options = options
@@ -71,6 +75,22 @@ export class Maintenance {
       whileDurable: work => logOperations.whileDurable(work),
       trimDeadPrefix: () => trimmer.trimDeadPrefix(),
       reporter: jobs.reporterOf('cleaning'),
+    })
+    this.merger = new BlockMerger({
+      ...common,
+      logger,
+      time: () => deps.wall.now(),
+      applied: () => machine.applied,
+      bytesOf: segment => logOperations.bytesOf(segment),
+      isJobLeader: () => deps.isJobLeader() && machine.level >= remoteStateLevel,
+      isTiered: segment => this.tiering?.hasMoved(segment) === true,
+      isRetained: async ({ start, end = Number.POSITIVE_INFINITY }, ageMs, signal) => {
+        if (isExpiring(machine.topics.byId.values(), settings.logRetentionMs, ageMs)) return false
+        const before = Math.min(end, machine.locationsCompleteBelow)
+        return (await liveBatches.first({ lsn: start, start: 0 }, before, signal)) !== undefined
+      },
+      throttle: new IoThrottle({ clock, bytesPerSecond, backlogBytes }),
+      reporter: jobs.reporterOf('block-merge'),
     })
     if (settings.tierTo === '') return
     this.tiering = new Tiering({
@@ -110,6 +130,7 @@ export class Maintenance {
     return [
       this.retention.run(signal),
       this.cleaner.run(signal),
+      this.merger.run(signal),
       runPeriodicJobs(deps.jobs, {
         ...deps,
         log: options.log,

@@ -24,6 +24,8 @@ export interface ModifyOptions {
    * passed them needs a later checkpoint first.
    */
   readonly isTrimmed?: boolean
+  /** Sets {@link Segment.isMerged} together with the copy. */
+  readonly isMerged?: true
 }
 
 export interface ModifyRequest {
@@ -39,7 +41,7 @@ export async function modifySegment(
   view: ChainView,
   lifecycle: LogletLifecycle,
   { index, spec, scope, trimPoint }: ModifyRequest,
-  { signal, pace, ...options }: ModifyOptions = {},
+  { signal, pace, isMerged, ...options }: ModifyOptions = {},
 ): Promise<boolean> {
   const { clock, onEvent, registry } = view.options
   const startedAt = clock.now()
@@ -86,7 +88,7 @@ export async function modifySegment(
   await reopened?.close()
   const { start, holes, trimmed: trimmedTo } = copied
   const trimFields = isTrimmed ? { isTrimmed } : trimmedTo > start ? { trimmedTo } : {}
-  const plan = { ...created.source, start, holes, ...trimFields }
+  const plan = { ...created.source, start, holes, ...trimFields, ...(isMerged && { isMerged }) }
   const chain = await install(view, lifecycle, old, plan)
   if (chain === undefined) {
     await lifecycle.discard(old)

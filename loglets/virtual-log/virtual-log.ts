@@ -9,7 +9,14 @@
 // retries.
 
 import { abortable } from '../../wire/async/abortable.ts'
-import { type Chain, lastSegment, lostEndOf, type Segment, startOf } from '../chain.ts'
+import {
+  type Chain,
+  lastSegment,
+  lostEndOf,
+  type Segment,
+  segmentByIndex,
+  startOf,
+} from '../chain.ts'
 import {
   type Entry,
   LogletClosedError,
@@ -346,6 +353,17 @@ export class VirtualLog {
   kindOf(index: number): string | undefined {
     const segment = this.chain.segments.find(s => s.index === index)
     return segment === undefined ? undefined : this.view.readerOf(segment).loglet?.kind
+  }
+
+  /** The number of untrimmed blocks in a segment; 0 if its loglet has no blocks, or has left the chain. */
+  async countBlocks(segment: Segment): Promise<number> {
+    const isCurrent = (): boolean => segmentByIndex(this.chain, segment.index)?.id === segment.id
+    try {
+      return (await this.view.readerOf(segment).loglet?.countBlocks?.()) ?? 0
+    } catch (error) {
+      if (isCurrent()) throw error
+      return 0
+    }
   }
 
   /** Deletes loglets that earlier attempts left behind and that can no longer be added to the chain. */

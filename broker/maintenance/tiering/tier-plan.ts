@@ -3,7 +3,8 @@
 //   |--moved--|--moved--|--due--|--due--|--kept--|--kept--|--open ...
 //                                       |----- afterBytes, or newer than afterMs -----|
 
-import { type Segment, segmentsMax } from '../../../loglets/chain.ts'
+import type { Segment } from '../../../loglets/chain.ts'
+import { segmentFractionMin } from '../segment-growth.ts'
 
 export interface TierLimits {
   /** Segments sealed longer ago than this are due; -1 means no age limit. */
@@ -49,11 +50,6 @@ const segmentBytesMax = 1 << 30
 const primarySegments = 8
 /** A segment stays open for this fraction of `afterMs`. */
 const openFraction = 1 / 4
-/**
- * Target number of segments in the log. Beyond it, segments get progressively larger or longer-lived, so that the chain
- * stays small and never approaches its limit, however long records are retained.
- */
-const targetSegments = segmentsMax / 10
 
 /** The size and age of the open segment and of the whole log. */
 export interface OpenSegment {
@@ -69,7 +65,7 @@ export function isSealDue(
   { bytes, ageMs, segments, logBytes, logAgeMs }: OpenSegment,
   { afterMs, afterBytes }: TierLimits,
 ): boolean {
-  const fraction = segments ** 2 / targetSegments ** 3
+  const fraction = segmentFractionMin(segments)
   const preferredBytes = afterBytes < 0 ? segmentBytesMax : afterBytes / primarySegments
   const segmentBytes = Math.max(segmentBytesMin, Math.min(segmentBytesMax, preferredBytes))
   if (bytes >= Math.max(segmentBytes, logBytes * fraction)) return true
