@@ -40,7 +40,7 @@ const idleTimeoutMs = 10_000
 /** Further requests wait for a free connection. */
 const socketsMax = 128
 /** Limit for a response and for an object. The largest blocks hold a 16 MiB entry plus the rest of its group. */
-export const responseBytesMax = 64 << 20
+const responseBytesMax = 64 << 20
 /**
  * Larger bodies are sent with `Expect: 100-continue`, as the AWS SDKs do. Otherwise a server that rejects the request
  * closes the connection during the upload, and its response can be lost.

@@ -2,9 +2,8 @@
 // read-after-write consistency, which S3 has provided since 2020.
 
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
-import type { BlockStore, ListOptions } from '../block/block-store.ts'
+import type { BlockStore, ByteRange, ListOptions } from '../block/block-store.ts'
 import { isBlockKey } from '../block/keys.ts'
-import { type ObjectPart, ObjectReader } from './object-reader.ts'
 import { probeStore } from './probe.ts'
 import { S3Client, type S3Options, type S3RetryOptions } from './s3-client.ts'
 import { escapeXml, isDocument, textOf, textsOf } from './xml.ts'
@@ -56,7 +55,6 @@ function storeOf(
   usesClass: typeof isLargeSegmentBlock = isLargeSegmentBlock,
 ): BlockStore {
   const { storageClass } = client.address
-  const reader = new ObjectReader()
   return {
     blockBytes,
     concurrency,
@@ -82,14 +80,7 @@ function storeOf(
         throw client.error('unreachable', 'unknown', `the response to creating ${key} was lost`)
       return false
     },
-    get: async (key, range, signal = retry.signal) => {
-      const readPart = (from: number, to: number): Promise<ObjectPart | undefined> =>
-        getPart(client, key, from, to, { ...retry, signal })
-      if (range === undefined) return reader.read(key, readPart)
-      // A range request needs at least one byte. An empty result must still show whether the object exists.
-      const part = await readPart(range.from, Math.max(range.from + 1, range.to))
-      return part && Buffer.concat(part.bytes).subarray(0, Math.max(0, range.to - range.from))
-    },
+    get: (key, range, signal = retry.signal) => getObject(client, key, range, { ...retry, signal }),
     list: (keyPrefix, options) => listKeys(client, keyPrefix, options, retry),
     remove: async keys => {
       for (let at = 0; at < keys.length; at += keysMax)
@@ -138,19 +129,20 @@ async function listKeys(
   return keys
 }
 
-/** Reads bytes `[from, to)`, clamped to the object's size. Undefined if the object does not exist. */
-async function getPart(
+/** Reads the object or a range of it, clamped to its size. Undefined if the object does not exist. */
+async function getObject(
   client: S3Client,
   key: string,
-  from: number,
-  to: number,
+  range: ByteRange | undefined,
   retry: S3RetryOptions,
-): Promise<ObjectPart | undefined> {
-  const { status, headers, body } = await client.send(
+): Promise<Uint8Array | undefined> {
+  const { from = 0, to = Number.POSITIVE_INFINITY } = range ?? {}
+  const { status, body } = await client.send(
     {
       method: 'GET',
       key,
-      headers: { range: `bytes=${from}-${to - 1}` },
+      // A range needs at least one byte. An empty result must still show whether the object exists.
+      headers: range === undefined ? {} : { range: `bytes=${from}-${Math.max(from, to - 1)}` },
       permission: 's3:GetObject',
       // Other 404 errors do not mean that the object is absent.
       expected: ['NoSuchKey', 416],
@@ -158,16 +150,10 @@ async function getPart(
     retry,
   )
   if (status === 404) return undefined
-  const { etag, 'content-range': range } = headers
-  if (status === 416) return { bytes: [], total: 0, etag }
-  if (status === 206) {
-    const total = Number(range?.split('/')[1])
-    if (Number.isSafeInteger(total)) return { bytes: body, total, etag }
-    throw client.error('unsupported', 'refused', 'its range responses lack the object size')
-  }
+  if (status === 416) return Buffer.alloc(0)
   // Some stores ignore the range and send the whole object.
-  const whole = Buffer.concat(body)
-  return { bytes: [whole.subarray(from, to)], total: whole.length, etag }
+  const start = status === 206 ? 0 : from
+  return Buffer.concat(body).subarray(start, start + Math.max(0, to - from))
 }
 
 /** Deletes at most {@link keysMax} objects. */
