@@ -184,14 +184,8 @@ export class BlockReader {
   private prefetchWhole(block: Block): void {
     const object = this.fetch(block.block, undefined)
     for (let i = 0; i * partBytes < block.bytes; i++)
-      this.options.cache.prefetch(
-        this.cacheKey(block.block, i),
-        this.sizeOf(block, i),
-        async () => {
-          const part = (await object)?.subarray(i * partBytes, (i + 1) * partBytes)
-          // A view would keep the whole object in memory after the other parts are evicted.
-          return part && new Uint8Array(part)
-        },
+      this.options.cache.prefetch(this.cacheKey(block.block, i), this.sizeOf(block, i), async () =>
+        (await object)?.subarray(i * partBytes, (i + 1) * partBytes),
       )
   }
 

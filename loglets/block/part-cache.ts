@@ -58,7 +58,9 @@ export class PartCache {
   put(key: string, part: Uint8Array): void {
     if (this.parts.has(key)) this.drop(key)
     if (part.length > this.bytesMax) return
-    this.parts.set(key, part)
+    // A view would keep its whole buffer in memory: an object, or a slab of Node's pool.
+    const isView = part.buffer.byteLength > part.length + partOverheadBytes
+    this.parts.set(key, isView ? new Uint8Array(part) : part)
     this.bytes += part.length + partOverheadBytes
     for (const oldest of this.parts.keys()) {
       if (this.bytes <= this.bytesMax) break
