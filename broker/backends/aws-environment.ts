@@ -3,7 +3,7 @@
 
 import { readFileSync } from 'node:fs'
 import * as tls from 'node:tls'
-import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { CredentialCache } from '../../loglets/s3/credential-cache.ts'
 import { type Environment, readS3Credentials } from '../../loglets/s3/credentials.ts'
 import type { S3Address } from '../../loglets/s3/s3-address.ts'
@@ -14,18 +14,19 @@ import { resolveWithSdk } from './aws-sdk.ts'
 export class AwsEnvironment {
   private readonly logger: Pick<BrokerLogger, 'warn'>
   private readonly warnings = new Set<string>()
-  private readonly credentials = new CredentialCache({
-    clock: nodeClock,
-    load: () =>
-      readS3Credentials(process.env, {
-        resolve: source => resolveWithSdk(source, this.readCa()),
-        onUnreadable: ({ message }) => this.warnOnce(`${message}; continuing without it`),
-      }),
-    onError: ({ message }) => this.logger.warn({ error: message }, 'cannot renew S3 credentials'),
-  })
+  private readonly credentials: CredentialCache
 
-  constructor(logger: Pick<BrokerLogger, 'warn'>) {
+  constructor(logger: Pick<BrokerLogger, 'warn'>, clock: Clock) {
     this.logger = logger
+    this.credentials = new CredentialCache({
+      clock,
+      load: () =>
+        readS3Credentials(process.env, {
+          resolve: source => resolveWithSdk(source, this.readCa()),
+          onUnreadable: ({ message }) => this.warnOnce(`${message}; continuing without it`),
+        }),
+      onError: ({ message }) => logger.warn({ error: message }, 'cannot renew S3 credentials'),
+    })
   }
 
   /** All addresses share the credentials. */

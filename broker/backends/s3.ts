@@ -28,7 +28,7 @@ export interface S3BackendOptions {
 const cacheDir = 'cache'
 
 export function s3Backend(options: S3BackendOptions): Backend & { readonly stats: S3Stats } {
-  const aws = new AwsEnvironment(options.logger)
+  const aws = new AwsEnvironment(options.logger, nodeClock)
   const stats = new S3Stats()
   const s3OptionsOf = (address: string): S3Options => ({
     ...aws.optionsFor(parseS3Address(address)),
