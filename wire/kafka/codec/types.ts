@@ -101,7 +101,7 @@ export const bytes: Type<Uint8Array> = {
 }
 /** Consecutive batches, written as chunks. Never written as null, because clients reject that. */
 export const records: Type<Uint8Array, readonly Uint8Array[]> = {
-  read: reader => reader.data() ?? new Uint8Array(0),
+  read: reader => reader.data() ?? Buffer.alloc(0),
   write: (writer, chunks) => {
     writer.dataLength(chunks.reduce((sum, chunk) => sum + chunk.length, 0))
     for (const chunk of chunks) writer.raw(chunk)
