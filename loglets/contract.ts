@@ -86,7 +86,10 @@ export type Scope = 'process' | 'node' | 'cluster'
 export interface Loglet {
   /** The name used in specs and as a metric label, e.g. `file`. */
   readonly kind: string
-  /** Bytes that must be in flight to saturate the loglet. A bulk copy keeps at least this many in flight. */
+  /**
+   * Bytes that must be in flight to saturate the loglet. A bulk copy keeps at least this many in flight, and a broker
+   * may exceed its limit on concurrent appends up to this many.
+   */
   readonly copyBytes?: number
   /** Entries that are appended in the same tick are stored together, in blocks of up to this size. Default 0. */
   readonly blockBytes?: number

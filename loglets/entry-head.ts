@@ -7,6 +7,8 @@
 
 import { crc32 } from '../wire/bytes/crc32.ts'
 import { viewOf } from '../wire/bytes/view.ts'
+import type { Entry } from './contract.ts'
+import { entryBytes } from './entry-size.ts'
 
 const marker = 0xe2_48_44_01
 export const headPrefixBytes = 12
@@ -35,4 +37,21 @@ export function headOf(entry: Uint8Array, offset = 0): Uint8Array | undefined {
   return crc === viewOf(entry).getUint32(offset + 8)
     ? entry.subarray(0, offset + length)
     : undefined
+}
+
+/**
+ * A copy of the entry up to the end of its head, or of all of it if it has none. Undefined if that exceeds `bytesMax`,
+ * or if the head fails its CRC.
+ */
+export function copyHead(entry: Entry, offset: number, bytesMax: number): Uint8Array | undefined {
+  const total = entryBytes(entry)
+  const declared = headLength(
+    Buffer.concat(entry, Math.min(total, offset + headPrefixBytes)),
+    offset,
+  )
+  const length = declared === undefined ? total : offset + declared
+  if (length > Math.min(total, bytesMax)) return undefined
+  const pooled = Buffer.concat(entry, length)
+  if (declared !== undefined && headOf(pooled, offset) === undefined) return undefined
+  return new Uint8Array(pooled)
 }

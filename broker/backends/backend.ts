@@ -11,6 +11,8 @@ export interface WritePolicy {
   readonly isReadOnly: () => boolean
   /** False until all cluster members can read checksummed entries. */
   readonly writesChecksums: () => boolean
+  /** False until all cluster members know the copy of the heads at the end of a block. */
+  readonly writesHeads: () => boolean
 }
 
 export interface Backend {

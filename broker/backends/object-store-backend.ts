@@ -1,6 +1,10 @@
 // Builds a storage backend from an object store: a block loglet provider with health monitoring.
 
-import { BlockLogletProvider, type OpenStore } from '../../loglets/block/block-provider.ts'
+import {
+  BlockLogletProvider,
+  type BlockProviderOptions,
+  type OpenStore,
+} from '../../loglets/block/block-provider.ts'
 import { type BlockStore, StoreError } from '../../loglets/block/block-store.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Backend, WritePolicy } from './backend.ts'
@@ -8,7 +12,8 @@ import { BackendMonitor } from './backend-monitor.ts'
 
 export type ProbeableStore = BlockStore & { probe(): Promise<void>; close(): Promise<void> }
 
-export interface ObjectStoreBackendOptions<T> {
+export interface ObjectStoreBackendOptions<T>
+  extends Pick<BlockProviderOptions<T>, 'flushMsOf' | 'writesHeads'> {
   readonly kind: string
   readonly policy: WritePolicy
   /** @throws {LogletSpecError} */
@@ -27,12 +32,14 @@ export function objectStoreBackend<T>({
   nameOf,
   open,
   cached = (_, store) => store,
+  ...blockOptions
 }: ObjectStoreBackendOptions<T>): Pick<Backend, 'kind' | 'createLogletProvider' | 'monitors'> {
   const monitors = new Map<string, BackendMonitor>()
   return {
     kind,
     createLogletProvider: sequencing =>
       new BlockLogletProvider({
+        ...blockOptions,
         kind,
         scope: 'cluster',
         parse,

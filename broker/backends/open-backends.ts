@@ -10,7 +10,7 @@ import type { Settings } from '../config/settings.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { integrityLevel } from '../state/feature-level.ts'
+import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { WritePolicy } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
@@ -52,6 +52,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const policy: WritePolicy = {
     isReadOnly: () => directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
+    writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
   }
   const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy })
   const builtIn = [zookeeperBackend(settings, logger, policy), etcdBackend(settings, policy), s3]

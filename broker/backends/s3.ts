@@ -48,6 +48,8 @@ export function s3Backend(options: S3BackendOptions): Backend & { readonly stats
       nameOf: address => `s3://${address}`,
       open: address => openS3Store(s3OptionsOf(address)),
       cached: diskCaches(options),
+      flushMsOf: address => parseS3Address(address).flushMs,
+      writesHeads: options.policy.writesHeads,
     }),
     stats,
     metastore: {

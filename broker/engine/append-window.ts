@@ -5,6 +5,10 @@
 // and the backlog is divided evenly over it. Small entries are limited by their number rather than by bandwidth, so
 // they get no larger window, and are batched as on a single stripe. On fast stripes the limit is CPU time per entry,
 // so the backlog is divided into fewer entries.
+//
+// A loglet with `copyBytes` has a high latency, and combines entries into larger writes. An entry that waited here for
+// an ack would miss the next write, so the window is extended up to that many bytes. The extra entries are paced, which
+// keeps their number low.
 
 export interface AppendLimits {
   /** Per stripe. */
@@ -22,15 +26,34 @@ export interface AppendLoad {
   readonly backlogBytes: number
   /** The latency of the last append. */
   readonly appendMs: number
+  /** See `Loglet.copyBytes`; 0 if the loglet has none. */
+  readonly copyBytes: number
+  /** Time since the last entry was sent. */
+  readonly sinceSentMs: number
 }
 
 /** Below this size, the fixed cost of an entry outweighs the gain of spreading its bytes over stripes. */
 const stripeUnitBytes = 32 << 10
 /** Each stripe gets two entries. Beyond that, splitting the backlog may raise the rate to one entry in this time. */
 const entryIntervalMs = 8
+/** Time between the partial entries of an extended window. */
+export const pacingMs = 5
+/** Appends in an extended window: enough for the longest flush interval. */
+const extendedAppendsMax = 512
 
 /** The size to aim for in the next entry, or undefined if the queue must wait. */
-export function nextEntryBytes(
+export function nextEntryBytes(limits: AppendLimits, load: AppendLoad): number | undefined {
+  const { entryBytesMax } = limits
+  const isDue = load.queueBytes >= entryBytesMax || load.sinceSentMs >= pacingMs
+  return withinWindow(limits, load) ?? (isDue && canExtend(load) ? entryBytesMax : undefined)
+}
+
+/** Whether a waiting queue may be sent after {@link pacingMs}, without an ack. */
+export function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {
+  return backlogBytes - queueBytes < copyBytes && appending < extendedAppendsMax
+}
+
+function withinWindow(
   { appendsInFlightMax, entryBytesMax }: AppendLimits,
   { stripes, appending, queueBytes, backlogBytes, appendMs }: AppendLoad,
 ): number | undefined {

@@ -23,7 +23,7 @@ import {
 } from '../state/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
-import { type AppendLimits, nextEntryBytes } from './append-window.ts'
+import { type AppendLimits, canExtend, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
 import { ResultQueue } from './result-queue.ts'
 
@@ -118,6 +118,8 @@ export class Proposer {
   private appending = 0
   /** The latency of the last append; before the first, the stripes count as slow. */
   private appendMs = Number.POSITIVE_INFINITY
+  private sentAt = Number.NEGATIVE_INFINITY
+  private isPacing = false
   private session: number | undefined
   private nextSequence = 0
   private isFlushScheduled = false
@@ -273,11 +275,23 @@ export class Proposer {
         queueBytes,
         backlogBytes,
         appendMs,
+        copyBytes: options.log.copyBytes,
+        sinceSentMs: options.clock.now() - this.sentAt,
       }
       const targetBytes = nextEntryBytes(options, load)
-      if (targetBytes === undefined) return
+      if (targetBytes === undefined) {
+        if (!this.isPacing && canExtend(load)) void this.flushLater()
+        return
+      }
       this.sendEntry(this.takeProposals(targetBytes))
     }
+  }
+
+  private async flushLater(): Promise<void> {
+    this.isPacing = true
+    await this.options.clock.sleep(pacingMs)
+    this.isPacing = false
+    this.flush()
   }
 
   /** Takes queued proposals until they reach `targetBytes` or the next one does not fit, and at least one. */
@@ -303,6 +317,7 @@ export class Proposer {
       proposals.map(p => p.command),
     )
     const sentAt = this.options.clock.now()
+    this.sentAt = sentAt
     const entry: InFlightEntry = {
       sequence,
       proposals,

@@ -30,6 +30,8 @@ export interface AppendRouterOptions {
   readonly write: (entry: Entry, bytes: number) => Promise<Position>
   /** Limit on pending bytes; beyond it, appends are refused. */
   readonly backlogBytesMax: number
+  /** How long the sequencer may delay an append. */
+  readonly flushMs: number
   /** Whether this is the only known writer. */
   readonly isSoleWriter: () => boolean
 }
@@ -41,8 +43,11 @@ interface Append {
   readonly reject: (error: Error) => void
 }
 
-const timeoutMs = 5000
-const waitMs = 5000
+const timeoutMsMin = 5000
+/** The timeout grows with the bytes in flight, as if the store wrote no more than this. */
+const bytesPerMsMin = 1000
+/** A node stops reading from a peer at 32 MiB of requests in progress, which would delay all other requests. */
+const forwardedBytesMax = 28 << 20
 /** How long an unresponsive node is skipped. */
 const avoidMs = 3000
 
@@ -52,7 +57,9 @@ export class AppendRouter {
   private target: NodeId | undefined
   private queued: Append[] = []
   private readonly inFlight = new Map<number, Append>()
+  /** Of all pending appends. */
   private bytes = 0
+  private inFlightBytes = 0
   private nextRequest = 0
   /** Appends that had no effect, with their request numbers. They are resent to another target. */
   private notAppended: (readonly [number, Append])[] = []
@@ -79,24 +86,6 @@ export class AppendRouter {
     })
   }
 
-  /** Resolves when the tail may be past `known`. Returns false if there is no remote sequencer to ask. */
-  async wait(known: number): Promise<boolean> {
-    const { sequencing, kind, id, closing } = this.options
-    const node = this.chooseTarget()
-    if (node === undefined) return false
-    try {
-      await sequencing.net.call(
-        node,
-        `${kind}.wait`,
-        { id, known, timeoutMs: waitMs },
-        { timeoutMs: 2 * waitMs, signal: closing },
-      )
-      return true
-    } catch {
-      return false
-    }
-  }
-
   /** Rejects all pending appends. */
   fail(error: (wasSent: boolean) => Error): void {
     const sent = [...this.inFlight.values(), ...this.notAppended.map(([, append]) => append)]
@@ -105,12 +94,13 @@ export class AppendRouter {
     this.notAppended = []
     this.queued = []
     this.bytes = 0
+    this.inFlightBytes = 0
     for (const { reject } of sent) reject(error(true))
     for (const { reject } of queued) reject(error(false))
   }
 
   /** The first responsive node, starting at the preferred one; undefined if that is this node. */
-  private chooseTarget(): NodeId | undefined {
+  chooseTarget(): NodeId | undefined {
     const { sequencing, preferred, clock, isSoleWriter } = this.options
     if (isSoleWriter()) return undefined
     const now = clock.now()
@@ -124,18 +114,25 @@ export class AppendRouter {
   }
 
   private flush(): void {
-    if (this.queued.length === 0) return
+    // Appends that must be resent come first.
+    if (this.queued.length === 0 || this.notAppended.length > 0) return
     const target = this.chooseTarget()
     if (target !== this.target) {
       if (this.inFlight.size > 0) return
       this.target = target
     }
-    for (const append of this.queued.splice(0)) this.send(append)
+    const bytesMax = target === undefined ? Number.POSITIVE_INFINITY : forwardedBytesMax
+    for (let [next] = this.queued; next !== undefined; [next] = this.queued) {
+      if (this.inFlightBytes + next.bytes > bytesMax) return
+      this.queued.shift()
+      this.send(next)
+    }
   }
 
   private send(append: Append): void {
     const request = this.nextRequest++
     this.inFlight.set(request, append)
+    this.inFlightBytes += append.bytes
     const { target } = this
     const sending =
       target === undefined
@@ -147,6 +144,7 @@ export class AppendRouter {
         if (target === undefined || !(error instanceof NotAppendedError))
           this.settle(request, () => append.reject(error as Error))
         else if (this.inFlight.delete(request)) {
+          this.inFlightBytes -= append.bytes
           this.avoided.set(target, this.options.clock.now() + avoidMs)
           this.notAppended.push([request, append])
           this.requeue()
@@ -159,10 +157,12 @@ export class AppendRouter {
     const append = this.inFlight.get(request)
     if (append === undefined) return
     this.inFlight.delete(request)
+    this.inFlightBytes -= append.bytes
     this.bytes -= append.bytes
     this.lastEffective = Math.max(this.lastEffective, request)
     report()
     this.requeue()
+    this.flush()
   }
 
   /** Once nothing is in flight, requeues the appends that had no effect, unless a later one may have been written. */
@@ -187,10 +187,11 @@ export class AppendRouter {
 
   /** @throws {NotAppendedError} */
   private async forward(node: NodeId, request: number, entry: Entry): Promise<Position> {
-    const { sequencing, kind, id, client, closing, clock } = this.options
+    const { sequencing, kind, id, client, closing, clock, flushMs } = this.options
     const { incarnation } = sequencing.members().find(member => member.node === node) ?? {}
     const [settled = request] = this.inFlight.keys()
     const fields = { id, incarnation, client, request, settled, entry }
+    const timeoutMs = timeoutMsMin + flushMs + Math.floor(this.inFlightBytes / bytesPerMsMin)
     for (let isFirst = true; ; isFirst = false)
       try {
         const options = { timeoutMs, signal: closing }

@@ -4,11 +4,11 @@
 //   writer.ts   append          seal.ts, trim.ts, read.ts               the other loglet operations
 //
 // Objects are immutable, so they can be cached anywhere. Concurrent writers are safe but slow, so `sequencing.ts`
-// routes appends through one node.
+// routes appends through one node. Recent entries are read from memory (`recent-entries.ts`), this node's or that one's
+// (`feed-client.ts`).
 
 import { setMaxListeners } from 'node:events'
-import { abortable, sleepUnless } from '../../wire/async/abortable.ts'
-import { backoffMs } from '../../wire/async/backoff.ts'
+import { abortable } from '../../wire/async/abortable.ts'
 import {
   type Entry,
   type LogItem,
@@ -24,17 +24,23 @@ import {
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { copySlices, positionOfSlice, readSorted } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { AppendRouter } from './append-router.ts'
 import { BlockReader } from './block-reader.ts'
 import type { BlockStore } from './block-store.ts'
 import { Blocks } from './blocks.ts'
+import { FeedClient, type ReadSlices } from './feed-client.ts'
+import { FeedServer } from './feed-server.ts'
 import { Markers } from './markers.ts'
 import type { PartCache } from './part-cache.ts'
 import { readNext, readSlices } from './read.ts'
+import { type EntryRing, RecentEntries } from './recent-entries.ts'
 import { RetryingStore } from './retrying-store.ts'
 import { seal } from './seal.ts'
 import type { Sequencing } from './sequencing.ts'
+import { StoredHeads } from './stored-heads.ts'
+import { TailPoller } from './tail-poller.ts'
 import { Trimmer } from './trim.ts'
 import { backlogBytesOf, copyBytesOf, sealedError, Writer } from './writer.ts'
 
@@ -47,6 +53,9 @@ export interface BlockLogletOptions {
   readonly cache: PartCache
   /** Prefix of this loglet's keys in the shared cache. */
   readonly cachePrefix: string
+  readonly ring: EntryRing
+  /** See `flush-interval.ts`; 0 for none. */
+  readonly flushMs: number
   /** This handle created the loglet, so no other process uses it yet. */
   readonly isNew: boolean
   /** In a cluster, appends go through a sequencer; `preferred` is the first choice. */
@@ -56,16 +65,17 @@ export interface BlockLogletOptions {
   readonly graceMs: number
   /** See `BlockProviderOptions.writesChecksums`. */
   readonly writesChecksums: () => boolean
+  /** See `BlockProviderOptions.writesHeads`. */
+  readonly writesHeads: (() => boolean) | undefined
   readonly onClosed: () => Promise<void>
 }
-
-const pollBackoff = { baseMs: 20, maxMs: 500 }
 
 export class BlockLoglet implements Loglet {
   readonly kind: string
   readonly copyBytes: number
   readonly blockBytes: number
   readonly markers: Markers
+  readonly feedServer: FeedServer
   private readonly options: BlockLogletOptions
   private readonly watch = new TailWatch()
   private readonly closeController = new AbortController()
@@ -73,25 +83,31 @@ export class BlockLoglet implements Loglet {
   private readonly reader: BlockReader
   private readonly writer: Writer
   private readonly trimmer: Trimmer
-  /** Undefined without a cluster. */
+  private readonly recent: RecentEntries
+  private readonly poller: TailPoller
+  /** Undefined if the store's blocks never have trailers. */
+  private readonly storedHeads: StoredHeads | undefined
+  /** Undefined without a cluster, like `feed`. */
   private readonly router: AppendRouter | undefined
+  private readonly feed: FeedClient | undefined
   private readonly store: BlockStore
-  /** A reader is tailing the log, so newly discovered blocks are prefetched. */
+  /** A reader is tailing the log, so new entries are worth keeping in memory. */
   private isTailed = false
+  /** The offset of the last `readHeads`. */
+  private headOffset: number | undefined
   private hasConflicted = false
-  private polling: Promise<void> | undefined
   private closed: Promise<void> | undefined
 
   constructor(options: BlockLogletOptions) {
     const { id, kind, clock, random, cache, cachePrefix, isNew, sequencing, preferred } = options
-    const { writesChecksums } = options
+    const { writesChecksums, writesHeads, flushMs } = options
     const closing = this.closeController.signal
     // One listener per request.
     setMaxListeners(0, closing)
     const store = new RetryingStore(options.store, clock, closing)
     const markers = new Markers({ id, store, clock, graceMs: options.graceMs })
     const readHeader = (block: number): Promise<Uint8Array | undefined> =>
-      this.reader.readHeader(block, this.isTailed)
+      this.reader.readHeader(block, this.shouldPrefetch())
     this.kind = kind
     this.copyBytes = copyBytesOf(options.store)
     this.blockBytes = store.blockBytes
@@ -105,7 +121,8 @@ export class BlockLoglet implements Loglet {
       readHeader,
       onBlock: (block, header) => {
         this.publishTail()
-        this.writer.onBlock(block, header)
+        if (this.isTailed) this.feedServer.onBlock(block, header)
+        this.poller.onBlock(this.writer.onBlock(block, header))
       },
       onSealed: () => {
         const sealed = (wasSent: boolean): Error => sealedError(id, wasSent ? 'unknown' : 'refused')
@@ -129,23 +146,36 @@ export class BlockLoglet implements Loglet {
       nextBlock: block => this.blocks.nextBlock(block),
     })
     const { blocks, reader } = this
+    const recent = new RecentEntries(options.ring, () => markers.trim?.before ?? 0)
+    this.recent = recent
     this.writer = new Writer({
       id,
       store,
       markers,
       blocks,
-      reader,
       clock,
       random,
       closing,
       onConflict: () => {
         this.hasConflicted = true
       },
-      isTailed: () => this.isTailed,
+      onCommitted: (at, entry) => {
+        if (this.isTailed) recent.add(at, entry)
+      },
+      flushMs,
+      nodes: () => Math.max(1, sequencing?.members().length ?? 1),
+      trailerOffset: () => (writesHeads?.() === true ? (this.headOffset ?? 0) : undefined),
       writesChecksums,
     })
     this.trimmer = new Trimmer({ id, store, markers, blocks, clock, closing, readHeader })
-    if (sequencing !== undefined)
+    if (writesHeads !== undefined)
+      this.storedHeads = new StoredHeads({ id, store, markers, blocks, cache, cachePrefix })
+    const waitTail = this.waitTail.bind(this)
+    this.feedServer = new FeedServer({ blocks, recent, clock, waitTail })
+    if (sequencing !== undefined) {
+      const { net } = sequencing
+      const headOffset = (): number | undefined => this.headOffset
+      this.feed = new FeedClient({ kind, id, net, blocks, recent, closing, headOffset })
       this.router = new AppendRouter({
         kind,
         id,
@@ -154,11 +184,24 @@ export class BlockLoglet implements Loglet {
         clock,
         client: `${sequencing.self}.${random.hex(6)}`,
         closing,
+        flushMs,
         backlogBytesMax: backlogBytesOf(options.store),
         write: (entry, size) => this.writer.append(entry, size),
         // For example, only one process writes the copy of a segment.
         isSoleWriter: () => isNew && !this.isTailed && !this.hasConflicted,
       })
+    }
+    this.poller = new TailPoller({
+      blocks,
+      clock,
+      closing,
+      feed: this.feed,
+      sequencer: () => this.router?.chooseTarget(),
+      idleMs: options.graceMs,
+      isWatched: () => this.watch.watched,
+      isWriting: () => this.writer.isWriting,
+      exists: async block => (await reader.readHeader(block, false)) !== undefined,
+    })
   }
 
   append(entry: Entry): Promise<Position> {
@@ -189,17 +232,40 @@ export class BlockLoglet implements Loglet {
     maxBytes: number,
     signal?: AbortSignal,
   ): Promise<readonly LogItem[]> {
-    return this.run(signal, () => readNext(this.readContext, from, to, maxBytes))
+    return this.run(signal, async () => {
+      const items = this.recent.read(from, to, maxBytes)
+      return items.length > 0 ? items : readNext(this.readContext, from, to, maxBytes)
+    })
+  }
+
+  readHeads(
+    from: Position,
+    to: Position,
+    maxBytes: number,
+    offset: number,
+    signal?: AbortSignal,
+  ): Promise<readonly LogItem[]> {
+    this.headOffset = offset
+    return this.run(signal, async () => {
+      const isReadable = from < to && from >= (this.markers.trim?.before ?? 0)
+      for (const source of isReadable ? [this.recent, this.feed, this.storedHeads] : []) {
+        const items = (await source?.read(from, to, maxBytes, offset)) ?? []
+        if (items.length > 0) return items
+      }
+      return readNext(this.readContext, from, to, maxBytes)
+    })
   }
 
   readSlices(slices: readonly Slice[], signal?: AbortSignal): Promise<readonly SliceResult[]> {
-    return this.run(signal, () => readSlices(this.readContext, slices))
+    return this.run(signal, () =>
+      readSorted(slices, positionOfSlice, sorted => this.readSortedSlices(sorted)),
+    )
   }
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {
     this.isTailed = true
     const waiting = this.watch.wait(beyond, signal)
-    if (this.watch.watched) this.polling ??= this.poll()
+    this.poller.start()
     return waiting
   }
 
@@ -231,6 +297,11 @@ export class BlockLoglet implements Loglet {
     return { id, blocks, reader, markers, concurrency: store.concurrency }
   }
 
+  /** Whether the entries of a newly discovered block will probably be read from the store. */
+  private shouldPrefetch(): boolean {
+    return this.isTailed && !this.writer.isWriting && this.feed?.isConnected !== true
+  }
+
   private publishTail(): void {
     const { tail, sealed } = this.blocks
     this.watch.merge(tail, sealed)
@@ -242,24 +313,30 @@ export class BlockLoglet implements Loglet {
     for (const appends of [this.router, this.writer])
       appends?.fail(wasSent => this.closedError(wasSent ? 'unknown' : 'refused'))
     this.closeController.abort(error)
-    await Promise.allSettled([this.polling, this.blocks.idle(), this.trimmer.idle()])
+    await Promise.allSettled([this.poller.idle(), this.blocks.idle(), this.trimmer.idle()])
     await this.options.onClosed()
   }
 
-  /** Polls for blocks from other writers while a caller is waiting for the tail. */
-  private async poll(): Promise<void> {
-    let emptyPolls = 0
-    while (this.watch.watched && !this.closeController.signal.aborted) {
-      const { tail } = this.blocks
-      const wasNotified = (await this.router?.wait(tail)) ?? false
-      await this.blocks.catchUp().catch(() => {})
-      this.publishTail()
-      emptyPolls = this.blocks.tail > tail ? 0 : emptyPolls + 1
-      const delayMs = backoffMs(pollBackoff, emptyPolls)
-      if (this.watch.watched && !(wasNotified && this.blocks.tail > tail))
-        await sleepUnless(this.options.clock, delayMs, this.closeController.signal)
-    }
-    this.polling = undefined
+  /** Reads sorted slices from this process's memory, else from the sequencer's, else from the store. */
+  private async readSortedSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
+    const { recent, feed, markers } = this
+    const fromStore: ReadSlices = some => readSlices(this.readContext, some)
+    const isTrimmed = (slices[0]?.position ?? 0) < (markers.trim?.before ?? 0)
+    const fetch: ReadSlices = some =>
+      feed?.isConnected === true && !isTrimmed ? feed.readSlices(some, fromStore) : fromStore(some)
+    const views = slices.map(slice => recent.slice(slice))
+    const held = slices.filter((_, i) => views[i] !== undefined)
+    if (held.length === 0) return fetch(slices)
+    const copies = copySlices(held, (slice, target) => {
+      target.set(recent.slice(slice) as Uint8Array)
+      return target
+    })
+    if (held.length === slices.length) return copies
+    const fetched = await fetch(slices.filter((_, i) => views[i] === undefined))
+    let [copy, other] = [0, 0]
+    return views.map(
+      view => (view === undefined ? fetched[other++] : copies[copy++]) as SliceResult,
+    )
   }
 
   private async run<T>(signal: AbortSignal | undefined, work: () => Promise<T>): Promise<T> {

@@ -15,6 +15,7 @@ import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import { graceMsDefault } from './markers.ts'
 import { PartCache } from './part-cache.ts'
+import { EntryRing } from './recent-entries.ts'
 import { createLoglet, listLoglets, removeLoglet, resumeRemovals } from './removal.ts'
 import { RetryingStore } from './retrying-store.ts'
 import { type Sequencing, SequencingServer } from './sequencing.ts'
@@ -35,10 +36,14 @@ export interface BlockProviderOptions<T> {
   readonly sequencing?: Sequencing
   /** Delay between marking and deleting objects. Must be equal in all processes that use the store. Default 5000. */
   readonly graceMs?: number
-  /** Size of the read cache, shared by all loglets. Default 64 MiB. */
+  /** Size of the read cache, and of the buffer for recent entries. All loglets share both. Default 64 MiB. */
   readonly cacheBytesMax?: number
   /** False while any process that uses the store cannot read checksummed blocks. Default: true. */
   readonly writesChecksums?: () => boolean
+  /** For a store with range reads: whether large blocks get a copy of their heads (`stored-heads.ts`). */
+  readonly writesHeads?: () => boolean
+  /** The flush interval of an address (`flush-interval.ts`), if it has one. */
+  readonly flushMsOf?: (address: T) => number | undefined
 }
 
 interface SharedStore {
@@ -60,6 +65,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
   private readonly options: BlockProviderOptions<T>
   private readonly server: SequencingServer | undefined
   private readonly cache: PartCache
+  private readonly ring: EntryRing
   private readonly graceMs: number
   private readonly stores = new Map<string, SharedStore>()
 
@@ -68,10 +74,11 @@ export class BlockLogletProvider<T> implements LogletProvider {
     this.kind = options.kind
     this.scope = options.scope
     this.cache = new PartCache(options.cacheBytesMax ?? cacheBytesDefault)
+    this.ring = new EntryRing(options.cacheBytesMax ?? cacheBytesDefault)
     this.graceMs = options.graceMs ?? graceMsDefault
-    const { sequencing, kind, clock } = options
+    const { sequencing, kind } = options
     if (sequencing === undefined) return
-    this.server = new SequencingServer(kind, sequencing, clock)
+    this.server = new SequencingServer(kind, sequencing)
     this.place = (_, { leaf }) => {
       const nodes = sequencing
         .members()
@@ -144,6 +151,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
     isNew: boolean,
   ): BlockLoglet {
     const { kind, clock, random, sequencing, writesChecksums = () => true } = this.options
+    const { parse, flushMsOf, writesHeads } = this.options
     const loglet = new BlockLoglet({
       kind,
       id,
@@ -152,11 +160,14 @@ export class BlockLogletProvider<T> implements LogletProvider {
       random,
       cache: this.cache,
       cachePrefix: `${addressOf(params)} ${id}`,
+      ring: this.ring,
+      flushMs: flushMsOf?.(parse(addressOf(params))) ?? 0,
       isNew,
       ...(sequencing === undefined ? {} : { sequencing }),
       preferred: params.placement ?? '',
       graceMs: this.graceMs,
       writesChecksums,
+      writesHeads,
       onClosed: async () => {
         stop?.()
         await release()

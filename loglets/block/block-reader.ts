@@ -139,12 +139,6 @@ export class BlockReader {
     return found
   }
 
-  /** Caches a small block that this process just wrote and is about to read. */
-  cacheWritten(block: number, bytes: readonly Uint8Array[], size: number): void {
-    if (size <= Math.min(this.partBytes, partBytes))
-      this.options.cache.put(this.cacheKey(block, 0), Buffer.concat(bytes, size))
-  }
-
   /** Drops the cached parts of a corrupt block, so that the next read sees a repaired object. */
   async invalidate(block: number, size = 1): Promise<void> {
     const { cache, store, id } = this.options

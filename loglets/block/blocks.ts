@@ -182,8 +182,8 @@ export class Blocks {
     this.options.onSkipped()
   }
 
-  /** Loads the stored index. */
-  private load(): Promise<void> {
+  /** Loads the stored index, once. It must be loaded before {@link addBlock}. */
+  load(): Promise<void> {
     this.loading ??= this.loadNow().catch(error => {
       this.loading = undefined
       throw error

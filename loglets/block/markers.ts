@@ -32,7 +32,7 @@ export const graceMsDefault = 5000
 /** `freshMs` as a fraction of `graceMs`. */
 const freshFraction = 0.8
 /** After this fraction of `graceMs`, the markers are refreshed in parallel with the next request. */
-const refreshFraction = 0.3
+const refreshFraction = 0.6
 /** Enough for the seal marker and the two newest trim markers. */
 const markersListed = 3
 

@@ -3,16 +3,16 @@
 // at the one named in the loglet's placement.
 //
 //   KIND.append   { id, incarnation, client, request, settled, entry } → { position }   deduplicated
-//   KIND.wait     { id, known, timeoutMs } → {}   responds once the tail is past `known`, or on timeout
+//
+// The sequencer also passes its blocks on to the other nodes (`feed-server.ts`).
 
-import { withTimeout } from '../../wire/async/abortable.ts'
 import { setRecent } from '../../wire/lru.ts'
-import { type Entry, type Position, position } from '../contract.ts'
+import type { Entry, Position } from '../contract.ts'
 import { countField, NativeError, parseEntry, stringField } from '../native/messages.ts'
 import { appendForPeer } from '../native/sequencers.ts'
 import type { Message, Net, NodeId } from '../ports/net.ts'
-import type { Clock } from '../ports/ports.ts'
 import { RequestDeduplicator } from '../request-deduplicator.ts'
+import type { FeedServer } from './feed-server.ts'
 
 export interface Sequencing {
   readonly net: Net
@@ -28,7 +28,7 @@ export interface Sequencing {
 export interface SequencedLoglet {
   /** Appends directly to the store. */
   write(entry: Entry): Promise<Position>
-  waitTail(beyond: Position, signal: AbortSignal): Promise<unknown>
+  readonly feedServer: FeedServer
 }
 
 /** Error code: nothing was appended, nor will be. */
@@ -41,16 +41,17 @@ const deduplicatedLogletsMax = 1000
 /** Serves the other nodes' requests for the loglets that are open here. */
 export class SequencingServer {
   private readonly sequencing: Sequencing
-  private readonly clock: Clock
   private readonly open = new Map<string, SequencedLoglet>()
   private readonly requests = new Map<string, RequestDeduplicator<Position>>()
 
-  constructor(kind: string, sequencing: Sequencing, clock: Clock) {
+  constructor(kind: string, sequencing: Sequencing) {
     this.sequencing = sequencing
-    this.clock = clock
     const { net } = sequencing
     net.handle(`${kind}.append`, async (_, request) => ({ position: await this.append(request) }))
-    net.handle(`${kind}.wait`, (_, request) => this.wait(request))
+    for (const verb of ['wait', 'heads', 'slices'] as const)
+      net.handle(`${kind}.${verb}`, async (_, request) =>
+        this.find(stringField(request, 'id')).feedServer[verb](request),
+      )
   }
 
   /** Returns a function that stops serving the loglet. */
@@ -88,19 +89,6 @@ export class SequencingServer {
       notSequencedHereCode,
       `${this.sequencing.self} has not opened loglet ${id}`,
     )
-  }
-
-  private async wait(request: Message): Promise<Message> {
-    const loglet = this.find(stringField(request, 'id'))
-    const finished = new AbortController()
-    const timeoutMs = countField(request, 'timeoutMs')
-    const tailMoved = loglet.waitTail(position(countField(request, 'known')), finished.signal)
-    try {
-      await withTimeout(this.clock, timeoutMs, tailMoved, () => {})
-      return {}
-    } finally {
-      finished.abort()
-    }
   }
 
   private requestsOf(id: string): RequestDeduplicator<Position> {

@@ -2,9 +2,9 @@
 //
 //   queued  e e e e │ in flight   block 7 → block 8 → block 9      each links to its predecessor
 //
-// Normally one block is in flight, and entries that arrive meanwhile form the next one. Further blocks are sent only
-// when full. This minimizes requests to a store that charges for each, while a bulk copy still uses the store's full
-// concurrency.
+// Normally one block is in flight, and entries that arrive meanwhile form the next one. With a flush interval, that
+// block also waits until the interval since the previous one has passed. A large block waits for neither. This minimizes
+// requests to a store that charges for each, while a heavy load still uses the store's full concurrency.
 //
 // Only `blocks.ts` decides whether a block is valid, based on these results and on what other writers stored:
 //
@@ -15,6 +15,7 @@
 //
 // An entry appears in two blocks only if the first is void. A writer that stops retrying reports outcome `unknown`.
 
+import { sleepUnless } from '../../wire/async/abortable.ts'
 import {
   type Entry,
   LogletRefusedError,
@@ -24,26 +25,31 @@ import {
   position,
 } from '../contract.ts'
 import type { Clock, Random } from '../ports/ports.ts'
-import type { BlockReader } from './block-reader.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
-import { type BlockHeader, blockBytes, encodePreamble } from './format.ts'
+import { type BlockHeader, encodePreamble } from './format.ts'
 import { blockKey } from './keys.ts'
 import type { Markers } from './markers.ts'
+import { encodeTrailer } from './stored-heads.ts'
 
 export interface WriterOptions {
   readonly id: string
   readonly store: BlockStore
   readonly markers: Markers
   readonly blocks: Blocks
-  readonly reader: BlockReader
   readonly clock: Clock
   readonly random: Random
   readonly closing: AbortSignal
   /** Called after losing a key to another writer. */
   readonly onConflict: () => void
-  /** Whether a reader is tailing the log, so that written blocks are worth caching. */
-  readonly isTailed: () => boolean
+  /** Called for each entry before its append resolves. */
+  readonly onCommitted: (at: number, entry: Entry) => void
+  /** See `flush-interval.ts`; 0 for none. */
+  readonly flushMs: number
+  /** How many nodes append through this writer. Each may have a full backlog. */
+  readonly nodes: () => number
+  /** Where the entries' heads start; undefined if blocks must not get a trailer (`stored-heads.ts`). */
+  readonly trailerOffset: () => number | undefined
   readonly writesChecksums: () => boolean
 }
 
@@ -72,7 +78,6 @@ const backoffFactorMax = 2
 
 export class Writer {
   private readonly options: WriterOptions
-  private readonly backlogBytesMax: number
   private queued: QueuedAppend[] = []
   private queuedBytes = 0
   private inFlight: InFlightBlock[] = []
@@ -83,20 +88,28 @@ export class Writer {
   private hasStarted = false
   private conflictAt = Number.NEGATIVE_INFINITY
   private createMs = 0
+  /** No partial block is sent before this time. */
+  private flushAt = Number.NEGATIVE_INFINITY
+  private isTimerSet = false
 
   constructor(options: WriterOptions) {
     this.options = options
-    this.backlogBytesMax = backlogBytesOf(options.store)
+  }
+
+  /** Whether a block is in flight. */
+  get isWriting(): boolean {
+    return this.inFlight.length > 0
   }
 
   append(entry: Entry, bytes: number): Promise<Position> {
     if (this.options.blocks.sealed) return Promise.reject(sealedError(this.options.id, 'refused'))
-    if (this.queuedBytes + this.inFlightBytes + bytes > this.backlogBytesMax)
+    const backlogBytesMax = backlogBytesOf(this.options.store) * this.options.nodes()
+    if (this.queuedBytes + this.inFlightBytes + bytes > backlogBytesMax)
       return Promise.reject(
         new LogletRefusedError(
           'backlog',
           `loglet ${this.options.id} has ${this.queuedBytes + this.inFlightBytes} bytes to write, ` +
-            `the limit is ${this.backlogBytesMax}: the store cannot keep up with the appends`,
+            `the limit is ${backlogBytesMax}: the store cannot keep up with the appends`,
         ),
       )
     return new Promise((resolve, reject) => {
@@ -108,12 +121,14 @@ export class Writer {
     })
   }
 
-  /** Called for every block of the log, in order. */
-  onBlock(block: number, header: BlockHeader): void {
+  /** Called for every block of the log, in order. Returns whether this writer was waiting for it. */
+  onBlock(block: number, header: BlockHeader): boolean {
     const [head] = this.inFlight
-    if (head === undefined || block < head.block) return
-    else if (header.nonce === head.header.nonce) this.commit(head)
+    if (head === undefined || block < head.block) return false
+    const isOwn = header.nonce === head.header.nonce
+    if (isOwn) this.commit(head)
     else this.requeueInFlight()
+    return isOwn
   }
 
   /** Rejects all queued and in-flight appends. */
@@ -140,12 +155,14 @@ export class Writer {
   }
 
   private commit(head: InFlightBlock): void {
-    const { reader, isTailed, clock } = this.options
-    const { header, group, parts, block } = head
+    const { onCommitted, clock } = this.options
+    const { header, group } = head
     this.inFlight.shift()
     this.inFlightBytes -= header.entryBytes
-    if (isTailed()) reader.cacheWritten(block, parts, blockBytes(header))
-    group.forEach(({ resolve }, i) => resolve(position(header.first + i)))
+    group.forEach(({ entry, resolve }, i) => {
+      onCommitted(header.first + i, entry)
+      resolve(position(header.first + i))
+    })
     if (clock.now() - this.conflictAt < conflictBackoffMs) this.resync()
     this.scheduleFlush()
   }
@@ -158,6 +175,8 @@ export class Writer {
     this.inFlightBytes = 0
     this.queued = [...requeued, ...this.queued]
     this.conflictAt = this.options.clock.now()
+    // If it waited again, the other writer could take the next key first every time.
+    this.flushAt = Number.NEGATIVE_INFINITY
     this.options.onConflict()
     this.resync()
   }
@@ -191,12 +210,34 @@ export class Writer {
   }
 
   private flush(): void {
-    const { store, closing } = this.options
+    const { store, clock, closing, flushMs } = this.options
     while (this.queued.length > 0 && this.resyncing === undefined && !closing.aborted) {
-      const isFull = this.queuedBytes >= store.blockBytes || this.queued.length >= entriesMax
-      if (this.inFlight.length >= (isFull ? store.concurrency : 1)) return
+      if (this.inFlight.length >= (this.isLarge() ? store.concurrency : 1)) return
+      if (!this.isLarge() && clock.now() < this.flushAt) {
+        if (!this.isTimerSet) void this.flushLater()
+        return
+      }
+      this.flushAt = clock.now() + flushMs
       this.send(this.takeGroup())
     }
+  }
+
+  /**
+   * Whether the queue is worth a request of its own. While few blocks are in flight, half a block is: clients that wait
+   * for their acks may never fill a whole one.
+   */
+  private isLarge(): boolean {
+    const { blockBytes, concurrency } = this.options.store
+    const bytesMin = this.inFlight.length < concurrency / 4 ? blockBytes / 2 : blockBytes
+    return this.queuedBytes >= bytesMin || this.queued.length >= entriesMax
+  }
+
+  private async flushLater(): Promise<void> {
+    const { clock, closing } = this.options
+    this.isTimerSet = true
+    await sleepUnless(clock, Math.ceil(this.flushAt - clock.now()), closing)
+    this.isTimerSet = false
+    this.scheduleFlush()
   }
 
   private takeGroup(): readonly QueuedAppend[] {
@@ -213,7 +254,7 @@ export class Writer {
   }
 
   private send(group: readonly QueuedAppend[]): void {
-    const { blocks, random, writesChecksums } = this.options
+    const { blocks, random, writesChecksums, trailerOffset, store } = this.options
     const last = this.inFlight.at(-1)
     const resumePoint = blocks.resumePoint
     const entries = group.map(({ entry }) => entry)
@@ -227,6 +268,10 @@ export class Writer {
       hasChecksums: writesChecksums(),
     }
     const parts = [encodePreamble(header, entries), ...entries.flat()]
+    const offset = trailerOffset()
+    const trailer =
+      offset === undefined ? undefined : encodeTrailer(entries, header.entryBytes, offset, store)
+    if (trailer !== undefined) parts.push(trailer)
     const block = last === undefined ? resumePoint.block : last.block + 1
     const sent: InFlightBlock = { block, header, group, parts, state: 'sent' }
     this.inFlight.push(sent)

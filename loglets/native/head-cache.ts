@@ -5,8 +5,7 @@
 // whole. It does not know which positions are committed, so callers must limit their reads.
 
 import { type Entry, type EntryItem, position } from '../contract.ts'
-import { headLength, headOf, headPrefixBytes } from '../entry-head.ts'
-import { entryBytes } from '../entry-size.ts'
+import { copyHead } from '../entry-head.ts'
 
 const cacheBytesMax = 2 << 20
 const positionsMax = 8192
@@ -28,7 +27,7 @@ export class HeadCache {
   /** Ignores a head that is too long or fails its CRC. Evicts the lowest positions. */
   add(at: number, entry: Entry): void {
     if (at < this.first || this.heads.has(at)) return
-    const head = copyHead(entry, this.offset)
+    const head = copyHead(entry, this.offset, headBytesMax)
     if (head === undefined) return
     this.dropBelow(at + 1 - positionsMax)
     this.heads.set(at, head)
@@ -57,17 +56,4 @@ export class HeadCache {
     }
     this.first = Math.max(this.first, before)
   }
-}
-
-function copyHead(entry: Entry, offset: number): Uint8Array | undefined {
-  const total = entryBytes(entry)
-  const declared = headLength(
-    Buffer.concat(entry, Math.min(total, offset + headPrefixBytes)),
-    offset,
-  )
-  const length = declared === undefined ? total : offset + declared
-  if (length > Math.min(total, headBytesMax)) return undefined
-  const pooled = Buffer.concat(entry, length)
-  if (declared !== undefined && headOf(pooled, offset) === undefined) return undefined
-  return new Uint8Array(pooled)
 }

@@ -4,6 +4,7 @@
 // region may, because AWS bucket names are global and AWS redirects to the right region.
 
 import { parseAddress } from '../backend-address.ts'
+import { parseFlushInterval } from '../block/flush-interval.ts'
 import { LogletSpecError } from '../contract.ts'
 import { type PutOptions, parsePutOptions, putOptionNames } from './put-options.ts'
 
@@ -16,6 +17,8 @@ export interface S3Address extends PutOptions {
   readonly region?: string
   /** Whether the bucket goes in the request path instead of the host name. */
   readonly pathStyle: boolean
+  /** See `block/flush-interval.ts`. */
+  readonly flushMs?: number
 }
 
 /** Where requests for a bucket go. */
@@ -42,7 +45,7 @@ export function parseS3Address(address: string): S3Address {
     new LogletSpecError(`s3://: ${problem}; for example ${example}`)
   const { hosts, path, options } = parseAddress('s3', address, {
     hostsMax: 1,
-    options: [...connectionOptionNames, ...putOptionNames],
+    options: [...connectionOptionNames, ...putOptionNames, 'flush'],
     example,
   })
   const [bucket = ''] = hosts
@@ -69,6 +72,7 @@ export function parseS3Address(address: string): S3Address {
     ...(region === undefined ? {} : { region }),
     pathStyle: style === undefined ? needsPath : style === 'true',
     ...parsePutOptions(options, invalid),
+    ...(options.flush === undefined ? {} : { flushMs: parseFlushInterval(options.flush) }),
   }
 }
 

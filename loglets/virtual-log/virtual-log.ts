@@ -133,6 +133,11 @@ export class VirtualLog {
     return this.view.last.loglet?.stripeCount ?? 1
   }
 
+  /** See `Loglet.copyBytes`; 0 if the last segment has none. */
+  get copyBytes(): number {
+    return this.view.last.loglet?.copyBytes ?? 0
+  }
+
   /** Appends one entry to the last segment. Never retries. @throws {AppendError} with the outcome and the segment */
   async append(entry: Entry): Promise<{ lsn: Lsn; segmentIndex: number }> {
     const reader = this.view.last

@@ -1,6 +1,9 @@
 // One seeded run of a single loglet in an object store, used by several processes concurrently. They append, read and
 // trim far more than they retain, and are paused for longer than it takes to delete trimmed objects. In the end one
 // seals and removes the loglet while others are still paused; nothing that they write afterwards may be acked.
+//
+// With a sequencer, readers get heads and slices from it across a network that is cut at times. One writer may be
+// unknown to the others.
 
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import {
@@ -11,6 +14,8 @@ import {
   LogletSealedError,
   position,
 } from '../../loglets/contract.ts'
+import { headOf, headPrefixBytes, writeHeadPrefix } from '../../loglets/entry-head.ts'
+import { readEntries } from '../../loglets/read-entries.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimBlockStore, type StoreFaults, storeOf } from './sim-block-store.ts'
@@ -21,6 +26,8 @@ const id = '000000-abcdef'
 const healMs = 60_000
 const untilMs = 200_000
 const text = new TextEncoder()
+/** An entry is its payload, padded with zeros, then usually a head, then a body. */
+const headOffset = 8
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export async function blockLogletScenario(seed: number): Promise<RunResult> {
@@ -48,10 +55,15 @@ class LogletRun {
   private readonly nodes: readonly Node[]
   private readonly graceMs: number
   private readonly isSequenced: boolean
+  /** A node that is not a member, and writes directly. */
+  private readonly stranger: string | undefined
+  private readonly flushMs: number | undefined
+  private readonly bodyBytesMax: number
   private readonly params = { kind: 'blocks', options: {}, address: 'sim', placement: 'n1' }
   private chaotic = true
   private payloads = 0
   private readonly positions = new Map<string, number>()
+  private readonly entries = new Map<string, Uint8Array>()
   private sealedAt: number | undefined
   private removed = false
 
@@ -71,7 +83,10 @@ class LogletRun {
       delayMs: rng.pick([0.5, 2, 10]),
     }
     this.graceMs = rng.pick([30, 100, 400])
-    this.isSequenced = rng.chance(0.4)
+    this.isSequenced = rng.chance(0.6)
+    this.stranger = rng.pick([undefined, 'n1', 'n2'])
+    this.flushMs = rng.pick([undefined, undefined, 10, 60])
+    this.bodyBytesMax = rng.pick([200, 200, 1500])
     this.net = new SimNet(world, { drop: rng.pick([0, 0.05]), duplicate: 0.05, delayMs: 1 })
     this.nodes = Array.from({ length: 2 + rng.int(3) }, (_, i) => ({
       name: `n${i + 1}`,
@@ -117,6 +132,9 @@ class LogletRun {
         if (node.loglet !== undefined && (await this.append(node.loglet))) done++
         else await driver.sleep(10)
     const { loglet } = world.rng.pick(awake) as Node & { loglet: Loglet }
+    // Every node learns of every append without asking.
+    const last = position((await loglet.checkTail()).tail - 1)
+    for (const node of awake) await node.loglet?.waitTail(last)
     await loglet.seal()
     const { tail, sealed } = await loglet.checkTail()
     if (!sealed) throw new InvariantError('it is not sealed after a seal')
@@ -162,7 +180,7 @@ class LogletRun {
       incarnation: `${incarnation}`,
       members: () =>
         nodes
-          .filter(other => other.process.alive)
+          .filter(other => other.process.alive && other.name !== this.stranger)
           .map(other => ({ node: other.name, incarnation: `${other.incarnation}` })),
     }
     return new BlockLogletProvider({
@@ -173,8 +191,10 @@ class LogletRun {
       clock: process,
       random: world.rng,
       graceMs,
-      cacheBytesMax: world.rng.pick([500, 1 << 20]),
-      ...(this.isSequenced ? { sequencing } : {}),
+      cacheBytesMax: world.rng.pick([500, 5000, 1 << 20]),
+      flushMsOf: () => this.flushMs,
+      writesHeads: () => true,
+      ...(this.isSequenced && self !== this.stranger ? { sequencing } : {}),
     })
   }
 
@@ -223,6 +243,12 @@ class LogletRun {
       this.store.bytesMax = this.store.bytes + rng.int(500)
       await this.driver.sleep(forMs)
       this.store.bytesMax = undefined
+    } else if (this.isSequenced && rng.chance(0.3)) {
+      this.model.reached('fault: cut')
+      const other = rng.pick(this.nodes)
+      this.net.cut(node.name, other.name)
+      await this.driver.sleep(forMs * rng.pick([1, 20]))
+      this.net.mend(node.name, other.name)
     } else if (rng.chance(0.6)) {
       this.model.reached('fault: pause')
       node.process.pause()
@@ -248,11 +274,11 @@ class LogletRun {
 
   /** True when the entry was acked. */
   private async append(loglet: Loglet): Promise<boolean> {
-    const { model, removed, world } = this
+    const { model, removed } = this
     const payload = `p${this.payloads++}`
     const before = model.attempt(payload)
     try {
-      const at = await loglet.append([text.encode(payload), new Uint8Array(world.rng.int(200))])
+      const at = await loglet.append([this.entryOf(payload)])
       if (removed) throw new InvariantError(`${payload} was acked at ${at} after the removal`)
       model.ack(payload, at, 0, before)
       if (at >= (this.sealedAt ?? Number.POSITIVE_INFINITY))
@@ -266,6 +292,19 @@ class LogletRun {
     }
   }
 
+  private entryOf(payload: string): Uint8Array {
+    const { rng } = this.world
+    const headEnd = headOffset + headPrefixBytes + rng.int(10)
+    const entry = new Uint8Array(headEnd + rng.int(this.bodyBytesMax)).fill(
+      rng.int(200),
+      headOffset,
+    )
+    text.encodeInto(payload, entry)
+    if (rng.chance(0.9)) writeHeadPrefix(entry.subarray(headOffset, headEnd))
+    this.entries.set(payload, entry.slice())
+    return entry
+  }
+
   private async reader(process: Process, loglet: Loglet): Promise<void> {
     const { model, world } = this
     const { rng } = world
@@ -273,7 +312,11 @@ class LogletRun {
       const items = await this.tolerant(process, async () => {
         const { tail, sealed } = await loglet.waitTail(position(next))
         if (sealed && tail <= next) return []
-        return loglet.readNext(position(next), tail, rng.pick([1, 500, 100_000]))
+        const offset = rng.chance(0.7) ? headOffset : undefined
+        const maxBytes = rng.pick([1, 500, 100_000])
+        const found = await readEntries(loglet, position(next), tail, maxBytes, offset)
+        for (const item of found) if (item.kind === 'entry') this.checkBytes(item, offset)
+        return found
       })
       for (const item of items ?? []) {
         const at = item.kind === 'entry' ? item.position : item.from
@@ -285,6 +328,14 @@ class LogletRun {
       }
       await process.sleep(rng.next() * 20)
     }
+  }
+
+  private checkBytes({ position: at, bytes }: EntryItem, offset: number | undefined): void {
+    const entry = this.entries.get(payloadOf(bytes)) ?? new Uint8Array()
+    const isCut = offset !== undefined && bytes.length < entry.length
+    if (isCut) this.model.reached('read a head')
+    if (Buffer.compare(bytes, (isCut && headOf(entry, offset)) || entry) !== 0)
+      throw new InvariantError(`the bytes at ${at} are neither the entry nor its head`)
   }
 
   /** Each payload is appended once, so it can be at only one position. */
@@ -299,8 +350,9 @@ class LogletRun {
   private async slice(
     process: Process,
     loglet: Loglet,
-    { position: at, bytes }: EntryItem,
+    { position: at, bytes: head }: EntryItem,
   ): Promise<void> {
+    const bytes = this.entries.get(payloadOf(head)) as Uint8Array
     const start = this.world.rng.int(bytes.length)
     const slice = { position: at, start, length: bytes.length - start }
     const [found] = (await this.tolerant(process, () => loglet.readSlices([slice]))) ?? []
@@ -357,7 +409,7 @@ class LogletRun {
   }
 }
 
-/** Payloads are text followed by zeros. */
+/** A payload is text followed by a zero. */
 function payloadOf(bytes: Uint8Array): string {
   const end = bytes.indexOf(0)
   return new TextDecoder().decode(end < 0 ? bytes : bytes.subarray(0, end))

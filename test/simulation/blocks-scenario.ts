@@ -34,6 +34,7 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
   // Short, so that much is deleted during a run.
   const graceMs = rng.pick([50, 300])
   const isSequenced = rng.chance(0.7)
+  const flushMs = rng.pick([undefined, 20])
   const providers = (process: Process, net: Net, members: Members): readonly LogletProvider[] => {
     const { self } = net
     const { incarnation } = members().find(({ node }) => node === self) ?? { incarnation: '' }
@@ -47,6 +48,8 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
         random: rng,
         graceMs,
         cacheBytesMax: rng.pick([5000, 1 << 20]),
+        flushMsOf: () => flushMs,
+        writesHeads: () => true,
         ...(isSequenced ? { sequencing: { net, self, incarnation, members } } : {}),
       }),
     ]
