@@ -8,6 +8,7 @@ import { abortable } from '../../wire/async/abortable.ts'
 import { setRecent } from '../../wire/lru.ts'
 import type { BlockStore, ByteRange, ListOptions } from './block-store.ts'
 import { CachedFiles, type CachedFilesOptions } from './cached-files.ts'
+import { headerBytes } from './format.ts'
 
 export interface DiskCacheOptions extends CachedFilesOptions {
   /** Closed together with the cache. */
@@ -110,7 +111,9 @@ class CachingStore implements DiskCache {
     }
   }
 
-  private shouldFetchWhole(key: string, { from }: ByteRange): boolean {
+  private shouldFetchWhole(key: string, { from, to }: ByteRange): boolean {
+    // Reading a block's header says nothing about what is read next.
+    if (from === 0 && to === headerBytes) return false
     const first = this.firstReads.get(key)
     if (first === undefined) setRecent(this.firstReads, key, from, firstReadsMax)
     return first !== undefined && first !== from && this.fetches.size < this.concurrency

@@ -7,6 +7,7 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { StoreError } from '../block/block-store.ts'
+import { entryBytes } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { HttpClient, type HttpError, type HttpResponse } from './http-client.ts'
 import { regionPattern, type S3Address, targetOf } from './s3-address.ts'
@@ -20,6 +21,7 @@ import {
 import type { S3Outcome, S3Stats } from './s3-stats.ts'
 import {
   checksumHeaderOf,
+  crcHeaderOf,
   emptyBodyHash,
   encodePath,
   encodeQuery,
@@ -73,6 +75,8 @@ type FailedAttempt = {
 }
 type Attempt = FailedAttempt | { readonly failure?: undefined; readonly response: HttpResponse }
 
+/** Larger objects get a CRC-32 instead of an MD5, which takes ten times the CPU time. */
+const crcBytesMin = 256 << 10
 const retryTimeoutMsDefault = 2000
 const backoff = { baseMs: 50, maxMs: 2000 }
 
@@ -87,6 +91,8 @@ export class S3Client {
   private region: string | undefined
   /** How far the store's clock is ahead of ours. Set after a RequestTimeTooSkewed error. */
   private clockOffsetMs = 0
+  /** False once the store has rejected a request with a CRC-32. */
+  private acceptsCrc = true
 
   constructor(options: S3Options) {
     const { address } = options
@@ -119,9 +125,9 @@ export class S3Client {
     let isAmbiguous = false
     try {
       const bodyHash = await this.hash(request.body)
-      const checksum = request.body === undefined ? {} : await checksumHeaderOf(request.body)
-      const encryption = request.method === 'PUT' ? this.address.encryption : {}
-      const checked = { ...request, headers: { ...request.headers, ...checksum, ...encryption } }
+      const isLarge = request.method === 'PUT' && entryBytes(request.body ?? []) >= crcBytesMin
+      let hasCrc = isLarge && this.acceptsCrc
+      let checked = await this.withBodyHeaders(request, hasCrc)
       for (let attempts = 0, corrections = 0; ; attempts++) {
         const credentials = await abortable(this.options.credentials(), stop.signal)
         const result = await this.attempt(checked, bodyHash, credentials, stop.signal)
@@ -129,8 +135,13 @@ export class S3Client {
         // Limit the corrections, in case the store keeps rejecting them.
         if (corrections++ < 3 && (await abortable(this.correct(result, credentials), stop.signal)))
           continue
-        const { failure, cause } = result
+        const { failure, cause, response } = result
         isAmbiguous ||= failure.isAmbiguous
+        if (hasCrc && !failure.isTransient && [400, 501].includes(response?.status ?? 0)) {
+          this.acceptsCrc = hasCrc = false
+          checked = await this.withBodyHeaders(request, hasCrc)
+          continue
+        }
         const delayMs = backoffMs(backoff, attempts) * (0.5 + random.next())
         if (!failure.isTransient || clock.now() + delayMs > retryDeadline)
           throw this.error(failure.reason, 'refused', failure.description, cause)
@@ -162,6 +173,14 @@ export class S3Client {
     for (const stop of this.inFlight)
       stop.abort(this.error('failed', 'unknown', 'the store was closed'))
     this.http.close()
+  }
+
+  /** Adds the headers for the body's checksum and encryption. */
+  private async withBodyHeaders(request: S3Request, hasCrc: boolean): Promise<S3Request> {
+    const { body, method, headers } = request
+    const checksum = body && (hasCrc ? crcHeaderOf(body) : await checksumHeaderOf(body))
+    const encryption = method === 'PUT' ? this.address.encryption : {}
+    return { ...request, headers: { ...headers, ...checksum, ...encryption } }
   }
 
   private async attempt(

@@ -20,7 +20,7 @@ export type S3Store = BlockStore & {
 }
 
 const blockBytes = 8 << 20
-const concurrency = 4
+const concurrency = 8
 /** S3's limit for one list page and for one DeleteObjects request. */
 const keysMax = 1000
 const deleteConcurrency = 8

@@ -5,6 +5,7 @@
 
 import { createHash, createHmac, getFips, type Hash } from 'node:crypto'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
+import { entryCrc } from '../entry-size.ts'
 
 export interface S3Credentials {
   readonly accessKeyId: string
@@ -107,6 +108,13 @@ export async function checksumHeaderOf(
   const [name, algorithm] =
     getFips() === 1 ? ['x-amz-checksum-sha256', 'sha256'] : ['content-md5', 'md5']
   return { [name]: (await digestOf(createHash(algorithm), body)).toString('base64') }
+}
+
+/** A cheaper alternative to {@link checksumHeaderOf} for PutObject, which some stores reject. */
+export function crcHeaderOf(body: readonly Uint8Array[]): Readonly<Record<string, string>> {
+  const crc = Buffer.alloc(4)
+  crc.writeUInt32BE(entryCrc(body))
+  return { 'x-amz-checksum-crc32': crc.toString('base64') }
 }
 
 /** Yields to the event loop after each slice. */

@@ -358,6 +358,23 @@ describe('responses that the documentation allows', () => {
     )
   })
 
+  it.each([
+    [400, 'InvalidArgument'],
+    [501, 'NotImplemented'],
+  ])('include %i for the CRC-32 of a large object', async (status, code) => {
+    const large = new Uint8Array(1 << 20).fill(7)
+    const store = open()
+    await store.create('a', [large.subarray(0, 100), large.subarray(100)])
+    // The value is from Python's zlib.
+    expect(fake.requests[0]?.headers['x-amz-checksum-crc32']).toBe('pPZ+9w==')
+    fake.before = ({ headers }) =>
+      'x-amz-checksum-crc32' in headers ? errorResponse(status, code) : undefined
+    for (const key of ['b', 'c']) expect(await store.create(key, [large])).toBe(true)
+    const md5 = createHash('md5').update(large).digest('base64')
+    const digests = fake.requests.map(({ headers }) => headers['content-md5'])
+    expect(digests).toEqual([undefined, undefined, md5, md5])
+  })
+
   it('include 429 for the second write to a key within a second, even during a probe', async () => {
     let writtenAt = Number.NEGATIVE_INFINITY
     let now = 0
