@@ -4,7 +4,9 @@
 // A write's result comes from apply. Reads that follow `sync` are linearizable.
 
 import { setMaxListeners } from 'node:events'
+import { lastSegment } from '../loglets/chain.ts'
 import type { Lsn } from '../loglets/contract.ts'
+import { backendOf } from '../loglets/durability.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
@@ -769,6 +771,7 @@ export class Broker {
       stampEveryMs,
       sessionTimeoutMs,
       isGone: this.options.isGone ?? (() => false),
+      isMetered: () => backendOf(lastSegment(log.chain).spec) === 's3',
     })
     this.loops.push(
       followTail(log, applier, clock, signal),

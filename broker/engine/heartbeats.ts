@@ -21,6 +21,8 @@ export interface HeartbeatOptions {
   readonly sessionTimeoutMs: number
   /** Whether the node is disconnected. Its session then expires early, so that others can take over its work. */
   readonly isGone: (node: string) => boolean
+  /** Whether the log's storage charges for each write, so that heartbeats are sent only when necessary. */
+  readonly isMetered: () => boolean
 }
 
 /** Consecutive missed heartbeats after which a disconnected node's session expires. */
@@ -36,20 +38,32 @@ interface Activity {
 export function createHeartbeat(options: HeartbeatOptions): () => Promise<void> {
   const lastActivity = new Map<number, Activity>()
   let stampedAt = -1
+  let sentNote: HashSample | undefined
   return async () => {
     const own = options.ownSession()
     const next = own === undefined ? -1 : (options.machine.sessions.live.get(own)?.next ?? -1)
     // A broker that is appending other entries needs no heartbeat, but still sends its hash sample.
     const note = options.lastSample()
-    if (next === stampedAt || note !== undefined)
+    const isIdle = next === stampedAt
+    const isDue = options.isMetered()
+      ? isNeeded(options, isIdle || note !== sentNote)
+      : isIdle || note !== undefined
+    if (isDue)
       await options.propose({
         type: 'stamp',
         level: featureLevel,
         ...(note === undefined ? {} : { note }),
       })
     stampedAt = next
+    sentNote = note
     await expireSilent(options, lastActivity)
   }
+}
+
+/** Only other brokers need a heartbeat. A disconnected one needs each, because it would expire this session early. */
+function isNeeded({ machine, ownSession, isGone }: HeartbeatOptions, isDue: boolean): boolean {
+  const others = [...machine.sessions.live.values()].filter(({ id }) => id !== ownSession())
+  return others.some(({ node }) => isDue || isGone(node))
 }
 
 /** Expires other brokers' sessions that have been silent for too long. */
