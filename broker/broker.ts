@@ -244,6 +244,7 @@ export class Broker {
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
       withOpen: () => this.levels.finalizeCommands(),
+      beforeReopen: () => options.fence?.confirm(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
       onFatal,
@@ -291,6 +292,9 @@ export class Broker {
       isJobLeader: () => this.isOldest,
       canClean: () => this.isOldest && lowestLevel(this.peers()) >= cleaningLevel,
     })
+    const fenced = options.fence?.signal
+    const { signal } = this.stopping
+    fenced?.addEventListener('abort', () => onFatal(fenced.reason as Error), { signal })
     this.unsubscribe = log.onChain(() => {
       this.applier.onChainChanged()
       this.logOperations.onChainChanged()
@@ -304,6 +308,7 @@ export class Broker {
     for (let start = Math.max(options.log.trimPoint, options.replayStart ?? 0); ; ) {
       const broker = new Broker(options, await loadState(options, start))
       try {
+        options.fence?.signal.throwIfAborted()
         await broker.replay()
         await broker.checkpointAfterLoss()
         broker.maintenance.checkClock()

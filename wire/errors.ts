@@ -151,6 +151,9 @@ const table = {
   NODE_REMOVED: noRetry(
     'stop the node; to rejoin, run `logloom cluster add` on another node, then start with an empty --data and --join',
   ),
+  NODE_FENCED: noRetry(
+    'this is expected in a rollout; to run several brokers, give them a cluster secret and different --node names',
+  ),
   WRONG_PORT: noRetry(
     'clients connect to --port (5640 by default), while nodes connect to the separate ports in --peers',
   ),

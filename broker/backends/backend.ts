@@ -5,6 +5,14 @@ import type { LogletProvider } from '../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../loglets/metastore/metastore.ts'
 import type { BackendMonitor } from './backend-monitor.ts'
 
+/** Tells whether another process has replaced this one. */
+export interface WriteFence {
+  /** Aborted once this process is known to be fenced. */
+  readonly signal: AbortSignal
+  /** Asks the metastore. Rejects unless this process may still write. */
+  check(): Promise<void>
+}
+
 /** What this process may write to remote storage. */
 export interface WritePolicy {
   /** True on a copy of a data directory. */
@@ -13,6 +21,8 @@ export interface WritePolicy {
   readonly writesChecksums: () => boolean
   /** False until all cluster members know the copy of the heads at the end of a block. */
   readonly writesHeads: () => boolean
+  /** Undefined unless this process is registered in the metastore. */
+  readonly fence?: () => WriteFence | undefined
 }
 
 export interface Backend {

@@ -9,6 +9,7 @@ import { type BlockStore, StoreError } from '../../loglets/block/block-store.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Backend, WritePolicy } from './backend.ts'
 import { BackendMonitor } from './backend-monitor.ts'
+import { withFence } from './fenced-store.ts'
 
 export type ProbeableStore = BlockStore & { probe(): Promise<void>; close(): Promise<void> }
 
@@ -47,7 +48,10 @@ export function objectStoreBackend<T>({
           const name = nameOf(address)
           const monitor = new BackendMonitor(name, nodeClock)
           monitors.set(name, monitor)
-          return cached(address, withWritePolicy(monitoredStore(open(address), monitor), policy))
+          return cached(
+            address,
+            withWritePolicy(withFence(monitoredStore(open(address), monitor), policy), policy),
+          )
         },
         probe: async address => {
           const store = open(address)

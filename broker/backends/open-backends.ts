@@ -11,7 +11,7 @@ import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
-import type { WritePolicy } from './backend.ts'
+import type { WriteFence, WritePolicy } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
 import { s3Backend } from './s3.ts'
@@ -26,6 +26,8 @@ export interface OpenBackends {
   readonly registers: readonly MetaStoreProvider[]
   /** Called once. With `sequencing`, one broker writes on behalf of the cluster if the backend benefits from that. */
   createLogletProviders(sequencing: Sequencing | undefined): readonly LogletProvider[]
+  /** From now on, writes and deletions on object stores are subject to the fence. */
+  setFence(fence: WriteFence | undefined): void
   /** For `health`. */
   findings(): readonly Finding[]
   /** How long each kind of backend has been unresponsive; 0 for unused ones. */
@@ -49,7 +51,9 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const { settings, logger, directory, custom } = options
   checkCredentials(settings)
   const disk = directory === undefined ? undefined : nodeDisk(directory.path)
+  let writeFence: WriteFence | undefined
   const policy: WritePolicy = {
+    fence: () => writeFence,
     isReadOnly: () => directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
     writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
@@ -66,6 +70,9 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
         builtIn.map(backend => backend.createLogletProvider(sequencing)),
         custom?.loglets,
       ),
+    setFence: fence => {
+      writeFence = fence
+    },
     findings: () =>
       builtIn.flatMap(backend => backend.monitors()).flatMap(monitor => monitor.findings()),
     unresponsiveTimes: () =>

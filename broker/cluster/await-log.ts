@@ -1,9 +1,11 @@
 // Decides when a node may open its cluster's log. Creating the log too early, or on the wrong node, would result in two
 // logs.
 
+import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import { invalidConfig } from '../config/setting-value.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { Membership } from './membership.ts'
 
@@ -45,7 +47,7 @@ async function checkMetaStore({ config, metaStore }: Membership): Promise<string
   }
 }
 
-/** Why the node must wait, without a time limit. */
+/** Why the node must wait, without a time limit. @throws INVALID_CONFIG if it can never join */
 function findBlocker(
   { config, metaStore, members }: Membership,
   { instance, version, members: clusterMembers }: KnownMetaStoreState,
@@ -58,10 +60,15 @@ function findBlocker(
     return 'waiting for the cluster that this node joins: it has no log yet'
   // Paxos voters respond only to members, but a storage backend responds to any node that has its address.
   if (metaStore.isVoted) return undefined
-  if (instance > 0 && !clusterMembers.some(member => nodeOf(member) === self))
-    return (
-      `waiting to be added to the cluster: ` +
-      `run \`logloom cluster add ${self} ${peers.get(self)}\` against another node`
+  if (instance === 0 || clusterMembers.some(member => nodeOf(member) === self)) return undefined
+  if (metaStore instanceof BackendMetaStore && metaStore.registry !== undefined)
+    throw invalidConfig(
+      `${metaStore.name} is the metastore of brokers that use storage; nothing was changed`,
+      'metastore',
+      'use --storage instead of --metastore and --peers',
     )
-  return undefined
+  return (
+    `waiting to be added to the cluster: ` +
+    `run \`logloom cluster add ${self} ${peers.get(self)}\` against another node`
+  )
 }

@@ -6,6 +6,7 @@ import { type LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { majority } from '../../loglets/majority.ts'
+import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
@@ -16,6 +17,7 @@ import { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
@@ -32,7 +34,10 @@ import { awaitLog } from './await-log.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
+import { Discovery } from './discovery.ts'
+import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
+import { joinStorage } from './join-storage.ts'
 import { addNode, type Membership, reconcileMembers, removeNode } from './membership.ts'
 import type { MetaStoreKind } from './metastore-kind.ts'
 import { monitorPlacement, possibleServers } from './placement-monitor.ts'
@@ -87,6 +92,8 @@ export class ClusterNode {
   readonly checkDirectory: () => void
   private readonly config: ClusterConfig
   private readonly peers: PeerList
+  /** Undefined if the cluster has fixed peers. */
+  private readonly discovery: Discovery | undefined
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
   private url: string | undefined
@@ -164,11 +171,21 @@ export class ClusterNode {
       random: nodeRandom,
       store,
       incarnation,
-      initialMembers: [...config.peers.keys()].sort(),
+      initialMembers: config.isDiscovered ? [] : [...config.peers.keys()].sort(),
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
     })
     const { standaloneLog, logger } = options
     const { metaStore } = this
+    if (config.isDiscovered && metaStore instanceof BackendMetaStore) {
+      const peerUrl = config.listen && peers.all.get(config.self)
+      const self = {
+        node: config.self,
+        incarnation,
+        level: featureLevel,
+        ...(peerUrl && { peerUrl }),
+      }
+      this.discovery = new Discovery({ self, metaStore, peers, net, clock, logger })
+    }
     // An adopted log is finalized without waiting for absent nodes, which keeps older releases out.
     this.absentLevel = standaloneLog?.isLocal === true ? scaleOutLevel : 0
     this.roster = new Roster({
@@ -223,7 +240,9 @@ export class ClusterNode {
       void this.updateMembershipError(isMember ? [] : ['the metastore'])
     }
     const { signal } = this.stopping
-    this.reconcilingMembers = reconcileMembers(this.membership(), clock, onMembership, signal)
+    this.reconcilingMembers = config.isDiscovered
+      ? Promise.resolve()
+      : reconcileMembers(this.membership(), clock, onMembership, signal)
     this.checkpoints = new CheckpointExchange({
       net,
       disk,
@@ -259,7 +278,7 @@ export class ClusterNode {
     )
     const { self, clusterId, clusterSecret, listen } = config
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
-    const stored = await loadPeers(disk)
+    const stored = config.isDiscovered ? undefined : await loadPeers(disk)
     const peers = new Map([...Object.entries(stored?.peers ?? {}), ...config.peers])
     const { birth: storedBirth } = await options.metaStoreKind.stored(disk)
     const certificate = openPeerCertificate(config, logger)
@@ -268,13 +287,16 @@ export class ClusterNode {
     const listening = PeerNet.listen({
       self,
       birth: () => node?.metaStore.birth ?? storedBirth,
-      onForeign: error => {
-        foreign = error
-        if (node?.log !== undefined || !config.roles.has('broker')) options.onFatal(error)
-      },
-      onUnknown: by => {
-        void node?.updateMembershipError(by)
-      },
+      // With discovery, only the metastore decides who is a member.
+      ...(config.isDiscovered
+        ? { isRegistered: peer => node?.discovery?.admits(peer) === true }
+        : {
+            onForeign: error => {
+              foreign = error
+              if (node?.log !== undefined || !config.roles.has('broker')) options.onFatal(error)
+            },
+            onUnknown: by => void node?.updateMembershipError(by),
+          }),
       clusterId,
       clusterSecret,
       otherClusterSecret: config.otherClusterSecret,
@@ -290,6 +312,7 @@ export class ClusterNode {
       certificate?.close()
       throw error
     })
+    if (listen?.port === 0) peers.set(self, `${peers.get(self)}`.replace(/:0$/, `:${net.port}`))
     const list = new PeerList(self, peers, stored?.joining ?? [], net, disk)
     const checkDirectory = (): void => {
       if (foreign !== undefined) throw foreign
@@ -302,6 +325,16 @@ export class ClusterNode {
     return this.config.self
   }
 
+  /** Undefined if the cluster has fixed peers. */
+  get fence(): Fence | undefined {
+    return this.discovery?.fence
+  }
+
+  /** The feature level that all discovered brokers support; 0 if the cluster has fixed peers. */
+  get registeredLevel(): number {
+    return this.discovery?.metaStore.registry?.level ?? 0
+  }
+
   /** Nodes of the cluster that are up, this one first. */
   members(): readonly NodeDescription[] {
     return this.roster.members()
@@ -309,10 +342,17 @@ export class ClusterNode {
 
   /** The feature levels of the other members. One that is down has level 0; one that has not joined yet is left out. */
   memberLevels(): readonly NodeLevel[] {
+    if (this.discovery !== undefined) return this.discovery.levels()
     const up = new Map(this.members().map(({ node, level = baseLevel }) => [node, level]))
     return [...this.peers.all.keys()]
       .filter(node => node !== this.self && (up.has(node) || !this.peers.joining.has(node)))
       .map(node => ({ node, level: up.get(node) ?? this.absentLevel }))
+  }
+
+  /** Whether nothing shows that the node is running. */
+  isGone(node: NodeId): boolean {
+    const isUp = this.members().some(member => member.node === node)
+    return !isUp && this.discovery?.isPartitioned(node) !== true
   }
 
   /** A node without a broker does not apply the log, so it learns the finalized level from the others. */
@@ -329,6 +369,7 @@ export class ClusterNode {
 
   /** Whether enough nodes are up to write: a quorum of metastore voters, and of the open segment's log servers. */
   canWrite(): boolean {
+    if (this.fence?.signal.aborted === true) return false
     const { isVoted, members } = this.metaStore
     const votes = votesOf(members, this.members())
     if (isVoted && votes.up.length < votes.needed) return false
@@ -341,7 +382,16 @@ export class ClusterNode {
   }
 
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */
-  async awaitLog(openStandalone: () => Promise<VirtualLog>): Promise<void> {
+  async awaitLog(
+    registry: LogletRegistry,
+    openStandalone: () => Promise<VirtualLog>,
+  ): Promise<void> {
+    const { discovery, logger } = this
+    if (discovery !== undefined) {
+      await joinStorage({ discovery, registry, clock: nodeClock, logger })
+      void this.roster.broadcast()
+      return
+    }
     await this.pendingImport?.handOver(openStandalone)
     await awaitLog(this.membership(), nodeClock)
   }
@@ -363,6 +413,16 @@ export class ClusterNode {
     await broker.endSessions(node => !this.peers.all.has(node))
     await this.pendingImport.finish()
     this.pendingImport = undefined
+  }
+
+  /** Ends the sessions of discovered brokers that are not running, which would delay jobs and groups. Never rejects. */
+  async endDeadSessions(broker: Pick<Broker, 'endSessions'>): Promise<void> {
+    const { discovery } = this
+    if (discovery === undefined) return
+    // If this fails, the sessions time out instead.
+    await Promise.all([this.roster.broadcast(), this.metaStore.read()])
+      .then(() => broker.endSessions(node => discovery.isDead(node)))
+      .catch(() => {})
   }
 
   /** The brokers that are up, in the form sent to clients. */
@@ -406,17 +466,23 @@ export class ClusterNode {
     const possible = new Map([...bySpec].map(([spec, s]) => [spec, possibleServers(this.place, s)]))
     const found = clusterFindings({
       self: this.self,
-      nodes: this.nodes(),
+      // Discovery reports the brokers that are not connected.
+      nodes: this.nodes().filter(({ up }) => up || this.discovery === undefined),
       members: this.members(),
       segments,
       possible: ({ spec }) => possible.get(spec) ?? [],
-      isReplayable: (this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0,
+      isReplayable:
+        this.config.isDiscovered || ((this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0),
       voters: this.metaStore.isVoted ? this.metaStore.members : undefined,
       metaStoreError: this.metaStore.trouble,
       rejections: this.net.rejections(),
       notMemberError: this.notMemberError,
     })
-    return [...found, ...(this.certificate?.findings(Date.now()) ?? [])]
+    return [
+      ...found,
+      ...(this.discovery?.findings() ?? []),
+      ...(this.certificate?.findings(Date.now()) ?? []),
+    ]
   }
 
   /** Sealed segments with fewer replicas than they were created with. */
@@ -442,6 +508,7 @@ export class ClusterNode {
 
   /** @throws TOO_FEW_NODES if the open segment could then never be sealed; see also {@link removeNode} */
   async removeNode(node: NodeId): Promise<void> {
+    if (this.discovery !== undefined) return this.discovery.remove(node)
     const open = this.log?.chain.segments.at(-1)
     if (open !== undefined && dependsOn(this.membershipView(), open, node))
       throw new LogloomError(
@@ -520,6 +587,7 @@ export class ClusterNode {
     this.closing ??= (async () => {
       this.release()
       await Promise.all([this.watching, this.reconcilingMembers])
+      await this.discovery?.close()
       await this.roster.close()
       this.checkpoints.close()
       this.metaStore.close()

@@ -1,24 +1,31 @@
 // Reads and validates a node's cluster settings, before anything is opened.
 
+import { hostname } from 'node:os'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
+import { nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { flagName, type SettingName, type Settings, settingsTable } from '../config/settings.ts'
+import { routableAddress } from '../config/storage-defaults.ts'
 import { type ForeignOwner, readOwnedFile } from '../security/file-owner.ts'
 import { isLoopback } from '../security/origin.ts'
 import { secretBytesMin } from './rpc/peer-limits.ts'
-import { isSocketUrl } from './rpc/socket-url.ts'
+import { isSocketUrl, socketUrlOf } from './rpc/socket-url.ts'
 
 export const roles = ['broker', 'logserver'] as const
 export type Role = (typeof roles)[number]
 
 export interface ClusterConfig {
   readonly self: NodeId
-  /** Peer listeners of all nodes, this one included. */
+  /** Whether brokers register in the metastore (`storage`), instead of being listed in `peers`. */
+  readonly isDiscovered: boolean
+  /** Peer listeners of all nodes, this one included. Port 0 stands for the bound port. */
   readonly peers: ReadonlyMap<NodeId, string>
-  readonly listen: { readonly host: string; readonly port: number }
+  /** Undefined for a single broker with `storage`, which has no cluster secret. */
+  readonly listen: { readonly host: string; readonly port: number } | undefined
   /** Where the metastore is: `paxos`, or a storage backend as `KIND://ADDRESS`. */
   readonly metastore: string
   readonly clusterId: string
+  /** Empty without a peer listener. */
   readonly clusterSecret: string
   /** Also accepted during a rolling secret rotation: the previous or the next secret. */
   readonly otherClusterSecret?: string
@@ -55,8 +62,11 @@ const clusterOnly = [
 
 /** Undefined for a standalone broker. @throws INVALID_CONFIG */
 export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
-  const { node, peers: list, peerHost, clusterId } = settings
+  const { node, peers: list } = settings
   checkAdvertised(settings.advertisedUrl)
+  if (settings.storage !== '') return storageConfigOf(settings)
+  if (settings.peerUrl !== '')
+    throw invalid('peerUrl', 'peerUrl has no effect without storage', 'use --peers instead')
   if (node === '') {
     rejectClusterSettings(settings)
     return undefined
@@ -67,27 +77,86 @@ export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
       'metastore=file stores the chain on one node, but a cluster must replicate it',
       'use --metastore paxos, or omit it: it is the default in a cluster',
     )
+  checkNodeId(node)
+  const peers = new Map(list.map(parsePeer))
+  if (peers.size !== list.length) throw invalid('peers', 'a node is listed twice in peers')
+  if (!peers.has(node))
+    throw invalid(
+      'peers',
+      `node ${node} is not in peers: list every node of the cluster, including this one`,
+    )
+  return configWithPeers(settings, node, peers)
+}
+
+/** Without a cluster secret, the broker has no peers, and a fixed name so that it fences its predecessor. */
+function storageConfigOf(settings: Settings): ClusterConfig {
+  const { node, peerHost, peerUrl, clusterId, metastore } = settings
+  if (node !== '') checkNodeId(node)
+  if (settings.clusterSecret !== '' || settings.clusterSecretFile !== '') {
+    if (peerUrl !== '' && !isPeerUrl(peerUrl))
+      throw invalid('peerUrl', `peerUrl=${peerUrl} is not ws://HOST:PORT or wss://HOST:PORT`)
+    const self = node || defaultNodeId(hostname(), settings.port)
+    const url =
+      peerUrl || socketUrlOf(routableAddress(peerHost), 0, settings.peerTlsCertFile !== '')
+    return configWithPeers(settings, self, new Map([[self, url]]))
+  }
+  for (const name of ['peerHost', 'peerUrl', 'otherClusterSecretFile', 'peerTlsCertFile'] as const)
+    if (settings[name] !== settingsTable[name].default)
+      throw invalid(
+        name,
+        `${name} has no effect on a single broker`,
+        `set --cluster-secret-file to run several brokers, or omit --${flagName(name)}`,
+      )
+  const self = node || 'broker'
+  return {
+    self,
+    isDiscovered: true,
+    peers: new Map([[self, '']]),
+    listen: undefined,
+    tls: undefined,
+    metastore,
+    clusterId,
+    clusterSecret: '',
+    roles: rolesOf(settings),
+    join: false,
+    warnings: [],
+  }
+}
+
+/** The host name, and the port unless it is the default. A long name keeps its end, where pod names differ. */
+export function defaultNodeId(host: string, port: number): NodeId {
+  const suffix = port === 0 ? `-${nodeRandom.hex(3)}` : `-${port}`
+  const [label = ''] = host.toLowerCase().split('.')
+  const name = `${label}${port === settingsTable.port.default ? '' : suffix}`
+  return name
+    .replace(/[^a-z0-9]/g, '-')
+    .slice(-32)
+    .replace(/^-+/, '')
+}
+
+function checkNodeId(node: string): void {
   if (!nodeIdPattern.test(node))
     throw invalid(
       'node',
       `${node} is not a valid node id: use 1 to 32 characters from a-z 0-9 -, not starting with -`,
     )
-  const peers = new Map(list.map(parsePeer))
-  if (peers.size !== list.length) throw invalid('peers', 'a node is listed twice in peers')
-  const selfUrl = peers.get(node)
-  if (selfUrl === undefined)
-    throw invalid(
-      'peers',
-      `node ${node} is not in peers: list every node of the cluster, including this one`,
-    )
+}
+
+function configWithPeers(
+  settings: Settings,
+  node: NodeId,
+  peers: ReadonlyMap<NodeId, string>,
+): ClusterConfig {
+  const { peerHost, clusterId } = settings
   const secret = secretOf(settings)
   const other = otherSecretOf(settings)
   const tls = tlsOf(settings, peers)
   return {
     tls,
     self: node,
+    isDiscovered: settings.storage !== '',
     peers,
-    listen: { host: peerHost, port: Number(new URL(selfUrl).port) },
+    listen: { host: peerHost, port: Number(new URL(peers.get(node) ?? '').port) },
     metastore: settings.metastore,
     clusterId,
     clusterSecret: secret.text,
@@ -102,14 +171,15 @@ export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
 function tlsOf(settings: Settings, peers: ReadonlyMap<NodeId, string>): PeerTlsFiles | undefined {
   const { peerTlsCertFile: certFile, peerTlsKeyFile: keyFile, peerTlsCaFile: caFile } = settings
   const scheme = certFile === '' ? 'ws:' : 'wss:'
+  const key = settings.peerUrl === '' ? 'peers' : 'peerUrl'
   for (const [node, url] of peers)
     if (new URL(url).protocol !== scheme)
       throw invalid(
-        'peers',
+        key,
         `node ${node} has the address ${url}, but peer TLS is ${certFile === '' ? 'not configured' : 'configured'}`,
         certFile === ''
-          ? 'set --peer-tls-cert-file, --peer-tls-key-file and --peer-tls-ca-file, or use ws:// in peers'
-          : 'use wss:// for all nodes in peers',
+          ? `set --peer-tls-cert-file, --peer-tls-key-file and --peer-tls-ca-file, or use ws:// in ${key}`
+          : `use wss:// for all nodes in ${key}`,
       )
   if (certFile === '') return undefined
   return { certFile, keyFile, caFile, reloadMs: settings.tlsReloadIntervalMs }

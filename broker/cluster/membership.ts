@@ -31,6 +31,10 @@ const checkIntervalMs = 1000
 export async function addNode(cluster: Membership, node: NodeId, url: string): Promise<void> {
   const { config, peers, logger } = cluster
   const invalid = (message: string): LogloomError => new LogloomError('INVALID_CONFIG', message)
+  if (config.isDiscovered)
+    throw invalid(
+      `start node ${node} with the same --storage and cluster secret: it joins by itself`,
+    )
   if (!nodeIdPattern.test(node))
     throw invalid(`${node} is not a valid node id: use 1 to 32 characters from a-z 0-9 -`)
   if (!isPeerUrl(url)) throw invalid(`${url} is not a peer listener URL of the form ws://HOST:PORT`)

@@ -45,11 +45,11 @@ const backendDir = 'metastore/engine'
 
 const paxosKind: MetaStoreKind = {
   stored: async disk => {
-    const other = await readSeen(disk, backendDir)
+    const other = await seenBackendMetaStore(disk)
     if ((other?.version ?? 0) > 0)
       throw invalid(
         'metastore=paxos, but the cluster of this node has its metastore on a storage backend',
-        'use the same --metastore as before',
+        'use the same --metastore or --storage as before',
       )
     return readAcceptorState(disk, paxosDir)
   },
@@ -80,7 +80,7 @@ export function metaStoreKindOf(
           `metastore=${metastore}, but the cluster of this node has its metastore on the nodes`,
           'use --metastore paxos, or omit it; a cluster cannot change its metastore',
         )
-      return (await readSeen(disk, backendDir)) ?? { birth: undefined, version: 0 }
+      return (await seenBackendMetaStore(disk)) ?? { birth: undefined, version: 0 }
     },
     open: ports =>
       new BackendMetaStore({
@@ -90,6 +90,11 @@ export function metaStoreKindOf(
         dir: backendDir,
       }),
   }
+}
+
+/** What a data directory has seen of a metastore on a storage backend; undefined if it never used one. */
+export function seenBackendMetaStore(disk: Disk): Promise<StoredMetaStoreState | undefined> {
+  return readSeen(disk, backendDir)
 }
 
 /** Deletes what a data directory has stored about a cluster that it did not become part of. */

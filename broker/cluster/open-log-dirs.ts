@@ -21,7 +21,7 @@ export function openLogDirs(
   { logger, onFatal }: { readonly logger: BrokerLogger; readonly onFatal: (error: Error) => void },
 ): Promise<LogDirManager> {
   const disk = nodeDisk(directory.path)
-  const isNode = settings.node !== ''
+  const isNode = settings.node !== '' || settings.storage !== ''
   const replicaDirs = async (): Promise<readonly string[]> =>
     isNode ? [...(await readReplicaDirs(disk)).values()] : []
   return LogDirManager.open(settings, {

@@ -76,9 +76,13 @@ const security = {
 } as const satisfies Record<string, Setting>
 
 const cluster = {
-  node: text('', 'id of this node; without it the broker is standalone'),
+  node: text('', 'id of this node; without it the broker is standalone. Optional with `storage`'),
   peers: list('all nodes, including this one, as `NODE=ws://HOST:PORT`'),
   peerHost: text('127.0.0.1', 'address of the peer listener; the port comes from `peers`'),
+  peerUrl: text(
+    '',
+    "with `storage`: this broker's peer listener, as `ws://HOST:PORT`; by default a free port on `host`",
+  ),
   join: flag(false, 'never create a log: join after `logloom cluster add`, or wait for an import'),
   clusterId: text('logloom', 'cluster name; must match on all nodes'),
   clusterSecretFile: text('', 'file with the secret shared by all nodes'),
@@ -91,6 +95,10 @@ const cluster = {
 } as const satisfies Record<string, Setting>
 
 const storage = {
+  storage: text(
+    '',
+    '`s3://BUCKET/PREFIX` for the log, the metastore and checkpoints; `data` is then only a cache',
+  ),
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
   logDirs: list(
     'directories for `file` loglets and replicas, one per disk; by default the data directory',

@@ -3,6 +3,7 @@
 
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type Setting, type SettingName, settingsTable } from './settings-table.ts'
+import { applyStorageDefaults } from './storage-defaults.ts'
 
 export { type SettingName, settingsTable }
 
@@ -53,7 +54,8 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
     const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], settingsTable[name])
     resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
   }
-  if (resolved.node !== '') applyClusterDefaults(resolved, sources)
+  if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
+  else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (!/^(file|paxos|[a-z0-9-]+:\/\/.+)$/.test(String(resolved.metastore)))
     throw invalidConfig(
       `metastore=${String(resolved.metastore)} is not valid`,

@@ -111,6 +111,13 @@ export interface BrokerOptions {
   readonly replayStart?: number
   /** Whether all connections to the node are closed. Shared logs only. */
   readonly isGone?: (node: string) => boolean
+  /** Present if another process can replace this one. */
+  readonly fence?: {
+    /** Aborted once this process is known to be fenced; the broker then fails with the reason. */
+    readonly signal: AbortSignal
+    /** Waits for the metastore, and rejects if this process is fenced. */
+    confirm(): Promise<void>
+  }
   /** The other cluster members, whether or not they run a broker. A member that is down has level 0. */
   readonly members?: () => readonly NodeLevel[]
   /** Called when the finalized feature level is first known or rises, before data of that level is stored here. */

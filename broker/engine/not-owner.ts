@@ -8,6 +8,7 @@ const remedy =
 
 /** Converts a `NotOwnerError` to a protocol error. */
 export function notOwner(cause: Error): LogloomError {
+  if (cause.cause instanceof LogloomError) return cause.cause
   return new LogloomError('DATA_DIR_FOREIGN', cause.message, {}, { cause, hint: remedy })
 }
 

@@ -43,6 +43,8 @@ export interface ProposerOptions extends AppendLimits {
   readonly hasHeads?: () => boolean
   /** Commands for the entry that opens a session. */
   readonly withOpen?: () => readonly Command[]
+  /** Awaited before a lost session is replaced, which would close the session of this node's next process. */
+  readonly beforeReopen?: () => Promise<void> | undefined
   /** Called when an append is acked. */
   readonly onCommitted: (
     lsn: number,
@@ -224,7 +226,8 @@ export class Proposer {
   onSessionLost(): void {
     if (this.ended !== undefined || this.session === undefined) return
     this.session = undefined
-    void this.open().catch(error => this.options.onFatal(error as Error))
+    const reopened = this.options.beforeReopen?.()?.then(() => this.open()) ?? this.open()
+    reopened.catch(error => this.options.onFatal(error as Error))
   }
 
   /** Resolves when no proposal is pending. */

@@ -42,6 +42,8 @@ export interface DataDirectory {
 export interface OpenOptions {
   /** The required owner of the directory. Without it, a directory of any owner is opened, for inspection. */
   readonly membership?: Membership
+  /** The owner of a new directory, if `membership` is absent. */
+  readonly initialOwner?: Membership
   /** Also accepts a standalone broker's directory, which the node can then `joinCluster` with. */
   readonly allowStandalone?: boolean
   /** Called if another process takes over the directory. Nothing may be written after that. */
@@ -51,7 +53,12 @@ export interface OpenOptions {
 /** Opens or creates, and locks. @throws DATA_DIR_UNWRITABLE, DATA_DIR_LOCKED, DATA_DIR_NEWER, DATA_DIR_FOREIGN */
 export async function openDataDirectory(
   directory: string,
-  { membership, allowStandalone = false, onLost = () => {} }: OpenOptions = {},
+  {
+    membership,
+    initialOwner = membership,
+    allowStandalone = false,
+    onLost = () => {},
+  }: OpenOptions = {},
 ): Promise<DataDirectory> {
   const path = makeDirectory(directory)
   let release: () => void
@@ -72,7 +79,7 @@ export async function openDataDirectory(
       writeDurably(path, 'VERSION', `${to}\n`)
       level = to
     }
-    const found = loadClusterFile(path, membership, allowStandalone)
+    const found = loadClusterFile(path, membership, initialOwner, allowStandalone)
     const joinCluster = ({ clusterId, nodeId = found.nodeId }: Membership): void =>
       writeDurably(
         path,
@@ -112,6 +119,7 @@ function checkLevel(path: string, text: string): number {
 function loadClusterFile(
   path: string,
   membership: Membership | undefined,
+  initialOwner: Membership | undefined,
   allowStandalone: boolean,
 ): ClusterFile {
   const text = readOptional(join(path, 'cluster.json'))
@@ -130,7 +138,7 @@ function loadClusterFile(
       { path },
       { hint: 'restore cluster.json from a backup' },
     )
-  const created = newClusterFile(membership ?? noCluster)
+  const created = newClusterFile(initialOwner ?? noCluster)
   writeDurably(path, 'cluster.json', formatClusterFile(created))
   return created
 }

@@ -1,11 +1,12 @@
 // The admin token grants full access to this broker to anyone who can read its file. It is needed to create the first
 // API key.
 
-import { unlinkSync } from 'node:fs'
+import { existsSync, unlinkSync } from 'node:fs'
 import type { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { Principal } from './principal.ts'
+import { adminTokenKey } from './scoped-tokens.ts'
 import { regenerateHint, secretFile } from './secret-file.ts'
 import { hashOf, newSecret, sameHash } from './secrets.ts'
 
@@ -23,6 +24,8 @@ export interface AdminToken {
   readonly created: boolean
   /** Distinguishes this token from earlier and later ones. Not secret. */
   readonly id: string
+  /** A key for scoped tokens, derived from this token. */
+  readonly signingKey: Uint8Array
   matches(token: string): boolean
 }
 
@@ -33,7 +36,20 @@ export interface AdminTokenOptions {
   readonly exists?: boolean
 }
 
-/** Reads or creates the file. Only the hash is kept in memory. @throws INVALID_CONFIG */
+/** Reads the token of a broker whose data directory is only a cache. @throws INVALID_CONFIG */
+export function readSuppliedToken(path: string): AdminToken {
+  if (path !== '' && existsSync(path)) return openAdminToken(path, { isShared: true, exists: true })
+  const file = path || 'FILE'
+  throw invalidConfig(
+    `adminTokenFile: ${path === '' ? 'no file is set' : `${path} does not exist`}, ` +
+      'and with storage the broker generates no secrets',
+    'adminTokenFile',
+    `run \`(umask 077; echo lla_$(openssl rand -hex 32) > ${file})\`, keep the file outside the data directory, ` +
+      `and pass --admin-token-file ${file} to all brokers`,
+  )
+}
+
+/** Reads or creates the file. The token itself is not kept in memory. @throws INVALID_CONFIG */
 export function openAdminToken(
   path: string,
   { isShared = false, exists = false }: AdminTokenOptions = {},
@@ -54,7 +70,13 @@ export function openAdminToken(
     )
   const hash = hashOf(text)
   const id = `admin-${hashOf(`logloom admin token ${text}`).toString('hex').slice(0, 16)}`
-  return { file: path, created, id, matches: token => sameHash(hash, hashOf(token)) }
+  return {
+    file: path,
+    created,
+    id,
+    signingKey: adminTokenKey(text),
+    matches: token => sameHash(hash, hashOf(token)),
+  }
 }
 
 /**

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { type AdminToken, openAdminToken } from './admin-token.ts'
+import { type AdminToken, openAdminToken, readSuppliedToken } from './admin-token.ts'
 import { Certificate } from './certificate.ts'
 import {
   clusterTokenKey,
@@ -39,16 +39,14 @@ export interface Secrets {
   readonly scopedTokens: ScopedTokens
 }
 
-/** Creates missing files. @throws INVALID_CONFIG */
+/** Creates missing files, except with `storage`. @throws INVALID_CONFIG */
 export function openSecrets(options: SecretsOptions): Secrets {
   const { settings } = options
   const isRequired = settings.authentication === 'required'
   if (isRequired && settings.jwtJwksFile !== '')
     checkTrustAnchor('jwtJwksFile', settings.jwtJwksFile)
-  return {
-    adminToken: isRequired ? adminToken(options) : undefined,
-    scopedTokens: scopedTokens(isRequired, options),
-  }
+  const admin = isRequired ? adminToken(options) : undefined
+  return { adminToken: admin, scopedTokens: scopedTokens(admin, options) }
 }
 
 /** Undefined without TLS. @throws INVALID_CONFIG */
@@ -61,6 +59,7 @@ export function openCertificate(settings: Settings, logger: BrokerLogger): Certi
 
 function adminToken(options: SecretsOptions): AdminToken {
   const { settings, cluster, directory, isJoining = false, logger } = options
+  if (settings.storage !== '') return readSuppliedToken(settings.adminTokenFile)
   const file = settings.adminTokenFile || (directory && join(directory, 'admin.token'))
   if (file === undefined)
     throw invalidConfig(
@@ -76,15 +75,16 @@ function adminToken(options: SecretsOptions): AdminToken {
   return token
 }
 
-function scopedTokens(isRequired: boolean, { cluster, directory }: SecretsOptions): ScopedTokens {
-  if (!isRequired) return new ScopedTokens(new Uint8Array(32))
-  if (cluster === undefined) return new ScopedTokens(standaloneTokenKey(directory))
-  const { clusterSecret, otherClusterSecret, clusterId } = cluster
-  const secrets = otherClusterSecret === undefined ? [] : [otherClusterSecret]
-  const former = formerTokenKey(directory)
-  return new ScopedTokens(
-    clusterTokenKey(clusterSecret, clusterId),
+function scopedTokens(admin: AdminToken | undefined, options: SecretsOptions): ScopedTokens {
+  if (admin === undefined) return new ScopedTokens(new Uint8Array(32))
+  const { settings, cluster, directory } = options
+  const { clusterSecret = '', otherClusterSecret = '', clusterId = '' } = cluster ?? {}
+  const secrets = [clusterSecret, otherClusterSecret].filter(secret => secret !== '')
+  const [key = standaloneTokenKey(directory), ...others] = [
     ...secrets.map(secret => clusterTokenKey(secret, clusterId)),
-    ...(former === undefined ? [] : [former]),
-  )
+    // A single broker signs with this key. Its tokens stay valid when it gets a cluster secret.
+    ...(settings.storage === '' ? [] : [admin.signingKey]),
+  ]
+  const former = cluster && formerTokenKey(directory)
+  return new ScopedTokens(key, ...others, ...(former === undefined ? [] : [former]))
 }

@@ -96,6 +96,13 @@ export function clusterTokenKey(clusterSecret: string, clusterId: string): Uint8
   )
 }
 
+/** The key of a broker that has neither a cluster secret nor a durable data directory. */
+export function adminTokenKey(adminToken: string): Uint8Array {
+  return new Uint8Array(
+    hkdfSync('sha256', adminToken, '', 'logloom admin scoped tokens 1', keyBytes),
+  )
+}
+
 /** The key left in the data directory from when the broker ran standalone, if any. @throws INVALID_CONFIG */
 export function formerTokenKey(directory: string | undefined): Uint8Array | undefined {
   const exists = directory !== undefined && existsSync(`${directory}/token.key`)

@@ -150,6 +150,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     memory: 'it keeps records on one node only',
   })
   checkTierTarget(registry, settings.tierTo, 'cluster')
+  if (settings.tierTo !== '') rejectLocalSpec(settings, settings.tierTo)
   let opened: VirtualLog | undefined
   serveBackendChecks(cluster.net, {
     prove: async spec => {
@@ -160,10 +161,12 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   })
   // An invalid setting must not be noticed only after a standalone log has been imported.
   registry.validate(settings.loglet)
-  await cluster.awaitLog(async () => {
+  await cluster.awaitLog(registry, async () => {
     const standalone = { ...options, cluster: undefined, settings: { ...settings, loglet: 'file' } }
     return (await openStandaloneLog(standalone)).log
   })
+  // The stored formats depend on the level, and an empty directory does not know it.
+  options.directory?.raiseLevel(cluster.registeredLevel)
   const log = await openWithRetry(
     {
       metaStore: metastore,
@@ -185,6 +188,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   opened = log
   await cluster.serve(log, spec => registry.place(spec))
   const probe = async (spec: string): Promise<void> => {
+    rejectLocalSpec(settings, spec)
     registry.validate(spec)
     if (backendOf(spec) === undefined) return
     log.requireOwnership(spec)
@@ -203,6 +207,17 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       dir,
     )
   return { log, probe, cordon }
+}
+
+/** @throws INVALID_SPEC for a loglet on the brokers' own disks, if those are only a cache */
+function rejectLocalSpec({ storage }: Settings, spec: string): void {
+  if (storage === '' || backendOf(spec) !== undefined) return
+  throw new LogloomError(
+    'INVALID_SPEC',
+    `${spec} keeps records on the brokers, but with storage their directories are only a cache`,
+    { spec },
+    { hint: 'use a storage backend; see docs/backends.md' },
+  )
 }
 
 function commonOptions({

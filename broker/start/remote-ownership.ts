@@ -19,6 +19,7 @@ export function ownershipOf(
     logId: () => createHash('sha256').update(identity()).digest('hex').slice(0, 12),
     isCopy: () => directory.origin.isCopy,
     isTakingOver: directory.origin.isTakeoverPending,
+    checkFence: async () => cluster?.fence?.check(),
   }
 }
 

@@ -18,9 +18,12 @@ import { serveCordon } from '../cluster/cordon.ts'
 import { metaStoreKindOf, rejectCopyWithMetaStore } from '../cluster/metastore-kind.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { quorumLossSignal } from '../cluster/quorum-loss.ts'
+import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { findStandaloneLog } from '../cluster/standalone-log.ts'
+import { claimAsCache } from '../cluster/storage-directory.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
+import { routableAddress } from '../config/storage-defaults.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { checkAddress } from '../gateway/listen-on.ts'
@@ -89,6 +92,8 @@ const storeDir = 'state/store'
 /** Sealed segments of a volatile loglet are copied to a loglet of this spec. */
 const durableSpec = 'file'
 const stateRetryMs = 500
+/** A fenced broker only has to tell its clients to reconnect. */
+const fencedDrainMs = 1000
 
 /**
  * Starts a broker and resolves once it accepts clients. With `loglet: 'memory'` and no `data`, nothing is written to
@@ -114,7 +119,8 @@ export async function startBroker(options: StartBrokerOptions = {}): Promise<Run
   const directory = inMemory
     ? undefined
     : await openDataDirectory(settings.data, {
-        membership: owner,
+        // A cache is not tied to a node.
+        ...(config?.isDiscovered === true ? { initialOwner: owner } : { membership: owner }),
         allowStandalone: config !== undefined,
         onLost: onFatal,
       })
@@ -159,6 +165,7 @@ async function start(
   })
   // The admin token, if all nodes are expected to share it.
   const sharedToken = config && settings.adminTokenFile !== '' ? secrets.adminToken : undefined
+  if (config?.isDiscovered === true && directory !== undefined) await claimAsCache(directory)
   const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
   cleanups.push(async () => logDirs?.close())
   const logDirStatus = (): readonly LogDirStatus[] => (logDirs ? describeLogDirs(logDirs.dirs) : [])
@@ -175,6 +182,8 @@ async function start(
       onReplicated: ms => observer.replicated('native', ms),
     }))
   if (cluster !== undefined) cleanups.push(() => cluster.close())
+  const fence = cluster?.fence
+  backends.setFence(fence)
   if (cluster !== undefined && logDirs !== undefined) serveCordon(cluster.net, logDirs)
   const certificates = (): readonly Certificate[] =>
     [certificate, cluster?.certificate].filter(cert => cert !== undefined)
@@ -223,7 +232,8 @@ async function start(
           checkpoints: cluster.checkpoints,
           replayStart: cluster.replayStart,
           members: () => cluster.memberLevels(),
-          isGone: node => !cluster.nodes().some(({ node: name, up }) => name === node && up),
+          isGone: node => cluster.isGone(node),
+          ...(fence && { fence }),
         }),
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
     nodeId,
@@ -248,7 +258,8 @@ async function start(
       ...(directory === undefined ? [] : diskFindings(directory.path)),
       ...(certificate?.findings(Date.now()) ?? []),
     ],
-    onFatal,
+    // The fence is reported below, once the clients have been notified.
+    onFatal: error => (fence?.signal.aborted === true ? undefined : onFatal(error)),
     logger,
   }
   const broker = await (cluster === undefined ? Broker.open(options) : openNode(options, logger))
@@ -257,6 +268,7 @@ async function start(
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
   await cluster?.finishImport(broker)
+  void cluster?.endDeadSessions(broker)
   const authenticator = new Authenticator({
     ...secrets,
     settings,
@@ -281,9 +293,9 @@ async function start(
       return new KafkaAdapter(context)
     },
     ...(certificate === undefined ? {} : { certificate }),
-    ...(cluster === undefined
-      ? {}
-      : { brokers: () => cluster.brokers(), nodes: () => cluster.nodes(), cluster }),
+    ...(cluster === undefined ? {} : { nodes: () => cluster.nodes(), cluster }),
+    // A single broker lets clients keep the address that they connected to.
+    brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers() ?? [])),
     metrics: async names => {
       // Loaded at the first scrape, so that a broker without monitoring starts faster.
       const { createMetrics } = await import('../metrics/metrics.ts')
@@ -325,7 +337,7 @@ async function start(
     closing ??= (async () => {
       stopping.abort()
       logger.info({ connections: gatewayStats.connections }, 'the broker is stopping')
-      await gateway.drain(settings.drainMs)
+      await gateway.drain(fence?.signal.aborted === true ? fencedDrainMs : settings.drainMs)
       cluster?.release()
       const closed = new AbortController()
       // All clients have their responses. Only internal writes remain, so stop waiting for them if the quorum is lost.
@@ -343,9 +355,15 @@ async function start(
     })()
     return closing
   }
-  const host = settings.host.includes(':') ? `[${settings.host}]` : settings.host
-  const url = `${certificate === undefined ? 'ws' : 'wss'}://${host}:${port}`
-  cluster?.announce(settings.advertisedUrl === '' ? url : settings.advertisedUrl)
+  const stopFenced = (): void => {
+    if (closing === undefined) void close().finally(() => onFatal(fence?.signal.reason as Error))
+  }
+  if (fence?.signal.aborted === true) stopFenced()
+  fence?.signal.addEventListener('abort', stopFenced)
+  const urlOn = (host: string): string => socketUrlOf(host, port, certificate !== undefined)
+  const url = urlOn(settings.host)
+  const routableUrl = config?.isDiscovered === true ? urlOn(routableAddress(settings.host)) : url
+  cluster?.announce(settings.advertisedUrl || routableUrl)
   cluster?.onMembers(() => gateway.announceBrokers())
   const data = directory?.path ?? 'memory'
   const { loglet } = broker.health()
@@ -415,7 +433,9 @@ async function joinCluster(
   rejectCopyWithMetaStore(directory, config)
   const disk = nodeDisk(directory.path)
   const metaStoreKind = metaStoreKindOf(config.metastore, backends)
-  const standaloneLog = await findStandaloneLog(directory, disk, config)
+  const standaloneLog = config.isDiscovered
+    ? undefined
+    : await findStandaloneLog(directory, disk, config)
   return ClusterNode.start({
     ...options,
     config,

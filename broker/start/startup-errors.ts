@@ -27,7 +27,7 @@ const translations: readonly Translation[] = [
   [
     AddressOccupiedError,
     'DATA_DIR_FOREIGN',
-    'restore or mount the data directory of that log; for a new log, choose another prefix',
+    'restore or mount the data directory of that log, or use --storage if it did; for a new log, choose another prefix',
   ],
   [LogElsewhereError, 'DATA_DIR_FOREIGN'],
   [ForeignMetaStoreError, 'DATA_DIR_FOREIGN'],

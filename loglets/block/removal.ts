@@ -9,7 +9,7 @@ import { LogletExistsError } from '../contract.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import { noNonce } from './format.ts'
-import { blockPrefix, markerPrefix, removedKey, trimKey, trimPrefix } from './keys.ts'
+import { blockPrefix, markerPrefix, parseTrimKey, removedKey, trimKey, trimPrefix } from './keys.ts'
 
 const pendingPrefix = 'removed/'
 const listPageSize = 1000
@@ -75,6 +75,13 @@ export async function removeLoglet(
   if (block !== undefined) await clock.sleep(graceMs, closing)
   await removeAll(store, `${id}/`, removed)
   await store.remove([pendingPrefix + id])
+}
+
+/** Whether creating the key trims or removes a loglet: any process that finds it may then delete objects. */
+export function isDeletionMarker(key: string): boolean {
+  const id = key.slice(0, key.indexOf('/'))
+  if (key.startsWith(pendingPrefix) || key === removedKey(id)) return true
+  return (parseTrimKey(id, key)?.before ?? 0) > 0
 }
 
 /** Resumes interrupted removals. */

@@ -1,7 +1,7 @@
 // A cluster's metastore on a storage backend. It needs no quorum of the cluster's nodes, so a single node can operate.
 //
-//   value in the backend   header length u32 | header JSON {format, version, members, birth} | the metastore's value
-//   <dir>/seen.json        {format, instance, version, members, birth}: the latest state that this node has seen
+//   value in the backend   header length u32 | header JSON {format, version, members, birth, registry?} | value
+//   <dir>/seen.json        {format, instance, version, members, birth, registry?}: the latest state seen here
 //
 // A backend that is unreachable, was wiped or was rolled back is never mistaken for an empty metastore, as far as this
 // node can tell from its disk. Writes are conditional on the backend's own version, called `instance` here.
@@ -9,6 +9,7 @@
 import { viewOf } from '../../wire/bytes/view.ts'
 import type { Clock, Disk, Random } from '../ports/ports.ts'
 import { makeDir, readFile, replaceFile } from './atomic-file.ts'
+import { type BrokerRegistry, isBrokerRegistry } from './broker-registry.ts'
 import {
   type ClusterMetaStore,
   ForeignMetaStoreError,
@@ -18,6 +19,7 @@ import {
 import {
   type MetaStore,
   MetaStoreCorruptError,
+  MetaStoreRolledBackError,
   MetaStoreUnavailableError,
   type NoteStore,
   type WriteResult,
@@ -40,6 +42,8 @@ export interface BackendMetaStoreOptions {
 
 interface Header extends Omit<KnownMetaStoreState, 'instance'> {
   readonly birth: string
+  /** Absent if the cluster has fixed peers. */
+  readonly registry?: BrokerRegistry
 }
 
 interface Snapshot {
@@ -62,7 +66,10 @@ const pollIntervalFactor = 50
 export class BackendMetaStore implements ClusterMetaStore {
   readonly isVoted = false
   readonly notes?: NoteStore
+  /** Called with the registry that a write of the value would be conditional on. It throws to reject the write. */
+  checkWriter: (registry: BrokerRegistry | undefined) => void = () => {}
   private readonly options: BackendMetaStoreOptions
+  private readonly listeners: (() => void)[] = []
   private seen: SeenState | undefined
   private loading: Promise<void> | undefined
   private saving: Promise<void> = Promise.resolve()
@@ -72,6 +79,15 @@ export class BackendMetaStore implements ClusterMetaStore {
   constructor(options: BackendMetaStoreOptions) {
     this.options = options
     if (options.notes !== undefined) this.notes = options.notes
+  }
+
+  get name(): string {
+    return this.options.name
+  }
+
+  /** As of the latest response. */
+  get registry(): BrokerRegistry | undefined {
+    return this.seen?.registry
   }
 
   get birth(): string | undefined {
@@ -112,9 +128,10 @@ export class BackendMetaStore implements ClusterMetaStore {
     expectedVersion: number,
     version = expectedVersion + 1,
   ): Promise<WriteResult> {
-    const { header, ...found } = await this.change(({ header: now }) =>
-      (now?.version ?? 0) === expectedVersion ? { value, version } : undefined,
-    )
+    const { header, ...found } = await this.change(({ header: now }) => {
+      this.checkWriter(now?.registry)
+      return (now?.version ?? 0) === expectedVersion ? { value, version } : undefined
+    })
     const at = header?.version ?? 0
     return found.isWritten
       ? { ok: true, version: at }
@@ -132,6 +149,21 @@ export class BackendMetaStore implements ClusterMetaStore {
     return header?.members ?? initialMembers
   }
 
+  /** Replaces the registry by compare-and-set, unless `step` returns undefined. @throws like `write` */
+  async changeRegistry(
+    step: (registry: BrokerRegistry | undefined) => BrokerRegistry | undefined,
+  ): Promise<void> {
+    await this.change(({ header }) => {
+      const registry = step(header?.registry)
+      return registry && { registry }
+    })
+  }
+
+  /** Calls `listener` whenever a read or write finds a newer state. */
+  onChange(listener: () => void): void {
+    this.listeners.push(listener)
+  }
+
   close(): void {}
 
   /** Writes the result of `step` on the latest content; retries until it is written or `step` returns undefined. */
@@ -143,11 +175,12 @@ export class BackendMetaStore implements ClusterMetaStore {
     for (let attempt = 0; attempt < attemptsMax; attempt++) {
       const next = step(found)
       if (next === undefined) return { ...found, isWritten: false }
-      const { value = found.value, version, members } = next
+      const { value = found.value, version, members, registry = found.header?.registry } = next
       const header = {
         version: version ?? found.header?.version ?? 0,
         members: members ?? found.header?.members ?? initialMembers,
         birth: found.header?.birth ?? random.hex(16),
+        ...(registry === undefined ? {} : { registry }),
       }
       const { seen } = this
       const { instance } = found
@@ -189,7 +222,7 @@ export class BackendMetaStore implements ClusterMetaStore {
       )
     if (instance < (before?.instance ?? 0))
       throw this.fail(
-        new MetaStoreCorruptError(
+        new MetaStoreRolledBackError(
           `the metastore ${name} went back from version ${before?.instance} to ${instance}: ` +
             `use its previous address, or restore it. Nothing was changed`,
         ),
@@ -218,6 +251,7 @@ export class BackendMetaStore implements ClusterMetaStore {
   private async remember(seen: SeenState): Promise<void> {
     if (seen.instance <= (this.seen?.instance ?? 0)) return
     this.seen = seen
+    for (const listener of this.listeners) listener()
     const { disk, dir } = this.options
     const content = new TextEncoder().encode(`${JSON.stringify({ format, ...seen })}\n`)
     this.saving = this.saving.then(async () => {
@@ -245,9 +279,9 @@ export async function readSeen(disk: Disk, dir: string): Promise<SeenState | und
   if (bytes === undefined) return undefined
   try {
     const found = JSON.parse(new TextDecoder().decode(bytes)) as SeenState & { format: unknown }
-    const { instance, birth, version, members } = found
+    const { instance, birth, version, members, registry } = found
     if (found.format === format && Number.isSafeInteger(instance) && typeof birth === 'string')
-      return { instance, birth, version, members }
+      return { instance, birth, version, members, ...(isBrokerRegistry(registry) && { registry }) }
   } catch {
     // Reported below.
   }
@@ -281,20 +315,21 @@ function decode(
     throw new MetaStoreCorruptError(
       `the metastore ${name} has format ${found.format}, this version reads ${format}: upgrade logloom`,
     )
-  const { version, members, birth } = found
+  const { version, members, birth, registry } = found
   const isValid =
     found.format === format &&
     Number.isSafeInteger(version) &&
     typeof birth === 'string' &&
     Array.isArray(members) &&
-    members.every(member => typeof member === 'string')
+    members.every(member => typeof member === 'string') &&
+    (registry === undefined || isBrokerRegistry(registry))
   if (!isValid)
     throw new MetaStoreCorruptError(
       `${name} contains data that is not a cluster's metastore: choose another path in --metastore`,
     )
   const value = bytes.subarray(4 + length)
   return {
-    header: { version: version as number, members, birth },
+    header: { version: version as number, members, birth, ...(registry && { registry }) },
     // The first writes may only set the members.
     value: version === 0 ? undefined : value,
   }

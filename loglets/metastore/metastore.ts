@@ -67,6 +67,11 @@ export class MetaStoreUnavailableError extends Error {
 
 /** The stored value is corrupt. Nothing is overwritten; an operator must decide what to do. */
 export class MetaStoreCorruptError extends Error {
-  override readonly name = 'MetaStoreCorruptError'
+  override readonly name: string = 'MetaStoreCorruptError'
   readonly code = 'METASTORE_CORRUPT'
+}
+
+/** The metastore is missing, or older than this node has seen it. */
+export class MetaStoreRolledBackError extends MetaStoreCorruptError {
+  override readonly name = 'MetaStoreRolledBackError'
 }

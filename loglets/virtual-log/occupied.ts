@@ -5,6 +5,7 @@ import { withTimeout } from '../../wire/async/abortable.ts'
 import { ChainInvalidError } from '../chain.ts'
 import { type Loglet, LogletLostError, LogletUnavailableError } from '../contract.ts'
 import { backendOf, leafSpecOf } from '../durability.ts'
+import type { LogletRegistry } from '../registry.ts'
 import type { ChainViewOptions } from './chain-view.ts'
 
 /** The address holds a log that this process has no chain for. Nothing was changed. */
@@ -18,10 +19,7 @@ const segmentId = /^\d{6,}-[0-9a-f]+(?:\.\d+)*$/
 /** A broker can start without its tiered storage, so it waits only this long for it. */
 const archiveTimeoutMs = 3000
 
-/**
- * The error for a new log on `spec` whose sealed segments will move to `archiveSpec`; undefined if both are free. Empty
- * loglets do not count: an interrupted first start leaves one, and so does a node that starts at the same time.
- */
+/** The error for a new log on `spec` whose sealed segments will move to `archiveSpec`; undefined if both are free. */
 export async function findOccupied(
   options: ChainViewOptions,
   spec: string,
@@ -45,15 +43,28 @@ async function checkAddress(
 ): Promise<AddressOccupiedError | undefined> {
   if (backendOf(spec) === undefined) return undefined
   const address = leafSpecOf(spec)
+  const id = await findLogAt(registry, address)
+  if (id === undefined) return undefined
+  return new AddressOccupiedError(
+    `${address} holds another log (loglet ${id}), and this broker would create a new one there`,
+  )
+}
+
+/**
+ * The id of a loglet that shows that a backend address holds a log. An empty first segment does not count: an
+ * interrupted first start leaves one, and so does a node that starts at the same time.
+ */
+export async function findLogAt(
+  registry: LogletRegistry,
+  address: string,
+): Promise<string | undefined> {
   for (const id of await registry.list(address)) {
     if (!segmentId.test(id)) continue
     let loglet: Loglet | undefined
     try {
       loglet = await registry.open(id, address)
-      if ((await loglet.checkTail()).tail > 0)
-        return new AddressOccupiedError(
-          `${address} holds another log (loglet ${id}), and this broker would create a new one there`,
-        )
+      // A later segment is empty if everything before it was trimmed.
+      if (Number.parseInt(id, 10) > 0 || (await loglet.checkTail()).tail > 0) return id
     } catch (error) {
       if (!(error instanceof LogletLostError)) throw error
     } finally {

@@ -31,16 +31,24 @@ export interface OwnershipOptions {
   readonly isCopy: () => boolean
   /** A takeover will follow once the log is open. It may be rejected, so nothing is deleted before it. */
   readonly isTakingOver: boolean
+  /** An additional check before each create, trim and removal. @throws {NotOwnerError} */
+  readonly checkFence?: () => Promise<void>
 }
+
+const reasons = {
+  copy: 'this data directory is a copy',
+  fenced: 'this data directory was taken over by a copy of it',
+  unregistered: 'this process was fenced',
+} as const
 
 /** This process may read the remote storage of the log, but not change it. Nothing was changed. */
 export class NotOwnerError extends ChainInvalidError {
   override readonly name = 'NotOwnerError'
   override readonly code = 'LOG_NOT_OWNER'
 
-  constructor(reason: 'copy' | 'fenced', target: string) {
-    const why = reason === 'copy' ? 'is a copy' : 'was taken over by a copy of it'
-    super(`this data directory ${why}, so its broker does not write to ${target}`)
+  constructor(reason: keyof typeof reasons, target: string, cause?: unknown) {
+    super(`${reasons[reason]}, so its broker does not write to ${target}`)
+    if (cause !== undefined) this.cause = cause
   }
 }
 
@@ -76,6 +84,7 @@ export class Ownership {
       throw this.fenced
     }
     this.fenced = undefined
+    await this.options.checkFence?.()
   }
 
   /** Like {@link require}, but uses the result of the last check instead of making a request. */

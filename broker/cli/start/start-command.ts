@@ -19,6 +19,7 @@ const common: ReadonlySet<string> = new Set<SettingName>([
   'peers',
   'clusterSecretFile',
   'data',
+  'storage',
   'loglet',
   'numPartitions',
   'logRetentionMs',

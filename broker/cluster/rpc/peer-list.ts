@@ -103,6 +103,17 @@ export class PeerList {
     await this.save()
   }
 
+  /** Adds a discovered node, or removes it without a URL. This is not stored: the metastore has it. */
+  track(node: NodeId, url: string | undefined): void {
+    if (url === undefined) {
+      this.urls.delete(node)
+      this.links.removePeer(node)
+    } else {
+      this.links.addPeer(node, url)
+      this.urls.set(node, url)
+    }
+  }
+
   /** Applies the metastore's membership, with addresses from other nodes. Returns the nodes that changed. */
   async follow(
     members: readonly NodeId[],

@@ -49,10 +49,10 @@ export interface PeerNetOptions {
   readonly otherClusterSecret?: string | undefined
   /** Unique for each process of this node. */
   readonly incarnation: string
-  /** Address of the peer listener. */
-  readonly host: string
+  /** Address of the peer listener. Without it, the node has no listener and needs no secret. */
+  readonly host?: string
   /** 0 picks a free port. */
-  readonly port: number
+  readonly port?: number
   /** `ws://` or `wss://` URLs of the other nodes' listeners; an entry for this node is ignored. */
   readonly peers: ReadonlyMap<NodeId, string>
   readonly logger: BrokerLogger
@@ -77,6 +77,8 @@ export interface PeerNetOptions {
    * is connected. Called with an empty list once one of them accepts it again.
    */
   readonly onUnknown?: (by: readonly NodeId[]) => void
+  /** An additional condition for authenticated peers, if the peer list follows the metastore. */
+  readonly isRegistered?: (peer: Peer) => boolean
   /** If set, all connections use mutual TLS, and each side presents a certificate for its node name. */
   readonly certificate?: Certificate
   /** For rolling upgrades and tests; default: what this version supports. */
@@ -149,7 +151,7 @@ export class PeerNet implements Net {
     for (const [name, value] of Object.entries({ clusterId, incarnation, version }))
       if (!isName(value)) throw invalid(name, `${name} must be 1 to 64 visible ASCII characters`)
     const secretBytes = Buffer.byteLength(clusterSecret)
-    if (secretBytes < secretBytesMin)
+    if (options.host !== undefined && secretBytes < secretBytesMin)
       throw invalid(
         'clusterSecret',
         `the cluster secret has ${secretBytes} bytes, it needs at least ${secretBytesMin} (secretBytesMin)`,
@@ -183,7 +185,8 @@ export class PeerNet implements Net {
   /** Binds the listener; peers are dialed on their first call. @throws INVALID_CONFIG, PORT_IN_USE */
   static async listen(options: PeerNetOptions): Promise<PeerNet> {
     const net = new PeerNet(options)
-    net.boundPort = await net.listener.listen(options.host, options.port)
+    const { host, port = 0 } = options
+    if (host !== undefined) net.boundPort = await net.listener.listen(host, port)
     net.ticker = setInterval(() => net.tick(), tickMs)
     net.ticker.unref()
     return net
@@ -247,7 +250,8 @@ export class PeerNet implements Net {
           const fault = options.certificate?.fault()
           const hint = entry.rejection?.hint ?? (fault && `replace the certificate: ${fault}`)
           // Nodes that start together take a moment to find each other, which is not worth a log line.
-          if (code === undefined && clock.now() - entry.failingSince < quietMs) return
+          const isRoutine = code === undefined || this.isDiscoveryLag(code)
+          if (isRoutine && clock.now() - entry.failingSince < quietMs) return
           // Log a repeated failure only once.
           if (entry.lastFailure === error.message) return
           entry.lastFailure = error.message
@@ -355,7 +359,7 @@ export class PeerNet implements Net {
         { node },
       )
     const entry = this.entries.get(node)
-    if (entry === undefined)
+    if (this.options.isRegistered?.(peer) === false || entry === undefined)
       return new LogloomError(
         'PEER_UNKNOWN',
         `node ${node} is not in the peer list of node ${this.self}`,
@@ -445,7 +449,13 @@ export class PeerNet implements Net {
     this.options.onUnknown?.(isUnknown ? reporters : [])
   }
 
+  /** Whether a rejection only means that one side has not read the latest registrations yet. */
+  private isDiscoveryLag(code: string): boolean {
+    return code === 'PEER_UNKNOWN' && this.options.isRegistered !== undefined
+  }
+
   private logRejection(error: LogloomError, address: string): void {
+    if (this.isDiscoveryLag(error.code)) return
     // A rejected node keeps retrying, so log a repeated rejection only once.
     const text = `${address} ${error.message}`
     if (text === this.lastRejection) return

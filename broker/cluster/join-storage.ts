@@ -1,0 +1,100 @@
+// The checks before a broker with `storage` registers. Registering is its first write to the bucket, and fences its
+// predecessor, so a misconfigured broker must fail earlier.
+
+import { StoreError } from '../../loglets/block/block-store.ts'
+import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
+import {
+  MetaStoreCorruptError,
+  MetaStoreRolledBackError,
+  MetaStoreUnavailableError,
+} from '../../loglets/metastore/metastore.ts'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import type { LogletRegistry } from '../../loglets/registry.ts'
+import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
+import { retry } from '../../wire/async/backoff.ts'
+import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
+import { LogThrottle } from '../host/log-throttle.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import type { Discovery } from './discovery.ts'
+
+export interface JoinStorageOptions {
+  readonly discovery: Discovery
+  readonly registry: LogletRegistry
+  readonly clock: Clock
+  readonly logger: BrokerLogger
+}
+
+/**
+ * Registers this process. It waits out an outage only if the bucket has responded before, since the address may be
+ * wrong.
+ * @throws LOG_UNAVAILABLE, LOG_LOST, DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION
+ */
+export async function joinStorage(options: JoinStorageOptions): Promise<void> {
+  const { discovery, clock, logger } = options
+  const { metaStore } = discovery
+  const logThrottle = new LogThrottle(clock)
+  let hasResponded = (await metaStore.known()).instance > 0
+  const join = async (): Promise<void> => {
+    await metaStore.read()
+    hasResponded = true
+    await checkPrefix(options)
+    await discovery.register()
+  }
+  await retry(join, {
+    backoff: { baseMs: 50, maxMs: 1000 },
+    sleep: ms => clock.sleep(ms),
+    shouldRetry: error => {
+      if (!hasResponded || !(error instanceof MetaStoreUnavailableError)) return false
+      if (error.cause instanceof StoreError && error.cause.reason !== 'unreachable') return false
+      if (logThrottle.isDue) logger.warn({ error: error.message }, 'waiting for the bucket')
+      return true
+    },
+  }).catch((error: Error) => {
+    throw explain(error)
+  })
+}
+
+async function checkPrefix({
+  discovery: { metaStore },
+  registry,
+}: JoinStorageOptions): Promise<void> {
+  const { name, members } = metaStore
+  const { version } = await metaStore.known()
+  if (members.length > 0 && metaStore.registry === undefined && version > 0)
+    throw new LogloomError(
+      'INVALID_CONFIG',
+      `${name} is the metastore of a cluster with fixed peers; nothing was changed`,
+      { key: 'storage' },
+      { hint: 'join that cluster with --node, --peers and --metastore, or choose another prefix' },
+    )
+  if (version > 0) return
+  const loglet = await findLogAt(registry, name)
+  // Another broker may have just created this log.
+  if (loglet !== undefined && (await metaStore.read()).version === 0)
+    throw new LogloomError(
+      'DATA_DIR_FOREIGN',
+      `${name} holds a log (loglet ${loglet}), but not its metastore; nothing was changed`,
+      { loglet },
+      {
+        hint:
+          'restore the object PREFIX/metastore, or use the data directory of the broker that wrote this log; ' +
+          'for a new log, choose another prefix',
+      },
+    )
+}
+
+const explanations: readonly (readonly [new (message: string) => Error, ErrorCode, string])[] = [
+  [ForeignMetaStoreError, 'DATA_DIR_FOREIGN', 'correct --storage, or use an empty --data'],
+  [
+    MetaStoreRolledBackError,
+    'DATA_DIR_FOREIGN',
+    'correct --storage, or restore the object PREFIX/metastore; for a new or restored log, use an empty --data',
+  ],
+  [MetaStoreCorruptError, 'LOG_LOST', 'check --storage, and the object PREFIX/metastore'],
+  [MetaStoreUnavailableError, 'LOG_UNAVAILABLE', 'check --storage and the AWS credentials'],
+]
+
+function explain(cause: Error): Error {
+  const [, code, hint] = explanations.find(([type]) => cause instanceof type) ?? []
+  return code && hint ? new LogloomError(code, cause.message, {}, { cause, hint }) : cause
+}

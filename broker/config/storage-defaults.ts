@@ -1,0 +1,56 @@
+// The settings that follow from `storage`, which keeps the log and the metastore in a bucket (docs/storage.md).
+
+import { networkInterfaces } from 'node:os'
+import { invalidConfig } from './setting-value.ts'
+import type { SettingName } from './settings-table.ts'
+
+/**
+ * Sets the settings that `storage` implies. An explicit value must agree with it, so resolved settings resolve again.
+ * @throws INVALID_CONFIG
+ */
+export function applyStorageDefaults(
+  resolved: Record<string, unknown>,
+  isExplicit: (name: SettingName) => boolean,
+): void {
+  const storage = String(resolved.storage)
+  if (!storage.startsWith('s3://'))
+    throw invalidConfig(
+      `storage=${storage} is not a bucket`,
+      'storage',
+      'use s3://BUCKET/PREFIX; for other backends, see docs/backends.md',
+    )
+  const implied: readonly (readonly [SettingName, unknown, reason: string])[] = [
+    ['loglet', storage, 'the log is in the bucket'],
+    ['metastore', storage, 'the metastore is in the bucket'],
+    ['roles', ['broker'], 'there are no log servers'],
+    ['peers', [], 'brokers find each other through the bucket'],
+    ['join', false, 'brokers join by themselves'],
+    ['logDirs', [], 'the local disk is only a cache'],
+    ['lostLogDirs', [], 'the local disk is only a cache'],
+  ]
+  for (const [name, value, reason] of implied) {
+    if (isExplicit(name) && String(resolved[name]) !== String(value))
+      throw invalidConfig(
+        `${name}=${String(resolved[name])} cannot be combined with storage: ${reason}`,
+        name,
+        `remove ${name}`,
+      )
+    resolved[name] = value
+  }
+  if (resolved.clusterSecret === '' && resolved.clusterSecretFile === '') return
+  if (!isExplicit('peerHost')) resolved.peerHost = resolved.host
+  // Clients learn this address from the other brokers.
+  const advertised = routableAddress(String(resolved.host))
+  if (advertised !== resolved.host)
+    resolved.allowedHosts = [...new Set([...(resolved.allowedHosts as string[]), advertised])]
+}
+
+/** The address at which other machines reach a listener. For a wildcard, it is this machine's first external one. */
+export function routableAddress(host: string, interfaces = networkInterfaces): string {
+  if (host !== '0.0.0.0' && host !== '::') return host
+  const external = Object.values(interfaces())
+    .flatMap(addresses => addresses ?? [])
+    .filter(({ internal, scopeid = 0 }) => !internal && scopeid === 0)
+  const ipv4 = external.find(({ family }) => family === 'IPv4')
+  return (ipv4 ?? (host === '::' ? external[0] : undefined))?.address ?? '127.0.0.1'
+}

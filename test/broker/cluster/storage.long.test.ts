@@ -1,0 +1,134 @@
+// Brokers that keep everything in a bucket (docs/storage.md).
+
+import { cp } from 'node:fs/promises'
+import { join } from 'node:path'
+import { describe, expect, it } from 'vitest'
+import { errorResponse } from '../../loglets/s3/fake-s3.ts'
+import { until } from '../../until.ts'
+import { clusterSecret, readAll, send, storageBrokers, withClient } from './storage-brokers.ts'
+
+describe('the data directory', () => {
+  it('may be empty, stale, a copy, or that of another node', async () => {
+    const { start, root } = await storageBrokers()
+    const [data, copy] = [join(root, 'first'), join(root, 'copy')]
+    const sent: string[] = []
+    const steps = [{ data }, {}, { data: copy }, { data, node: 'other', clusterSecret }]
+    for (const [i, options] of steps.entries()) {
+      const broker = await start(options)
+      sent.push(`value ${i}`)
+      await send(broker, `value ${i}`)
+      expect(await readAll(broker)).toEqual(sent)
+      expect(broker.broker.health()).toMatchObject({ status: 'ok', problems: [] })
+      await broker.close()
+      if (i === 0) await cp(data, copy, { recursive: true })
+    }
+  })
+
+  it('is rejected if it belongs to another log, and the bucket is not changed', async () => {
+    const { start, root, spec, s3 } = await storageBrokers()
+    const data = join(root, 'cache')
+    await (await start({ data })).close()
+    await (await start({ storage: spec('other') })).close()
+    s3.requests.length = 0
+    for (const options of [
+      { data, storage: spec('other') },
+      { data, storage: spec('empty') },
+      { data, storage: '' },
+    ])
+      await expect(start(options)).rejects.toMatchObject({ code: 'DATA_DIR_FOREIGN' })
+    expect(s3.requests.filter(({ method }) => method !== 'GET')).toEqual([])
+  })
+})
+
+describe('a broker without its directory', () => {
+  const node = { node: 'n1', peers: ['n1=ws://127.0.0.1:0'], clusterSecret }
+
+  it('does not start an empty log on a prefix that holds one, in any mode', async () => {
+    const { start, spec, s3 } = await storageBrokers()
+    const first = await start()
+    await send(first, 'kept')
+    await first.close()
+    const metastore = s3.objects.get('log/metastore') as Buffer
+    const [loglet, storage] = [spec(), '']
+    const onBucket = { ...node, storage, metastore: spec(), roles: ['broker'] }
+    await expect(start(onBucket)).rejects.toThrow('is the metastore of brokers that use storage')
+    s3.objects.delete('log/metastore')
+    await expect(start()).rejects.toThrow('but not its metastore')
+    expect(s3.objects.has('log/metastore')).toBe(false)
+    for (const options of [{ storage, loglet }, { ...node, storage, loglet }, onBucket])
+      await expect(start(options)).rejects.toThrow('holds another log')
+    s3.objects.set('log/metastore', metastore)
+    expect(await readAll(await start())).toEqual(['kept'])
+  })
+
+  it('does not take over the metastore of a cluster with fixed peers', async () => {
+    const { start, spec } = await storageBrokers()
+    await start({ ...node, storage: '', metastore: spec(), roles: ['broker'] })
+    await expect(start()).rejects.toThrow('is the metastore of a cluster with fixed peers')
+  })
+})
+
+it.each([
+  [404, 'NoSuchBucket', 'bucket logs does not exist: create it'],
+  [403, 'InvalidAccessKeyId', 'was rejected: correct or renew it'],
+])('names the remedy for %i %s, and writes nothing', async (status, code, remedy) => {
+  const { start, s3 } = await storageBrokers()
+  s3.before = () => errorResponse(status, code)
+  const message = expect.stringContaining(remedy)
+  await expect(start()).rejects.toMatchObject({ code: 'LOG_UNAVAILABLE', message })
+  expect(s3.requests.map(({ method }) => method)).toEqual(['GET'])
+})
+
+it('rejects loglets on local disks', async () => {
+  const { start, spec } = await storageBrokers()
+  await expect(start({ tierTo: 'native' })).rejects.toThrow('only a cache')
+  await withClient(await start(), async client => {
+    for (const local of ['native', 'striped:2:native', 'file', 'memory'])
+      await expect(client.admin().switchLog(local)).rejects.toThrow('only a cache')
+    await client.admin().switchLog(`striped:2:${spec()}`)
+  })
+})
+
+it('brokers with a cluster secret find each other, and leave when they stop', async () => {
+  const { start } = await storageBrokers()
+  const [a, b, c] = await Promise.all([
+    start({ clusterSecret }),
+    start({ clusterSecret }),
+    start({ clusterSecret }),
+  ])
+  const nodesUp = (): Promise<readonly boolean[]> =>
+    withClient(a, async client => (await client.admin().describeCluster()).nodes.map(n => n.up))
+  await until(async () => (await nodesUp()).join() === 'true,true,true')
+  for (const [i, broker] of [a, b, c].entries()) await send(broker, `value ${i}`)
+  expect(await readAll(b)).toEqual(['value 0', 'value 1', 'value 2'])
+  await c.close()
+  await until(async () => (await nodesUp()).join() === 'true,true')
+  expect(a.broker.health()).toMatchObject({ status: 'ok', problems: [] })
+})
+
+it.each([
+  ['a single broker', {}],
+  ['a cluster node', { node: 'n1', clusterSecret }],
+])('%s is fenced by its successor, and no acked record is lost', async (_, options) => {
+  const { start } = await storageBrokers()
+  const old = await start(options)
+  const acked: string[] = []
+  const writing = (async () => {
+    for (let i = 0; ; i++) {
+      const body = JSON.stringify({ value: `${i}` })
+      const url = `http://127.0.0.1:${old.port}/topics/t/records`
+      const response = await fetch(url, { method: 'POST', body }).catch(() => undefined)
+      if (response?.ok !== true) return
+      acked.push(`${i}`)
+    }
+  })()
+  await until(() => acked.length > 0)
+  const successor = await start(options)
+  const atTakeover = await readAll(successor)
+  await writing
+  expect(await until(() => old.fatal[0])).toMatchObject({ code: 'NODE_FENCED' })
+  expect(atTakeover.slice(0, acked.length)).toEqual(acked)
+  await send(successor, 'new')
+  expect(await readAll(successor)).toEqual([...atTakeover, 'new'])
+  expect([old.fatal.length, successor.fatal.length]).toEqual([1, 0])
+})
