@@ -2,6 +2,8 @@
 
 import { pluralize } from '../wire/text/plural.ts'
 import { syncIntervalOf } from './file/sync-interval.ts'
+import { parseKafkaAddress } from './kafka/address.ts'
+import { majority } from './majority.ts'
 import { decodePlacement } from './native/placement.ts'
 import { s3LocationOf } from './s3/s3-address.ts'
 import { formatSpec, leafKindOf, leafOf, parseSpec } from './spec.ts'
@@ -20,7 +22,7 @@ export function locationOf(spec: string): string {
   if (leaf.address === undefined) return leaf.kind
   if (leaf.kind === 's3') return `s3://${s3LocationOf(leaf.address)}`
   // The options of a custom backend may be part of its location.
-  const isBuiltIn = Object.hasOwn(backendGuarantees, leaf.kind)
+  const isBuiltIn = leaf.kind === 'kafka' || Object.hasOwn(backendGuarantees, leaf.kind)
   return isBuiltIn ? formatSpec(leaf).replace(/\/?(\?.*)?$/s, '') : formatSpec(leaf)
 }
 
@@ -46,6 +48,7 @@ const backendGuarantees: Readonly<Record<string, string>> = {
 export function describeDurability(spec: string): string {
   const leaf = leafOf(parseSpec(spec))
   const ms = unsyncedMsOf(spec)
+  if (leaf.kind === 'kafka' && leaf.address !== undefined) return describeKafka(leaf.address)
   if (leaf.address !== undefined)
     return backendGuarantees[leaf.kind] ?? `acked records are as durable as ${leaf.kind} guarantees`
   if (leaf.kind === 'memory')
@@ -60,6 +63,15 @@ export function describeDurability(spec: string): string {
     ? 'acked records are on disk'
     : `acked records are on disk within ${ms} ms: a broker crash loses none, ` +
         `a power failure or machine crash loses up to the last ${ms} ms`
+}
+
+function describeKafka(address: string): string {
+  const { replicas } = parseKafkaAddress(address)
+  return replicas === 1
+    ? 'acked records are in the memory of one Kafka node, which does not sync them: ' +
+        'a power failure there loses the latest ones, and a disk failure all'
+    : `acked records are in the memory of at least ${majority(replicas)} of ${replicas} Kafka replicas, ` +
+        'which do not sync them: a simultaneous power failure on those loses the latest ones'
 }
 
 /** A loglet that exists or could be created. */
@@ -80,6 +92,8 @@ export function durabilityLosses(from: PlacedSpec, to: PlacedSpec): readonly str
         ? `records are acked up to ${toMs} ms before they are synced`
         : `the sync interval grows from ${fromMs} ms to ${toMs} ms`,
     )
+  if (backendOf(to.spec) === 'kafka' && backendOf(from.spec) !== 'kafka' && fromMs === 0)
+    losses.push('records are acked before Kafka syncs them')
   const [had, has] = [replicasOf(from), replicasOf(to)]
   if (has !== undefined && has < (had ?? backendReplicas))
     losses.push(
@@ -93,9 +107,11 @@ export function durabilityLosses(from: PlacedSpec, to: PlacedSpec): readonly str
 /** A storage backend does not tell how it replicates; assume the usual factor. */
 const backendReplicas = 3
 
-/** The replica count of the least replicated leaf; undefined for a storage backend. */
+/** The replica count of the least replicated leaf; undefined if the storage backend decides it. */
 function replicasOf({ spec, placement = [] }: PlacedSpec): number | undefined {
-  if (backendOf(spec) !== undefined) return undefined
-  if (leafKindOf(spec) !== 'native') return 1
+  const { kind, address } = leafOf(parseSpec(spec))
+  if (address !== undefined)
+    return kind === 'kafka' ? parseKafkaAddress(address).replicas : undefined
+  if (kind !== 'native') return 1
   return Math.min(...placement.map(text => decodePlacement(text).servers.length))
 }

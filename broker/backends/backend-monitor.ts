@@ -6,7 +6,12 @@ import { degraded, type Finding } from '../host/health.ts'
 /** Shorter outages are routine, such as a leader election or a reconnect. */
 const reportAfterMs = 2000
 
-export class BackendMonitor {
+export interface BackendStatus {
+  readonly unresponsiveMs: number
+  findings(): readonly Finding[]
+}
+
+export class BackendMonitor implements BackendStatus {
   private readonly name: string
   private readonly clock: Pick<Clock, 'now'>
   private inFlight = 0
@@ -60,13 +65,21 @@ export class BackendMonitor {
   }
 
   findings(): readonly Finding[] {
-    const { name, reason, unresponsiveMs: ms } = this
-    if (ms < reportAfterMs) return []
-    const why = reason === undefined ? '' : ` (${reason})`
-    return [
-      degraded(
-        `restart ${name}, or make it reachable: no response for ${Math.round(ms / 1000)} s${why}`,
-      ),
-    ]
+    return outageFindings(this.name, this.unresponsiveMs, this.reason)
   }
+}
+
+/** What to report about a backend that has not responded for `ms`. */
+export function outageFindings(
+  name: string,
+  ms: number,
+  reason: string | undefined,
+): readonly Finding[] {
+  if (ms < reportAfterMs) return []
+  const why = reason === undefined ? '' : ` (${reason})`
+  return [
+    degraded(
+      `restart ${name}, or make it reachable: no response for ${Math.round(ms / 1000)} s${why}`,
+    ),
+  ]
 }

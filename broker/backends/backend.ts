@@ -3,7 +3,7 @@
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { MetaStoreProvider } from '../../loglets/metastore/metastore.ts'
-import type { BackendMonitor } from './backend-monitor.ts'
+import type { BackendStatus } from './backend-monitor.ts'
 
 /** Tells whether another process has replaced this one. */
 export interface WriteFence {
@@ -31,6 +31,6 @@ export interface Backend {
   createLogletProvider(sequencing: Sequencing | undefined): LogletProvider
   readonly metastore?: MetaStoreProvider
   /** One per open connection. */
-  monitors(): readonly BackendMonitor[]
+  monitors(): readonly BackendStatus[]
   close(): Promise<void>
 }

@@ -7,7 +7,8 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Settings } from '../config/settings.ts'
 import { readOwnedFile } from '../security/file-owner.ts'
 
-type BackendKind = 'zookeeper' | 'etcd'
+const backendKinds = ['zookeeper', 'etcd', 'kafka'] as const
+type BackendKind = (typeof backendKinds)[number]
 
 /** Reads `USER:PASSWORD` from the backend's auth file; undefined if none is configured. @throws INVALID_CONFIG */
 export function readAuth(settings: Settings, backend: BackendKind): string | undefined {
@@ -49,7 +50,7 @@ export function readTls(settings: Settings, backend: BackendKind): TlsMaterial {
 
 /** Reports configuration errors at startup rather than on the first connect. @throws INVALID_CONFIG */
 export function checkCredentials(settings: Settings): void {
-  for (const backend of ['zookeeper', 'etcd'] as const) {
+  for (const backend of backendKinds) {
     readAuth(settings, backend)
     readTls(settings, backend)
   }

@@ -1,4 +1,4 @@
-// Sets up the external storage backends (ZooKeeper, etcd, S3) with this broker's credentials.
+// Sets up the external storage backends (ZooKeeper, etcd, S3, Kafka) with this broker's credentials.
 
 import type { Engines } from '../../loglets/backends.ts'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
@@ -14,6 +14,7 @@ import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { WriteFence, WritePolicy } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
+import { kafkaBackend } from './kafka.ts'
 import { s3Backend } from './s3.ts'
 import { zookeeperBackend } from './zookeeper.ts'
 
@@ -59,7 +60,12 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
     writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
   }
   const s3 = s3Backend({ disk, cacheBytesMax: settings.tierCacheBytes, logger, policy })
-  const builtIn = [zookeeperBackend(settings, logger, policy), etcdBackend(settings, policy), s3]
+  const builtIn = [
+    zookeeperBackend(settings, logger, policy),
+    etcdBackend(settings, policy),
+    kafkaBackend(settings, logger),
+    s3,
+  ]
   return {
     registers: merged(
       builtIn.flatMap(({ metastore }) => metastore ?? []),

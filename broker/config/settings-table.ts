@@ -137,6 +137,10 @@ const backends = {
   etcdTlsCaFile: text('', 'CA (PEM) for etcd URLs with `?tls=true`'),
   etcdTlsCertFile: text('', 'client certificate (PEM) for etcd'),
   etcdTlsKeyFile: text('', 'client key (PEM) for etcd'),
+  kafkaAuthFile: text('', 'file with `USER:PASSWORD` for `kafka://` URLs with `?sasl=`'),
+  kafkaTlsCaFile: text('', 'CA (PEM) for `kafka://` URLs with `?tls=true`'),
+  kafkaTlsCertFile: text('', 'client certificate (PEM) for `kafka://` URLs'),
+  kafkaTlsKeyFile: text('', 'client key (PEM) for `kafka://` URLs'),
 } as const satisfies Record<string, Setting>
 
 const topics = {

@@ -186,6 +186,8 @@ describe('time, randomness and files', () => {
     'loglets/ports/node-clock.ts',
     'loglets/ports/node-frames.ts',
     'loglets/etcd/grpc.ts',
+    'loglets/kafka/connection.ts',
+    'loglets/kafka/sasl.ts',
     'loglets/ports/read-worker.ts',
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',

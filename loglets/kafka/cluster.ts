@@ -1,0 +1,188 @@
+// The connections to one Kafka cluster, requests that any node can serve, and the retry loop for all requests.
+
+import { setMaxListeners } from 'node:events'
+import { abortable, sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
+import { backoffMs } from '../../wire/async/backoff.ts'
+import { metadata } from '../../wire/kafka/messages/cluster.ts'
+import { LogletClosedError } from '../contract.ts'
+import type { Clock } from '../ports/ports.ts'
+import type { KafkaAddress } from './address.ts'
+import { isTransient, KafkaError } from './errors.ts'
+import type { ClientApi, Connect, Connection, Received } from './port.ts'
+
+export type Metadata = Received<typeof metadata>
+export type TopicMetadata = Metadata['topics'][number]
+
+/** Selects a connection. Kafka serves one request per connection at a time, so slow requests need their own. */
+export type Channel = string | symbol
+
+/** An operation that is waiting for Kafka. */
+export interface Wait {
+  readonly since: number
+  /** Why its last attempt failed. */
+  reason?: string
+}
+
+export interface RetryOptions {
+  readonly signal?: AbortSignal | undefined
+  /** Runs before each retry. Its transient errors are ignored. */
+  readonly recover?: () => Promise<void>
+}
+
+/** Kafka replaces a dead leader after `broker.session.timeout.ms`, which is 9 s by default. */
+export const retryTimeoutMs = 30_000
+const backoff = { baseMs: 10, maxMs: 500 }
+/** How long a Metadata request waits for one node before it also asks the next. */
+const hedgeMs = 250
+const anyNodeTimeoutMs = 10_000
+
+export class KafkaCluster {
+  readonly name: string
+  readonly address: KafkaAddress
+  readonly clock: Clock
+  private readonly connect: Connect
+  private readonly channels = new Map<Channel, Map<string, Connection>>()
+  /** By node id. Includes nodes that are down. */
+  private readonly nodes = new Map<number, string>()
+  private liveHosts: readonly string[] = []
+  private rotation = 0
+  private readonly waits = new Set<Wait>()
+  /** The first operation that timed out, unless another has succeeded since. */
+  private timedOut: Wait | undefined
+  private readonly closing = new AbortController()
+
+  constructor(address: KafkaAddress, connect: Connect, clock: Clock) {
+    this.name = `Kafka at ${address.hosts.join(', ')}`
+    this.address = address
+    this.connect = connect
+    this.clock = clock
+    setMaxListeners(0, this.closing.signal)
+  }
+
+  get closed(): AbortSignal {
+    return this.closing.signal
+  }
+
+  get longestWait(): Wait | undefined {
+    return this.timedOut ?? this.waits.values().next().value
+  }
+
+  /** The connection to a node that Metadata has listed. @throws {KafkaError} */
+  connectionTo(nodeId: number, channel: Channel): Connection {
+    const host = this.nodes.get(nodeId)
+    if (host === undefined)
+      throw new KafkaError(`Kafka node ${nodeId} is down`, { outcome: 'refused' })
+    return this.connectionAt(host, channel)
+  }
+
+  disconnect(channel: Channel): void {
+    for (const connection of this.channels.get(channel)?.values() ?? []) connection.close()
+    this.channels.delete(channel)
+  }
+
+  /** Metadata as one node knows it, which may be stale. Never creates topics. `null`: all topics. */
+  async metadataFrom(connection: Connection, names: readonly string[] | null): Promise<Metadata> {
+    const response = await connection.send(metadata, {
+      topics: names?.map(name => ({ name })) ?? null,
+      allowAutoTopicCreation: false,
+    })
+    for (const { nodeId, host, port } of response.brokers)
+      this.nodes.set(nodeId, `${host.includes(':') ? `[${host}]` : host}:${port}`)
+    this.liveHosts = response.brokers.map(({ nodeId }) => this.nodes.get(nodeId) as string)
+    return response
+  }
+
+  /** Metadata from any node. Each call starts with another one, so that retries get past a stale node. */
+  async metadata(names: readonly string[] | null): Promise<Metadata> {
+    const channel = names === null ? 'admin' : 'metadata'
+    return this.fromFirstHost(host => this.metadataFrom(this.connectionAt(host, channel), names))
+  }
+
+  /** Makes one attempt on a node that is responding. */
+  async sendToAny<Q, R>(api: ClientApi<Q, R>, request: Q): Promise<R> {
+    const host = await this.fromFirstHost(async each => {
+      await this.metadataFrom(this.connectionAt(each, 'metadata'), [])
+      return each
+    })
+    return this.orTimeOut(this.connectionAt(host, 'admin').send(api, request))
+  }
+
+  /** Repeats `work` after transient errors, for up to `retryTimeoutMs`. @throws the last error, or an abort reason */
+  async retry<T>(work: () => Promise<T>, { signal, recover }: RetryOptions = {}): Promise<T> {
+    const { clock } = this
+    const wait: Wait = { since: clock.now() }
+    this.waits.add(wait)
+    try {
+      for (let attempt = 0; ; attempt++) {
+        signal?.throwIfAborted()
+        this.closed.throwIfAborted()
+        try {
+          const result = await abortable(work(), signal)
+          this.timedOut = undefined
+          return result
+        } catch (error) {
+          if (!isTransient(error)) throw error
+          wait.reason = (error as Error).message
+          if (clock.now() - wait.since >= retryTimeoutMs) {
+            this.timedOut ??= wait
+            throw error
+          }
+        }
+        await sleepUnless(clock, backoffMs(backoff, attempt), signal, this.closed)
+        if (recover !== undefined) await abortable(recover().catch(ignoreTransient), signal)
+      }
+    } finally {
+      this.waits.delete(wait)
+    }
+  }
+
+  close(): void {
+    this.closing.abort(new LogletClosedError(`the client of ${this.name} is closed`, 'unknown'))
+    for (const channel of this.channels.keys()) this.disconnect(channel)
+  }
+
+  private connectionAt(host: string, channel: Channel): Connection {
+    this.closed.throwIfAborted()
+    const connections = this.channels.get(channel) ?? new Map<string, Connection>()
+    this.channels.set(channel, connections)
+    const existing = connections.get(host)
+    if (existing?.isUsable) return existing
+    const connection = this.connect(host, this.address)
+    connections.set(host, connection)
+    return connection
+  }
+
+  /** Tries one host after another, without waiting long for any. */
+  private async fromFirstHost<T>(work: (host: string) => Promise<T>): Promise<T> {
+    const known = [...new Set([...this.liveHosts, ...this.address.hosts])]
+    const first = this.rotation++ % known.length
+    const attempts: Promise<T>[] = []
+    const errors: unknown[] = []
+    let isDone = false
+    for (const host of [...known.slice(first), ...known.slice(0, first)]) {
+      const attempt = work(host)
+      attempts.push(attempt)
+      const settled = attempt.then(
+        () => (isDone = true),
+        error => errors.push(error),
+      )
+      await withTimeout(this.clock, hedgeMs, settled, () => {})
+      if (isDone) break
+    }
+    try {
+      return await this.orTimeOut(Promise.any(attempts))
+    } catch (error) {
+      throw errors.find(each => !isTransient(each)) ?? errors[0] ?? error
+    }
+  }
+
+  private orTimeOut<T>(response: Promise<T>): Promise<T> {
+    return withTimeout(this.clock, anyNodeTimeoutMs, response, () => {
+      throw new KafkaError(`${this.name} did not respond within ${anyNodeTimeoutMs} ms`)
+    })
+  }
+}
+
+export function ignoreTransient(error: unknown): void {
+  if (!isTransient(error)) throw error
+}

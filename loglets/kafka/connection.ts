@@ -1,0 +1,239 @@
+// A connection to one Kafka node: TCP or TLS, version negotiation, SASL, and pipelined requests without retries.
+//
+// It closes itself when it is idle, when a response is overdue, and before its SASL session expires (KIP-368). The
+// connection that replaces it authenticates with the current credentials.
+
+import { viewOf } from '../../wire/bytes/view.ts'
+import { readResponse, writeRequest } from '../../wire/kafka/codec/api.ts'
+import { apiVersions } from '../../wire/kafka/messages/cluster.ts'
+import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
+import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
+import type { KafkaAddress, SaslMechanism } from './address.ts'
+import { KafkaError, permanentError } from './errors.ts'
+import type { ClientApi, Connection } from './port.ts'
+import { authenticate } from './sasl.ts'
+
+/** The functions are called for each connection. */
+export interface KafkaCredentials {
+  /** `USER:PASSWORD` */
+  readonly auth?: () => string | undefined
+  readonly tls?: () => TlsFiles
+}
+
+interface Request {
+  readonly api: ClientApi<unknown, unknown>
+  readonly body: unknown
+  readonly resolve: (response: never) => void
+  readonly reject: (error: Error) => void
+}
+
+interface SentRequest extends Request {
+  readonly version: number
+  readonly correlationId: number
+}
+
+const responseTimeoutMs = 30_000
+/** Below Kafka's `connections.max.idle.ms`, and the idle timeouts of common load balancers. */
+const idleTimeoutMs = 55_000
+const responseBytesMax = 128 << 20
+/** The part of a SASL session's lifetime during which new requests are sent. */
+const sessionShare = 0.8
+
+/** The oldest versions with topic ids, OFFSET_NOT_AVAILABLE (KIP-207) and SASL session lifetimes. */
+const versionsMin: Readonly<Record<string, number>> = {
+  Metadata: 10,
+  Fetch: 13,
+  ListOffsets: 5,
+  CreateTopics: 7,
+  SaslHandshake: 1,
+  SaslAuthenticate: 1,
+}
+
+export function connectKafka(
+  host: string,
+  address: KafkaAddress,
+  credentials: KafkaCredentials = {},
+): Connection {
+  return new SocketConnection(host, address, credentials)
+}
+
+class SocketConnection implements Connection {
+  private readonly name: string
+  private readonly address: KafkaAddress
+  private readonly credentials: KafkaCredentials
+  private frames: Frames | undefined
+  private state: 'connecting' | 'handshake' | 'ready' | 'closed' = 'connecting'
+  /** Requests that wait for the handshake. */
+  private readonly unsent: Request[] = []
+  private readonly inFlight: SentRequest[] = []
+  private versions = new Map<number, { readonly minVersion: number; readonly maxVersion: number }>()
+  private correlationId = 0
+  private timer: NodeJS.Timeout | undefined
+  private expiresAt = Number.POSITIVE_INFINITY
+  private throttledUntil = 0
+  private failure: KafkaError | undefined
+
+  constructor(host: string, address: KafkaAddress, credentials: KafkaCredentials) {
+    this.name = `Kafka at ${host}`
+    this.address = address
+    this.credentials = credentials
+    try {
+      this.frames = openFrames(
+        host,
+        address.tls ? (credentials.tls?.() ?? {}) : undefined,
+        {
+          opened: () => void this.handshake().catch(error => this.fail(error)),
+          received: frame => this.onResponse(frame),
+          ended: reason =>
+            this.fail(new KafkaError(`${this.name}: ${reason}${this.remedy(reason)}`)),
+        },
+        responseBytesMax,
+      )
+      this.restartTimer()
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  get isUsable(): boolean {
+    return this.state !== 'closed' && performance.now() < this.expiresAt
+  }
+
+  send<Q, R>(api: ClientApi<Q, R>, body: Q): Promise<R> {
+    return new Promise((resolve, reject) => {
+      const request = { api, body, resolve, reject }
+      if (this.state === 'ready' || this.state === 'closed') this.write(request)
+      else this.unsent.push(request)
+    })
+  }
+
+  close(): void {
+    this.fail(new KafkaError(`the connection to ${this.name} was closed`))
+  }
+
+  private async handshake(): Promise<void> {
+    this.state = 'handshake'
+    const { apiKeys } = await this.sendNow(apiVersions, {})
+    this.versions = new Map(apiKeys.map(each => [each.apiKey, each]))
+    if (this.address.sasl !== undefined) await this.logIn(this.address.sasl)
+    if (this.failure !== undefined) return
+    this.state = 'ready'
+    for (const request of this.unsent.splice(0)) this.write(request)
+  }
+
+  private async logIn(sasl: SaslMechanism): Promise<void> {
+    const credentials = this.credentials.auth?.()
+    if (credentials === undefined)
+      throw permanentError(`sasl=${sasl} needs credentials: set kafkaAuthFile on every broker`)
+    const startedAt = performance.now()
+    const { errorCode, mechanisms } = await this.sendNow(saslHandshake, {
+      mechanism: sasl.toUpperCase(),
+    })
+    if (errorCode !== 0)
+      throw permanentError(
+        `${this.name} does not accept sasl=${sasl}: ` +
+          (mechanisms.length === 0
+            ? 'omit the option, or use the port of a SASL listener'
+            : `use ${mechanisms.map(name => `sasl=${name.toLowerCase()}`).join(' or ')}`),
+      )
+    await authenticate(sasl, credentials, async message => {
+      const response = await this.sendNow(saslAuthenticate, { authBytes: Buffer.from(message) })
+      if (response.errorCode !== 0)
+        throw permanentError(
+          `${this.name} rejected the credentials (${response.errorMessage}): correct kafkaAuthFile`,
+        )
+      if (response.sessionLifetimeMs > 0)
+        this.expiresAt = startedAt + response.sessionLifetimeMs * sessionShare
+      return Buffer.from(response.authBytes).toString()
+    })
+  }
+
+  private sendNow<Q, R>(api: ClientApi<Q, R>, body: Q): Promise<R> {
+    return new Promise((resolve, reject) => this.write({ api, body, resolve, reject }))
+  }
+
+  private write(request: Request): void {
+    if (this.failure !== undefined) return request.reject(asRefused(this.failure))
+    const { api, body } = request
+    const version = this.versionOf(api)
+    if (version === undefined)
+      return request.reject(
+        permanentError(`${this.name} has no usable version of ${api.name}: use Kafka 3.7 or later`),
+      )
+    const correlationId = this.correlationId
+    this.correlationId = (correlationId + 1) % 2 ** 31
+    for (const chunk of writeRequest(api, { version, correlationId, clientId: 'logloom' }, body))
+      this.frames?.send(chunk)
+    if (this.inFlight.push({ ...request, version, correlationId }) === 1) this.restartTimer()
+  }
+
+  /** The newest version that both sides support. */
+  private versionOf({ key, name, versions }: ClientApi<unknown, unknown>): number | undefined {
+    if (key === apiVersions.key) return 0
+    const { minVersion = 0, maxVersion = -1 } = this.versions.get(key) ?? {}
+    const version = Math.min(maxVersion, versions[1])
+    return version >= Math.max(minVersion, versionsMin[name] ?? versions[0]) ? version : undefined
+  }
+
+  private onResponse(frame: Uint8Array): void {
+    const [request] = this.inFlight
+    try {
+      if (request === undefined || viewOf(frame).getInt32(0) !== request.correlationId)
+        throw new Error('its correlation id is unexpected')
+      const response = readResponse(request.api, request.version, frame)
+      // A node that enforces a quota responds at once, and then ignores the connection for that long (KIP-219).
+      const { throttleTimeMs = 0 } = response as { readonly throttleTimeMs?: number }
+      this.throttledUntil = performance.now() + throttleTimeMs
+      this.inFlight.shift()
+      request.resolve(response as never)
+    } catch (error) {
+      const reason = `sent an invalid response: ${(error as Error).message}`
+      this.fail(new KafkaError(`${this.name} ${reason}${this.remedy(reason)}`))
+    }
+    if (this.inFlight.length === 0 && !this.isUsable) this.close()
+    else this.restartTimer()
+  }
+
+  private restartTimer(): void {
+    clearTimeout(this.timer)
+    const isIdle = this.state === 'ready' && this.inFlight.length === 0
+    const throttledMs = Math.max(0, this.throttledUntil - performance.now())
+    const timeOut = (): void =>
+      this.fail(new KafkaError(`${this.name} did not respond within ${responseTimeoutMs} ms`))
+    this.timer = isIdle
+      ? setTimeout(() => this.close(), idleTimeoutMs)
+      : setTimeout(timeOut, responseTimeoutMs + throttledMs)
+  }
+
+  /** A listener with another security protocol just closes the connection, so the remedy depends on when it did. */
+  private remedy(reason: string): string {
+    const { tls, sasl } = this.address
+    if (/ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|ETIMEDOUT/.test(reason))
+      return ': start Kafka, or make it reachable from this broker'
+    if (this.state !== 'ready')
+      return tls
+        ? ': check that this is a TLS listener, and kafkaTlsCaFile, kafkaTlsCertFile and kafkaTlsKeyFile'
+        : ': check that this is a Kafka listener, and add tls=true if it uses TLS'
+    const isFirstRequest = this.inFlight[0]?.correlationId === 1
+    return sasl === undefined && isFirstRequest
+      ? ': if the listener requires SASL, add sasl=MECHANISM and set kafkaAuthFile'
+      : ''
+  }
+
+  private fail(cause: unknown): void {
+    if (this.failure !== undefined) return
+    const error =
+      cause instanceof KafkaError
+        ? cause
+        : permanentError(`cannot connect to ${this.name}: ${(cause as Error).message}`)
+    this.failure = error
+    this.state = 'closed'
+    clearTimeout(this.timer)
+    this.frames?.end(error.message)
+    for (const { reject } of this.inFlight.splice(0)) reject(error)
+    for (const { reject } of this.unsent.splice(0)) reject(asRefused(error))
+  }
+}
+
+const asRefused = ({ message, isTransient }: KafkaError): KafkaError =>
+  new KafkaError(message, { isTransient, outcome: 'refused' })
