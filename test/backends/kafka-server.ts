@@ -13,8 +13,8 @@ import {
   quickStartOptions,
 } from '../../bench/kafka/kafka-server.ts'
 import type { BenchProcess } from '../../bench/processes.ts'
-import type { Api, RequestOf, ResponseOf } from '../../broker/kafka/codec/api.ts'
-import { metadata } from '../../broker/kafka/messages/cluster.ts'
+import type { Api, RequestOf, ResponseOf } from '../../wire/kafka/codec/api.ts'
+import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
 import type { AnyApi } from '../broker/kafka/codec/schemas.ts'
 import { RawClient } from '../kafka/compare/raw-client.ts'

@@ -4,8 +4,8 @@
 // - A new leader's Fetch can report a high watermark below acked records, but its ListOffsets fails instead.
 // Usage: node dist/test/reliability/kafka-leaders.js [--short] [--json]
 
-import { fetch, listOffsets, produce, zeroUuid } from '../../broker/kafka/messages/records.ts'
-import { createTopics } from '../../broker/kafka/messages/topics.ts'
+import { fetch, listOffsets, produce, zeroUuid } from '../../wire/kafka/messages/records.ts'
+import { createTopics } from '../../wire/kafka/messages/topics.ts'
 import { KafkaServers } from '../backends/kafka-server.ts'
 import { batchOf } from '../kafka/compare/batches.ts'
 import { until } from '../until.ts'
