@@ -2,7 +2,11 @@
 
 import type { LogSegment } from '../../client/index.ts'
 
-const backendNames: Readonly<Record<string, string>> = { zookeeper: 'ZooKeeper', kafka: 'Kafka', s3: 'S3' }
+const backendNames: Readonly<Record<string, string>> = {
+  zookeeper: 'ZooKeeper',
+  kafka: 'Kafka',
+  s3: 'S3',
+}
 
 /** One line per directory, stripe or backend. */
 export function locationOf(segment: LogSegment): readonly string[] {
