@@ -17,6 +17,7 @@ import {
   LogletError,
   LogletUnavailableError,
   type Position,
+  position,
   type Slice,
   type SliceResult,
   type TailState,
@@ -81,6 +82,8 @@ export class BlockLoglet implements Loglet {
   private readonly closeController = new AbortController()
   private readonly blocks: Blocks
   private readonly reader: BlockReader
+  /** Like `reader`, but does not read ahead into blocks with a trailer. */
+  private readonly headsReader: BlockReader
   private readonly writer: Writer
   private readonly trimmer: Trimmer
   private readonly recent: RecentEntries
@@ -137,14 +140,8 @@ export class BlockLoglet implements Loglet {
         this.writer.onSkipped()
       },
     })
-    this.reader = new BlockReader({
-      id,
-      store,
-      marks: markers,
-      cache,
-      cachePrefix,
-      nextBlock: block => this.blocks.nextBlock(block),
-    })
+    const reading = { id, store, marks: markers, cache, cachePrefix }
+    this.reader = new BlockReader({ ...reading, nextBlock: block => this.blocks.nextBlock(block) })
     const { blocks, reader } = this
     const recent = new RecentEntries(options.ring, () => markers.trim?.before ?? 0)
     this.recent = recent
@@ -168,8 +165,13 @@ export class BlockLoglet implements Loglet {
       writesChecksums,
     })
     this.trimmer = new Trimmer({ id, store, markers, blocks, clock, closing, readHeader })
-    if (writesHeads !== undefined)
-      this.storedHeads = new StoredHeads({ id, store, markers, blocks, cache, cachePrefix })
+    const storedHeads =
+      writesHeads && new StoredHeads({ id, store, markers, blocks, cache, cachePrefix })
+    this.storedHeads = storedHeads
+    this.headsReader =
+      storedHeads === undefined
+        ? reader
+        : new BlockReader({ ...reading, nextBlock: block => storedHeads.nextWithoutTrailer(block) })
     const waitTail = this.waitTail.bind(this)
     this.feedServer = new FeedServer({ blocks, recent, clock, waitTail })
     if (sequencing !== undefined) {
@@ -252,7 +254,11 @@ export class BlockLoglet implements Loglet {
         const items = (await source?.read(from, to, maxBytes, offset)) ?? []
         if (items.length > 0) return items
       }
-      return readNext(this.readContext, from, to, maxBytes)
+      if (!isReadable) return readNext(this.readContext, from, to, maxBytes)
+      // One block at a time, because the next may have a trailer.
+      const block = await this.blocks.find(from)
+      const end = block === undefined ? to : position(Math.min(to, block.first + block.count))
+      return readNext({ ...this.readContext, reader: this.headsReader }, from, end, maxBytes)
     })
   }
 

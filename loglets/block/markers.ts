@@ -54,6 +54,8 @@ export class Markers {
   private readonly options: MarkersOptions
   private listedAt: Instant | undefined
   private readonly refreshing = new CoalescedTask(() => this.refreshNow())
+  /** The refresh that runs in parallel with the current observations. */
+  private early: Promise<void> | undefined
   private newest: TrimMarker | undefined
   private sealMarker: SealMarker | undefined
   /** The removal marker was seen, which is permanent. */
@@ -95,10 +97,10 @@ export class Markers {
 
   /** Runs `observe`, then waits until the markers can validate its result. Check the key against {@link trim}. */
   async withFreshMarkers<T>(observe: () => Promise<T>): Promise<T> {
-    const early = this.isFresh(this.instant(), refreshFraction) ? undefined : this.refresh()
-    early?.catch(() => {})
+    if (!this.isFresh(this.instant(), refreshFraction)) this.early ??= this.refreshEarly()
     const result = await observe()
     const at = this.instant()
+    if (!this.isFresh(at, freshFraction)) await this.early
     while (!this.isFresh(at, freshFraction)) await this.refresh()
     return result
   }
@@ -111,6 +113,12 @@ export class Markers {
       trim.before > newest.before ||
       (trim.before === newest.before && trim.resumePoint.block > newest.resumePoint.block)
     if (isNewer) this.newest = trim
+  }
+
+  /** If it fails, the observations that depend on it refresh again, and report the error. */
+  private async refreshEarly(): Promise<void> {
+    await this.refresh().catch(() => {})
+    this.early = undefined
   }
 
   private async refreshNow(): Promise<void> {

@@ -96,6 +96,12 @@ export class StoredHeads {
     return items
   }
 
+  /** The next block with entries, unless its heads may be read from a trailer. */
+  nextWithoutTrailer(block: Block): Block | undefined {
+    const next = this.options.blocks.nextBlock(block)
+    return next === undefined || this.mayHaveTrailer(next) ? undefined : next
+  }
+
   private mayHaveTrailer({ block, bytes }: Block): boolean {
     const isSkipped = block >= this.lastMiss && block < this.lastMiss + skippedBlocks
     return bytes >= this.options.store.blockBytes * fraction && !isSkipped

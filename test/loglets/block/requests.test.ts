@@ -162,7 +162,7 @@ it('reads each part of a block once, however many slices lie in it', async () =>
     slices.map(slice => slice.position),
   )
   expect(store.bytesRead).toBeLessThan((4 << 20) + 1000)
-  expect(store.requests.length).toBeLessThan(10)
+  expect(store.requests.filter(request => request.startsWith('get')).length).toBeLessThanOrEqual(6)
 })
 
 it('returns the slices before the end of a truncated block', async () => {
