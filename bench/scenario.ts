@@ -6,7 +6,15 @@ import type { BenchContext } from './context.ts'
 /** `tiny` is for tests: it takes seconds, and its figures are meaningless. */
 export type Mode = 'tiny' | 'short' | 'full'
 
-export const groups = ['workloads', 'switch', 'peers', 'scale', 'limits', 'paper'] as const
+export const groups = [
+  'workloads',
+  'switch',
+  'peers',
+  'scale',
+  'backends',
+  'limits',
+  'paper',
+] as const
 export type Group = (typeof groups)[number]
 
 /** A row of the summary table. Its figure is not repeated in the section. */

@@ -25,6 +25,8 @@ import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
+import { storage } from './storage/scenario.ts'
+import { storageStart } from './storage/start.ts'
 import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
 import { workloads } from './workloads/scenario.ts'
@@ -57,4 +59,6 @@ export const scenarios: readonly Scenario[] = [
   retainedBatches,
   compaction,
   sendMemory,
+  storage,
+  storageStart,
 ]

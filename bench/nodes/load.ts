@@ -81,6 +81,11 @@ export class Load {
     await this.consumers.line()
   }
 
+  /** Stops a closed-loop load once its sends are acked, or restarts it. The client stays connected and warm. */
+  async control(command: 'pause' | 'resume'): Promise<void> {
+    this.errors += (await query<ProducerStats>(this.producers, command)).errors
+  }
+
   /** Lets the load run, and returns its figures since the previous call. */
   async run(seconds: number): Promise<LoadStats> {
     await sleep(seconds * 1000)
@@ -95,7 +100,7 @@ export class Load {
   }
 }
 
-async function query<T>(client: BenchProcess): Promise<T> {
-  client.writeLine('stats')
+async function query<T>(client: BenchProcess, command = 'stats'): Promise<T> {
+  client.writeLine(command)
   return JSON.parse(await client.line()) as T
 }

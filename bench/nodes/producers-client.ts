@@ -1,5 +1,6 @@
 // An SDK producer on each broker. Runs until it is stopped. Prints a line once it is connected, and then, for each line
-// on stdin, a ProducerStats for the time since the previous one. Usage: node producers-client.js JSON (Producers)
+// on stdin, a ProducerStats for the time since the previous one. The lines `pause` and `resume` also control a
+// closed-loop load. Usage: node producers-client.js JSON (Producers)
 
 import { createInterface } from 'node:readline'
 import { connect } from '../../client/index.ts'
@@ -15,15 +16,29 @@ let requests = 0
 let latencies: number[] = []
 let errors: string[] = []
 let since = performance.now()
+let pausing = new AbortController()
+let loops: Promise<void>[] = []
 
-if ('inFlight' in pace)
-  for (let i = 0; i < pace.inFlight * producers.length; i++) void saturate(i % producers.length)
+if ('inFlight' in pace) resume(pace.inFlight)
 else sendAtRandom(pace.perSecond, performance.now())
 process.stdout.write('ready\n')
-createInterface({ input: process.stdin }).on('line', report)
+for await (const line of createInterface({ input: process.stdin })) {
+  if (line === 'pause') {
+    pausing.abort()
+    await Promise.all(loops)
+  } else if (line === 'resume' && 'inFlight' in pace) resume(pace.inFlight)
+  report()
+}
 
-async function saturate(broker: number): Promise<never> {
-  for (;;) await send(broker, performance.now())
+function resume(inFlight: number): void {
+  pausing = new AbortController()
+  loops = Array.from({ length: inFlight * producers.length }, (_, i) =>
+    saturate(i % producers.length),
+  )
+}
+
+async function saturate(broker: number): Promise<void> {
+  while (!pausing.signal.aborted) await send(broker, performance.now())
 }
 
 /** Poisson arrivals, at the brokers in turn. Latency counts from when a request was due. */

@@ -17,6 +17,7 @@ const headings: Readonly<Record<Group, string>> = {
   switch: '## Switching the log under load',
   peers: '## Other brokers',
   scale: '## Scaling',
+  backends: '## Storage backends',
   limits: blocks(
     '## Overhead',
     `The *bare loop* is a minimal durable Node server: it appends WebSocket frames to a file, syncs them as a group and

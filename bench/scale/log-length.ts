@@ -1,12 +1,11 @@
 // Cost of a record, speed of reading old records, and time to restart, depending on the length of the log.
 
-import { statfsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
 import { type Server, startBroker } from '../brokers.ts'
-import { benchRoot } from '../context.ts'
+import { requireDiskSpace } from '../disk-space.ts'
 import { blocks, bytesText, number, spread, table } from '../report/text.ts'
-import { NotRunError, type Section, scenario } from '../scenario.ts'
+import { type Section, scenario } from '../scenario.ts'
 import { runLoad } from '../speed/options.ts'
 import { type Spread, spreadOf } from '../stats.ts'
 import { pacedCostOf } from './cost.ts'
@@ -39,8 +38,6 @@ const shape = { recordBytes: 1024, batchBytes: 65_536, inFlight: 8 } as const
 const topic = 'bench'
 const coldBytes = 24e6
 const killAfterMs = 250
-/** Disk space that must stay free. */
-const spareBytes = 4e9
 
 export const logLength = scenario<Params, Result>({
   name: 'scale-log-length',
@@ -56,13 +53,7 @@ export const logLength = scenario<Params, Result>({
     (p.lengths.at(-1) ?? 0) / 90e6 +
     p.lengths.length * p.rounds * (p.seconds + 0.8 + 0.6 + 2 * 1.2),
   run: async (p, context) => {
-    const longest = p.lengths.at(-1) ?? 0
-    const { bavail, bsize } = statfsSync(benchRoot())
-    if (bavail * bsize < longest * 1.2 + spareBytes)
-      throw new NotRunError(
-        `a ${bytesText(longest)} log needs ${bytesText(longest * 1.2 + spareBytes)} of disk space, ` +
-          `but only ${bytesText(bavail * bsize)} is free (set BENCH_DIR to use another disk)`,
-      )
+    requireDiskSpace(p.lengths.at(-1) ?? 0)
     const data = context.directory('log')
     const args = ['--log-retention-ms', '-1']
     const start = (): Promise<Server> => startBroker(context, { loglet: 'file', data, args })

@@ -14,6 +14,7 @@ import { cliPath } from '../broker/cli/cli-process.ts'
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
 const timeoutMs = 120_000
 const zookeeper = backendProgram('zookeeper')
+const minio = backendProgram('minio')
 const zookeeperHome = 'path' in zookeeper ? { ZOOKEEPER_HOME: zookeeper.path } : {}
 
 async function bench(
@@ -42,8 +43,11 @@ describe('npm run bench', () => {
 
   // `node dist/test/kafka/run.js TOOLS speed` covers the scenarios that need Kafka.
   const needKafka = ['workloads', 'kafka']
+  const isMissing = (name: string): boolean =>
+    (name === 'paper-move' && 'skip' in zookeeper) ||
+    (name.startsWith('storage') && 'skip' in minio)
   for (const { name, title } of scenarios.filter(({ name }) => !needKafka.includes(name)))
-    it.skipIf(name === 'paper-move' && 'skip' in zookeeper)(
+    it.skipIf(isMissing(name))(
       `measures ${name} and shows it`,
       async () => {
         const { code, stderr } = await bench(root, '--tiny', '--only', name)

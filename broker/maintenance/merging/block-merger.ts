@@ -137,7 +137,7 @@ export class BlockMerger {
     return installed
   }
 
-  /** The segment's usage, if `isDue` accepts it. Asks the store only if the number of positions does not rule it out. */
+  /** The segment's usage, if `isDue` accepts it. Tests the number of positions first, which needs no request. */
   private async usageIf(
     segment: Segment,
     state: SegmentState,

@@ -1,0 +1,20 @@
+// Skips a scenario whose log would not fit on the disk.
+
+import { statfsSync } from 'node:fs'
+import { benchRoot } from './context.ts'
+import { bytesText } from './report/text.ts'
+import { NotRunError } from './scenario.ts'
+
+/** Disk space that must stay free. */
+const spareBytes = 4e9
+
+/** @throws {NotRunError} if there is no room for a log of `length` bytes */
+export function requireDiskSpace(length: number): void {
+  const { bavail, bsize } = statfsSync(benchRoot())
+  const needed = length * 1.2 + spareBytes
+  if (bavail * bsize < needed)
+    throw new NotRunError(
+      `a ${bytesText(length)} log needs ${bytesText(needed)} of disk space, ` +
+        `but only ${bytesText(bavail * bsize)} is free (set BENCH_DIR to use another disk)`,
+    )
+}
