@@ -98,7 +98,8 @@ export interface Loglet {
 
   /**
    * Orders and stores one entry. Resolves with its position once the entry **and every earlier position** meet the
-   * loglet's durability guarantee. Pipelined calls from one caller get increasing positions.
+   * loglet's durability guarantee. Pipelined calls on one handle are acked in position order. They get increasing
+   * positions, unless another handle appends meanwhile.
    *
    * An append has three outcomes: committed (resolves), refused, unknown. A rejection is a {@link LogletError} whose
    * `outcome` says which: `refused` had no effect and never takes effect later; anything else is `unknown`. A seal that

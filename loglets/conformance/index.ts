@@ -8,17 +8,24 @@ import { headRules } from './heads.ts'
 import { lifetimeRules } from './lifetime.ts'
 import { readRules } from './reads.ts'
 import { sealRules } from './seals.ts'
-import { type ConformanceApi, type LogletFixture, ruleFor } from './suite.ts'
+import { type ConformanceApi, type LogletFixture, ruleFor, writerRuleFor } from './suite.ts'
 import { tailRules } from './tails.ts'
 import { trimRules } from './trims.ts'
+import { writerRules } from './writers.ts'
 
 export type { ConformanceApi, LogletFixture, LogletWorkshop } from './suite.ts'
+
+export interface ConformanceOptions {
+  /** The store allows only one open handle, like a local file, so the rules for several writers do not apply. */
+  readonly singleWriter?: boolean
+}
 
 /** Registers the suite under `name`. `fixture` is called once per test. */
 export function runLogletConformance(
   name: string,
   fixture: LogletFixture,
   api: ConformanceApi,
+  { singleWriter = false }: ConformanceOptions = {},
 ): void {
   api.describe(`${name} conforms to the Loglet contract`, () => {
     for (const rules of [
@@ -31,5 +38,7 @@ export function runLogletConformance(
       lifetimeRules,
     ])
       rules(ruleFor(api, fixture))
+    if (!singleWriter)
+      api.describe('with several writers', () => writerRules(writerRuleFor(api, fixture)))
   })
 }

@@ -24,6 +24,11 @@ export interface LogletWorkshop {
   readonly create: (id?: string) => Promise<Loglet>
   /** Reopens the store of a closed loglet, as after a process restart. */
   readonly reopen?: (loglet: Loglet) => Promise<Loglet>
+  /**
+   * Opens another handle on a loglet that stays open, as another process would: the handles share nothing but the
+   * store. Without it, the rules for several writers are skipped.
+   */
+  readonly openAnother?: (loglet: Loglet) => Promise<Loglet>
   /** Opens an id that was never created; must reject with LOGLET_LOST. */
   readonly openAbsent?: () => Promise<Loglet>
   /** True when the content survives `reopen`. */
@@ -37,21 +42,61 @@ export type LogletFixture = () => Promise<LogletWorkshop>
 type Rule = (name: string, body: (loglet: Loglet, factory: LogletWorkshop) => Promise<void>) => void
 export type Rules = (rule: Rule) => void
 
+/** Three handles on one new loglet. */
+export type Handles = readonly [Loglet, Loglet, Loglet]
+
+/** Registers one test that runs against several handles. `open` opens one more. */
+type WriterRule = (
+  name: string,
+  body: (handles: Handles, open: () => Promise<Loglet>) => Promise<void>,
+) => void
+export type WriterRules = (rule: WriterRule) => void
+
 export function ruleFor({ it }: ConformanceApi, fixture: LogletFixture): Rule {
+  return (name, body) => it(name, () => withLoglet(fixture, body))
+}
+
+export function writerRuleFor({ it }: ConformanceApi, fixture: LogletFixture): WriterRule {
   return (name, body) =>
-    it(name, async () => {
-      const factory = await fixture()
-      try {
-        const loglet = await factory.create()
-        try {
-          await body(loglet, factory)
-        } finally {
-          await loglet.close()
+    // A rest parameter, because Jest and Mocha take a declared one for a callback.
+    it(name, (...[context]: unknown[]) =>
+      withLoglet(fixture, async (first, { openAnother }) => {
+        if (openAnother === undefined) return skip(name, context)
+        const others: Loglet[] = []
+        const open = async (): Promise<Loglet> => {
+          const other = await openAnother(first)
+          others.push(other)
+          return other
         }
-      } finally {
-        await factory.cleanup()
-      }
-    })
+        try {
+          await body([first, await open(), await open()], open)
+        } finally {
+          await Promise.all(others.map(other => other.close()))
+        }
+      }),
+    )
+}
+
+async function withLoglet(fixture: LogletFixture, body: Parameters<Rule>[1]): Promise<void> {
+  const factory = await fixture()
+  try {
+    const loglet = await factory.create()
+    try {
+      await body(loglet, factory)
+    } finally {
+      await loglet.close()
+    }
+  } finally {
+    await factory.cleanup()
+  }
+}
+
+/** Marks the test as skipped in node:test and Vitest, which pass a context. With other runners, it prints a warning. */
+function skip(name: string, context: unknown): void {
+  const reason = 'the fixture has no openAnother'
+  const runner = context as { readonly skip?: (reason: string) => void } | undefined
+  if (typeof runner?.skip === 'function') runner.skip(reason)
+  else process.emitWarning(`skipped "${name}": ${reason}`)
 }
 
 /** `length` bytes (at least 8) that are unique to entry `n`. */

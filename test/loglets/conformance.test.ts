@@ -18,4 +18,10 @@ const specs = [
   'striped:2:file,sync=10ms',
 ]
 
-for (const spec of specs) runLogletConformance(spec, fixtureOf(spec), { describe, it })
+for (const spec of specs)
+  runLogletConformance(
+    spec,
+    fixtureOf(spec),
+    { describe, it },
+    { singleWriter: spec.includes('file') },
+  )

@@ -32,14 +32,16 @@ export function fixtureOf(spec: string): LogletFixture {
       opened.push(loglet)
       return loglet
     }
+    const open = async (loglet: Loglet): Promise<Loglet> => {
+      const id = ids.get(loglet) as string
+      return note(await registry().open(id, spec, ports), id)
+    }
     return {
       durable: true,
       create: async (id = `00000${opened.length}-abcdef`) =>
         note(await registry().create(id, spec, ports), id),
-      reopen: async loglet => {
-        const id = ids.get(loglet) as string
-        return note(await registry().open(id, spec, ports), id)
-      },
+      reopen: open,
+      openAnother: open,
       openAbsent: () => registry().open('000099-abcdef', spec, ports),
       cleanup: async () => {
         for (const loglet of opened) await loglet.close()

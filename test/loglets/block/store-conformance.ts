@@ -143,6 +143,7 @@ export function logletsOver(
         return sequencing === undefined ? made : openNext(id)
       },
       reopen: loglet => openNext(ids.get(loglet) as string),
+      openAnother: loglet => openNext(ids.get(loglet) as string),
       openAbsent: () => openNext('000099-abcdef'),
       cleanup: async () => {
         for (const loglet of opened) await loglet.close()

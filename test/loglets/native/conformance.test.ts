@@ -1,5 +1,5 @@
 // Runs the conformance suite on the native loglet, plain and striped over shared and disjoint servers. Every reopen
-// restarts all log servers.
+// restarts all log servers, and each further handle is on the next node.
 
 import { describe, it } from 'vitest'
 import { type LogletFixture, runLogletConformance } from '../../../loglets/conformance/index.ts'
@@ -14,9 +14,12 @@ function fixtureOf(spec: string, nodes: number, user: number): LogletFixture {
     const cluster = await TestCluster.of(nodes)
     const sources = new Map<Loglet, { id: string; placement: Placement }>()
     const opened: Loglet[] = []
-    const open = async (source: { id: string; placement: Placement }): Promise<Loglet> => {
+    const open = async (
+      source: { id: string; placement: Placement },
+      node = user,
+    ): Promise<Loglet> => {
       const { id, placement } = source
-      const loglet = await cluster.at(user).registry.open(id, spec, ports, placement)
+      const loglet = await cluster.at(node).registry.open(id, spec, ports, placement)
       sources.set(loglet, source)
       opened.push(loglet)
       return loglet
@@ -34,6 +37,11 @@ function fixtureOf(spec: string, nodes: number, user: number): LogletFixture {
         for (const i of cluster.nodes.keys()) await cluster.restartServer(i)
         return open(sources.get(loglet) as { id: string; placement: Placement })
       },
+      openAnother: loglet =>
+        open(
+          sources.get(loglet) as { id: string; placement: Placement },
+          (user + opened.length) % nodes,
+        ),
       openAbsent: () => {
         const { registry } = cluster.at(user)
         return registry.open('000099-abcdef', spec, ports, registry.place(spec))

@@ -25,7 +25,7 @@ export function providerOn(ensemble: SimZooKeeper): ZooKeeperLogletProvider {
   })
 }
 
-/** Loglets for the conformance suite. Each reopen simulates another process. */
+/** Loglets for the conformance suite. Each handle simulates another process. */
 export function fixtureOf(
   makeProvider: () => ZooKeeperLogletProvider,
   { address = params.address }: { readonly address?: string } = {},
@@ -43,14 +43,16 @@ export function fixtureOf(
       ids.set(loglet, id)
       return loglet
     }
+    const open = async (loglet: Loglet): Promise<Loglet> => {
+      const id = ids.get(loglet) as string
+      return note(await provider().open(id, setup), id)
+    }
     return {
       durable: true,
       create: async (id = `00000${ids.size}-${nodeRandom.hex(3)}`) =>
         note(await provider().create(id, setup), id),
-      reopen: async loglet => {
-        const id = ids.get(loglet) as string
-        return note(await provider().open(id, setup), id)
-      },
+      reopen: open,
+      openAnother: open,
       openAbsent: () => provider().open('000099-abcdef', setup),
       cleanup: async () => {
         for (const loglet of ids.keys()) await loglet.close()
