@@ -16,7 +16,6 @@ import type { BenchProcess } from '../../bench/processes.ts'
 import type { Api, RequestOf, ResponseOf } from '../../wire/kafka/codec/api.ts'
 import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
-import type { AnyApi } from '../broker/kafka/codec/schemas.ts'
 import { RawClient } from '../kafka/compare/raw-client.ts'
 import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'
@@ -202,7 +201,7 @@ export class KafkaServers {
       `127.0.0.1:${this.node(index).ports.PLAINTEXT}`,
       responseMsMax,
     )
-    const outcome = await client.send(api as unknown as AnyApi, version, request)
+    const outcome = await client.send(api, version, request)
     client.close()
     if ('none' in outcome) throw new Error(`${api.name} to Kafka node ${index}: ${outcome.none}`)
     return outcome.answer as ResponseOf<A>

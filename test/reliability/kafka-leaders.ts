@@ -1,6 +1,7 @@
 // Measures what Kafka's partition leaders report around a failover, on three real nodes. The `kafka://` loglet is
 // designed around the results, so the run fails if they change:
 // - A deposed leader reports a stale tail and misses a seal without any error, but it never acks a write.
+// - The replicas that stored the successor's records report its epoch, which exposes the deposed leader.
 // - A new leader's Fetch can report a high watermark below acked records, but its ListOffsets fails instead.
 // Usage: node dist/test/reliability/kafka-leaders.js [--short] [--json]
 
@@ -19,9 +20,9 @@ const noEpoch = -1
 /** Followers learn the high watermark from fetch responses, so a long poll widens the window in which they lag. */
 const properties = { 'replica.fetch.wait.max.ms': '3000' }
 
-/** An offset, or Kafka's error code. */
-type Answer = { readonly offset: number } | { readonly error: number }
-type Tally = (what: string, answer: Answer, correct: number) => void
+/** An offset or an epoch, or Kafka's error code. */
+type Reply = { readonly value: number } | { readonly error: number }
+type Tally = (what: string, reply: Reply, correct: number) => void
 
 /** Requests to one partition, each sent to a given node whether or not that is the leader. */
 class Partition {
@@ -48,60 +49,69 @@ class Partition {
   commit(time = Date.now()): Promise<{ leader: number; epoch: number; offset: number }> {
     return until(async () => {
       const leader = await this.servers.leader(this.name)
-      const answer = await this.produce(leader, time, 20_000)
-      const epoch = (await this.servers.partitions(leader)).get(this.name)?.[0]?.leaderEpoch ?? -1
-      return 'offset' in answer && { leader, epoch, offset: answer.offset }
+      const reply = await this.produce(leader, time, 20_000)
+      return 'value' in reply && { leader, epoch: await this.epochAt(leader), offset: reply.value }
     })
   }
 
-  async produce(node: number, time: number, timeoutMs: number): Promise<Answer> {
+  async epochAt(node: number): Promise<number> {
+    return (await this.servers.partitions(node)).get(this.name)?.[0]?.leaderEpoch ?? noEpoch
+  }
+
+  async produce(node: number, time: number, timeoutMs: number): Promise<Reply> {
     const partitions = [{ index: 0, records: batchOf({ time }) }]
     const topics = [{ name: this.name, topicId: zeroUuid, partitions }]
     const request = { transactionalId: null, acks: -1, timeoutMs, topics }
     const response = await this.servers.request(node, produce, 9, request)
-    return answerOf(response, ({ baseOffset }) => baseOffset)
+    return replyOf(response, ({ baseOffset }) => baseOffset)
   }
 
-  async offsetAt(node: number, timestamp: number, currentLeaderEpoch: number): Promise<Answer> {
+  async offsetAt(node: number, timestamp: number, currentLeaderEpoch: number): Promise<Reply> {
     const topics = [{ name: this.name, partitions: [{ index: 0, currentLeaderEpoch, timestamp }] }]
     const request = { replicaId: -1, isolationLevel: 0, topics, timeoutMs: 0 }
-    return answerOf(await this.servers.request(node, listOffsets, 7, request), each => each.offset)
+    return replyOf(await this.servers.request(node, listOffsets, 7, request), each => each.offset)
   }
 
-  async highWatermark(node: number, currentLeaderEpoch: number): Promise<Answer> {
+  async highWatermark(node: number, currentLeaderEpoch: number): Promise<Reply> {
     const unset = { lastFetchedEpoch: -1, logStartOffset: -1, highWatermark: -1 }
     const partition = { index: 0, currentLeaderEpoch, fetchOffset: 0, maxBytes: 1024 }
     const partitions = [{ ...partition, ...unset, replicaDirectoryId: zeroUuid }]
     const response = await this.servers.request(node, fetch, 12, {
-      ...{ replicaId: -1, maxWaitMs: 0, minBytes: 0, maxBytes: 1024, isolationLevel: 0 },
-      ...{ sessionId: 0, sessionEpoch: -1, forgottenTopics: [], rackId: '', clusterId: null },
+      replicaId: -1,
+      maxWaitMs: 0,
+      minBytes: 0,
+      maxBytes: 1024,
+      isolationLevel: 0,
+      sessionId: 0,
+      sessionEpoch: -1,
+      forgottenTopics: [],
+      rackId: '',
+      clusterId: null,
       replicaState: { replicaId: -1, replicaEpoch: -1 },
       topics: [{ name: this.name, topicId: zeroUuid, partitions }],
     })
-    return answerOf(response, each => each.highWatermark)
+    return replyOf(response, each => each.highWatermark)
   }
 
   /** Looks up the tail and the seal in each way. `seal` is the offset of the last record, which is the only seal. */
   async query(node: number, epoch: number, seal: number, tally: Tally): Promise<void> {
-    const answers = await Promise.all([
+    const replies = await Promise.all([
       this.offsetAt(node, latest, epoch),
       this.offsetAt(node, sealTime, epoch),
       this.highWatermark(node, epoch),
     ])
-    tally('ListOffsets latest', answers[0], seal + 1)
-    tally('ListOffsets by timestamp', answers[1], seal)
-    tally('Fetch high watermark', answers[2], seal + 1)
+    tally('ListOffsets latest', replies[0], seal + 1)
+    tally('ListOffsets by timestamp', replies[1], seal)
+    tally('Fetch high watermark', replies[2], seal + 1)
   }
 }
 
-function answerOf<P extends { readonly errorCode: number }>(
+function replyOf<P extends { readonly errorCode: number }>(
   response: { readonly topics: readonly { readonly partitions: readonly P[] }[] },
-  offsetOf: (partition: P) => number,
-): Answer {
+  pick: (partition: P) => number,
+): Reply {
   const partition = response.topics[0]?.partitions[0] as P
-  return partition.errorCode === 0
-    ? { offset: offsetOf(partition) }
-    : { error: partition.errorCode }
+  return partition.errorCode === 0 ? { value: pick(partition) } : { error: partition.errorCode }
 }
 
 /** Deposes the leader, seals through its successor, and then queries and writes to the old one. */
@@ -115,6 +125,15 @@ async function deposedLeader(
   if (how === 'isolated') servers.isolate(old.leader)
   else servers.pause(old.leader)
   const seal = await partition.commit(sealTime)
+  for (const node of servers.hosts.keys())
+    if (node !== old.leader)
+      tally('other replica, Metadata epoch', { value: await partition.epochAt(node) }, seal.epoch)
+  if (how === 'isolated')
+    tally(
+      'isolated leader, Metadata epoch',
+      { value: await partition.epochAt(old.leader) },
+      seal.epoch,
+    )
   const epochs = { 'no epoch': noEpoch, 'old epoch': old.epoch, 'new epoch': seal.epoch }
   const queries = Object.entries(epochs).map(([name, epoch]) =>
     partition.query(old.leader, epoch, seal.offset, (what, ...rest) =>
@@ -138,7 +157,7 @@ async function newLeader(partition: Partition, tally: Tally): Promise<void> {
   const seal = await partition.commit(sealTime)
   await servers.kill(old)
   const leader = await servers.leader(partition.name)
-  await until(async () => 'offset' in (await partition.highWatermark(leader, noEpoch)))
+  await until(async () => 'value' in (await partition.highWatermark(leader, noEpoch)))
   await partition.query(leader, noEpoch, seal.offset, (what, ...rest) =>
     tally(`new leader, ${what}`, ...rest),
   )
@@ -149,8 +168,8 @@ async function newLeader(partition: Partition, tally: Tally): Promise<void> {
 export const run: Suite = async ({ form }) => {
   const started = performance.now()
   const counts: Record<string, number> = {}
-  const tally: Tally = (what, answer, correct) => {
-    const key = `${what}: ${verdictOf(answer, correct)}`
+  const tally: Tally = (what, reply, correct) => {
+    const key = `${what}: ${verdictOf(reply, correct)}`
     counts[key] = (counts[key] ?? 0) + 1
   }
   const experiments = [
@@ -172,7 +191,7 @@ export const run: Suite = async ({ form }) => {
   }
   const results = Object.keys(counts).sort()
   const unsafe = results.filter(key =>
-    /(Produce|new epoch|new leader, ListOffsets).*: stale/.test(key),
+    /(Produce|new epoch|other replica|new leader, ListOffsets).*: stale/.test(key),
   )
   const isReproduced = 'isolated leader, ListOffsets latest, old epoch: stale' in counts
   const problems = [...unsafe, ...(isReproduced ? [] : ['an isolated leader was never stale'])]
@@ -187,9 +206,9 @@ export const run: Suite = async ({ form }) => {
   }
 }
 
-function verdictOf(answer: Answer, correct: number): string {
-  if ('offset' in answer) return answer.offset === correct ? 'correct' : 'stale'
-  return `error ${answer.error}`
+function verdictOf(reply: Reply, correct: number): string {
+  if ('value' in reply) return reply.value === correct ? 'correct' : 'stale'
+  return `error ${reply.error}`
 }
 
 await suiteMain(import.meta.url, run)
