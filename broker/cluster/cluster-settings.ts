@@ -45,6 +45,8 @@ export interface PeerTlsFiles {
   readonly reloadMs: number
 }
 
+const singleNodeId = 'broker'
+
 /** Settings that only apply in a cluster. */
 const clusterOnly = [
   'peers',
@@ -107,7 +109,7 @@ function storageConfigOf(settings: Settings): ClusterConfig {
         `${name} has no effect on a single broker`,
         `set --cluster-secret-file to run several brokers, or omit --${flagName(name)}`,
       )
-  const self = node || 'broker'
+  const self = node || singleNodeId
   return {
     self,
     isDiscovered: true,
@@ -131,6 +133,7 @@ export function defaultNodeId(host: string, port: number): NodeId {
   return name
     .replace(/[^a-z0-9]/g, '-')
     .slice(-32)
+    .replace(/^-*$/, singleNodeId)
     .replace(/^-+/, '')
 }
 

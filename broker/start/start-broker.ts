@@ -54,6 +54,7 @@ import { createLogObserver } from './log-observer.ts'
 import { openLog } from './open-log.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import { toLogloomError } from './startup-errors.ts'
+import { applyStorageOptions } from './storage-options.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
   readonly logger?: BrokerLogger
@@ -269,6 +270,7 @@ async function start(
   cleanups.splice(-2, 2, () => broker.close())
   await cluster?.finishImport(broker)
   void cluster?.endDeadSessions(broker)
+  if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
   const authenticator = new Authenticator({
     ...secrets,
     settings,

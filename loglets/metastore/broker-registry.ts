@@ -1,4 +1,4 @@
-// The brokers that use a log without a fixed peer list. The registry is stored next to the chain (backend-metastore.ts),
+// The brokers that use a log without a fixed peer list. The registry is stored with the chain (backend-metastore.ts),
 // so one compare-and-set covers both: a process that is no longer registered cannot change the chain.
 
 export interface Registration {

@@ -1,6 +1,6 @@
 // The metastore on S3: a single object, created with `If-None-Match: *` and replaced with `If-Match: ETAG`.
 //
-//   PREFIX/metastore   CRC-32 of the rest u32 | format u8 = 1 | version u48 | count u8 | count nonces of 8 bytes | value
+//   PREFIX/metastore   CRC-32 of the rest u32 | format u8 = 1 | version u48 | count u8 | nonces, 8 bytes each | value
 //
 // The nonces identify the latest writes, newest first. After a lost response they show whose write took effect, even if
 // other writers have written since. A write is conditional on the ETag, so it is also safe to resend.

@@ -94,7 +94,7 @@ export class PeerListener {
                   cause: error,
                   hint:
                     `stop the process that uses it, or change the port of node ${this.options.me.node} ` +
-                    `in --peers on all nodes; --port is the client port`,
+                    `in --peers on all nodes, or in --peer-url; --port is the client port`,
                 },
               )
             : new LogloomError(

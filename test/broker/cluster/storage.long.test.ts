@@ -132,3 +132,29 @@ it.each([
   expect(await readAll(successor)).toEqual([...atTakeover, 'new'])
   expect([old.fatal.length, successor.fatal.length]).toEqual([1, 0])
 })
+
+it('brokers with different secrets do not connect, but share the log', async () => {
+  const { start } = await storageBrokers()
+  const codes = new Set<unknown>()
+  const warn = ({ code }: { code?: unknown }): void => void codes.add(code)
+  const logger = { info: () => {}, warn, error: warn }
+  const a = await start({ clusterSecret })
+  const b = await start({ clusterSecret: `not ${clusterSecret}`, logger })
+  await until(() => codes.has('PEER_SECRET'))
+  for (const [i, broker] of [a, b, a, b].entries()) await send(broker, `${i}`)
+  await withClient(b, client => client.admin().sealLog())
+  await send(a, '4')
+  for (const broker of [a, b]) expect(await readAll(broker)).toEqual(['0', '1', '2', '3', '4'])
+  expect([a.fatal, b.fatal]).toEqual([[], []])
+})
+
+it('applies changed options of the address at the next start, but keeps another loglet', async () => {
+  const { start, spec } = await storageBrokers()
+  const [flushed, striped] = [`${spec()}&flush=10ms`, `striped:2:${spec()}`]
+  await (await start()).close()
+  const second = await start({ storage: flushed })
+  expect(second.loglet).toBe(flushed)
+  await withClient(second, client => client.admin().switchLog(striped))
+  await second.close()
+  expect((await start({ storage: flushed })).loglet).toBe(striped)
+})

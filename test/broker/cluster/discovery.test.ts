@@ -1,0 +1,212 @@
+// Registration, failure detection and fencing, in simulated time.
+
+import { describe, expect, it } from 'vitest'
+import { Discovery, evictAfterMs } from '../../../broker/cluster/discovery.ts'
+import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
+import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
+import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
+import { SimDisk } from '../../simulation/sim-disk.ts'
+import { Process, World } from '../../simulation/world.ts'
+
+interface Node {
+  readonly discovery: Discovery
+  readonly process: Process
+  /** The names in its peer list. */
+  readonly peers: ReadonlySet<string>
+}
+
+const hour = 3_600_000
+const silent = { info: () => {}, warn: () => {}, error: () => {} }
+const chain = Uint8Array.of(1)
+
+class Cluster {
+  readonly world = new World(1)
+  readonly requests = { reads: 0, writes: 0 }
+  /** The nodes that can connect to each other. */
+  readonly reachable = new Set<string>()
+  isStoreDown = false
+  private readonly store = new MemoryMetaStore()
+
+  sleep(ms: number): Promise<void> {
+    return new Process(this.world).sleep(ms)
+  }
+
+  async start(node: string, level = 16): Promise<Node> {
+    const { world, store, reachable } = this
+    const process = new Process(world)
+    const request = async <T>(kind: 'reads' | 'writes', work: () => Promise<T>): Promise<T> => {
+      await process.sleep(25)
+      if (this.isStoreDown) throw new MetaStoreUnavailableError('the store is down')
+      this.requests[kind]++
+      const response = await work()
+      await process.sleep(25)
+      return response
+    }
+    const peers = new Set<string>()
+    const discovery = new Discovery({
+      self: { node, incarnation: world.rng.hex(8), level, peerUrl: `ws://${node}:1` },
+      metaStore: new BackendMetaStore({
+        store: {
+          read: () => request('reads', () => store.read()),
+          write: (value, expected) => request('writes', () => store.write(value, expected)),
+        },
+        name: 's3://logs/a',
+        disk: new SimDisk(),
+        dir: 'seen',
+        clock: process,
+        random: world.rng,
+        initialMembers: [],
+      }),
+      peers: { track: (name, url) => void (url ? peers.add(name) : peers.delete(name)) },
+      net: {
+        peers: () =>
+          [...peers].map(name => {
+            const connected = reachable.has(node) && reachable.has(name)
+            return { node: name, url: '', connected, incarnation: '', version: '' }
+          }),
+        rejections: () => new Map(),
+        onPeer: () => () => {},
+      },
+      clock: process,
+      logger: silent,
+    })
+    await discovery.register()
+    reachable.add(node)
+    return { discovery, process, peers }
+  }
+}
+
+function simulate(test: (cluster: Cluster) => Promise<void>): () => Promise<void> {
+  const cluster = new Cluster()
+  return () => cluster.world.run(() => test(cluster), 2 * hour)
+}
+
+const isFenced = ({ discovery }: Node): boolean => discovery.fence.signal.aborted
+
+describe('discovery', () => {
+  it(
+    'connects brokers that start together, and then only reads, every five seconds',
+    simulate(async cluster => {
+      const nodes = await Promise.all(['a', 'b', 'c'].map(node => cluster.start(node)))
+      await cluster.sleep(6000)
+      expect(nodes.map(({ peers }) => [...peers].sort().join(''))).toEqual(['bc', 'ac', 'ab'])
+      Object.assign(cluster.requests, { reads: 0, writes: 0 })
+      await cluster.sleep(60_000)
+      expect(cluster.requests.writes).toBe(0)
+      expect(cluster.requests.reads).toBeLessThanOrEqual(3 * 12)
+    }),
+  )
+
+  it(
+    'removes crashed brokers after all were replaced by new names',
+    simulate(async cluster => {
+      for (const name of ['a', 'b']) (await cluster.start(name)).process.kill()
+      cluster.reachable.clear()
+      const { discovery, peers } = await cluster.start('c')
+      expect(['a', 'unknown'].map(node => discovery.isDead(node))).toEqual([true, true])
+      expect(discovery.findings().map(({ level }) => level)).not.toContain('degraded')
+      await cluster.sleep(evictAfterMs + 1000)
+      expect([[...peers], discovery.findings(), discovery.levels()]).toEqual([[], [], []])
+    }),
+  )
+
+  it(
+    'keeps brokers that cannot reach each other, and reports them',
+    simulate(async cluster => {
+      const nodes = [await cluster.start('a'), await cluster.start('b')]
+      cluster.reachable.clear()
+      await cluster.sleep(5 * evictAfterMs)
+      expect(nodes.map(isFenced)).toEqual([false, false])
+      expect(nodes[0]?.discovery.isDead('b')).toBe(false)
+      expect(nodes[0]?.discovery.findings()).toMatchObject([{ level: 'degraded' }])
+      cluster.reachable.add('a').add('b')
+      await cluster.sleep(6000)
+      cluster.requests.writes = 0
+      await cluster.sleep(evictAfterMs)
+      expect([cluster.requests.writes, nodes[0]?.discovery.findings()]).toEqual([0, []])
+    }),
+  )
+
+  it(
+    'removes nobody for an outage of the network and the bucket',
+    simulate(async cluster => {
+      const nodes = [await cluster.start('a'), await cluster.start('b')]
+      await cluster.sleep(6000)
+      cluster.reachable.clear()
+      cluster.isStoreDown = true
+      await cluster.sleep(3 * evictAfterMs)
+      cluster.isStoreDown = false
+      await cluster.sleep(2 * evictAfterMs)
+      expect(nodes.map(isFenced)).toEqual([false, false])
+    }),
+  )
+
+  it(
+    'fences a broker that resumes after it was removed, and not the one that removed it',
+    simulate(async cluster => {
+      const [a, b] = [await cluster.start('a'), await cluster.start('b')]
+      b.process.pause()
+      cluster.reachable.delete('b')
+      await cluster.sleep(2 * evictAfterMs)
+      b.process.resume()
+      await cluster.sleep(2 * evictAfterMs)
+      expect([isFenced(a), isFenced(b), [...a.peers]]).toEqual([false, true, []])
+    }),
+  )
+
+  it(
+    'rejects an older version once all brokers have supported a newer level',
+    simulate(async cluster => {
+      await cluster.start('a', 16)
+      await cluster.start('b', 17)
+      const old = await cluster.start('a', 16)
+      await old.discovery.close()
+      cluster.requests.writes = 0
+      await expect(cluster.start('b', 16)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+      expect(cluster.requests.writes).toBe(0)
+    }),
+  )
+})
+
+describe('a fenced process', () => {
+  it(
+    'cannot change the chain, even if it is fenced between its read and its write',
+    simulate(async cluster => {
+      const old = await cluster.start('a')
+      const writing = old.discovery.metaStore.write(chain, 0).catch((error: unknown) => error)
+      await cluster.sleep(60)
+      old.process.pause()
+      const successor = await cluster.start('a')
+      old.process.resume()
+      expect(await writing).toMatchObject({ code: 'LOG_NOT_OWNER' })
+      expect(await successor.discovery.metaStore.write(chain, 0)).toMatchObject({ ok: true })
+    }),
+  )
+
+  it(
+    'does not trust a check whose response predates a pause',
+    simulate(async cluster => {
+      const old = await cluster.start('a')
+      const checking = old.discovery.fence.check().catch((error: unknown) => error)
+      await cluster.sleep(30)
+      old.process.pause()
+      await cluster.start('a')
+      await cluster.sleep(1000)
+      old.process.resume()
+      expect(await checking).toMatchObject({ cause: { code: 'NODE_FENCED' } })
+    }),
+  )
+
+  it(
+    'stays fenced after its successor has stopped, and does not deregister a later one',
+    simulate(async cluster => {
+      const old = await cluster.start('a')
+      await (await cluster.start('a')).discovery.close()
+      await expect(old.discovery.fence.confirm()).rejects.toMatchObject({ code: 'NODE_FENCED' })
+      const unaware = await cluster.start('a')
+      const latest = await cluster.start('a')
+      await unaware.discovery.close()
+      await latest.discovery.fence.check()
+    }),
+  )
+})
