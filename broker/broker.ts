@@ -18,6 +18,7 @@ import {
   defaultBrokerSettings,
   type EngineOptions,
 } from './engine/broker-options.ts'
+import { CheckpointUploader } from './engine/checkpoint-uploader.ts'
 import { Checkpointer, firstScrubMs, scrubIntervalMs } from './engine/checkpointer.ts'
 import { lagFrom, lagRecords } from './engine/group-lag.ts'
 import { GroupWatch } from './engine/group-watch.ts'
@@ -126,6 +127,7 @@ export class Broker {
   private readonly logOperations: LogOperations
   private readonly jobs: BackgroundJobs
   private readonly checkpointer: Checkpointer
+  private readonly uploader: CheckpointUploader
   private readonly trimmer: LogTrimmer
   private readonly maintenance: Maintenance
   private readonly wall: WallClock
@@ -261,12 +263,20 @@ export class Broker {
       propose: (command: Command) => this.propose(command),
     }
     this.checkpointer = new Checkpointer({ ...options, machine, persister: this.persister })
+    this.uploader = new CheckpointUploader({
+      ...options,
+      settings,
+      machine,
+      checkpointer: this.checkpointer,
+      sessionId: () => this.proposer.sessionId,
+      sync: () => this.sync(),
+    })
     this.trimmer = new LogTrimmer({
       ...options,
       ...core,
       checkpointer: this.checkpointer,
       persister: this.persister,
-      replicateCheckpoint: past => options.checkpoints?.spread(past) ?? Promise.resolve(),
+      uploader: this.uploader,
       sync: () => this.sync(),
     })
     this.logOperations = new LogOperations({
@@ -331,6 +341,7 @@ export class Broker {
           return (await broker.checkpointer.write()).applied
         },
         () => broker.machine.applied,
+        () => broker.machine.meter.total,
       )
       return broker
     }
@@ -685,7 +696,24 @@ export class Broker {
   }
 
   moveSegment(index: number, spec: string, options: MoveOptions = {}): Promise<MovedSegment> {
-    return this.ifWritable(() => this.logOperations.moveSegment(index, spec, options))
+    return this.ifWritable(async () => {
+      // The operator may shut the old backend down once the last segment has left it.
+      const moved = await this.logOperations.moveSegment(index, spec, options)
+      await this.uploader.follow()
+      return moved
+    })
+  }
+
+  /** Brings both checkpoints on the backend up to the tail. @throws INVALID_REQUEST if the brokers keep them */
+  storeCheckpoint(): Promise<void> {
+    return this.ifWritable(() => this.uploader.coverTail())
+  }
+
+  /** The checkpoints on the backend, for metrics; undefined if the brokers keep them. */
+  get checkpointStats(): { readonly lagBytes: number; readonly uploadedBytes: number } | undefined {
+    const { lagBytes } = this.uploader
+    const { uploadedBytes } = this.options.log.checkpoints
+    return lagBytes === undefined ? undefined : { lagBytes, uploadedBytes }
   }
 
   trimLog(before: number, force: boolean): Promise<number> {
@@ -760,9 +788,14 @@ export class Broker {
     const { machine, settings, proposer, applier, jobs } = this
     const { clock, log } = this.options
     const { signal } = this.stopping
-    const scrub = (): Promise<void> => this.checkpointer.scrub(log.trimPoint)
+    const isWritable = this.options.readOnly === undefined
+    const scrub = async (): Promise<void> => {
+      await this.checkpointer.scrub(log.trimPoint)
+      if (isWritable) await this.uploader.scrub()
+    }
     this.loops.push(
       ...this.maintenance.start(signal),
+      ...(isWritable ? this.uploader.start(jobs) : []),
       jobs.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
     )
     if (!settings.shared) return
@@ -983,11 +1016,16 @@ export class Broker {
     this.stopping.abort()
     const deadline = new AbortController()
     const timeout = sleepUnless(clock, drainMs, deadline.signal, hopeless)
-    const drained = this.proposer.drain().then(() => this.endSession())
+    const drained = this.proposer.drain().then(async () => {
+      if (this.failure === undefined && this.options.readOnly === undefined)
+        await this.uploader.storeBeforeShutdown()
+      await this.endSession()
+    })
     if (this.failure === undefined) await Promise.race([drained, timeout])
     deadline.abort()
     this.proposer.end(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
     this.healer.stop()
+    this.uploader.stop()
     await Promise.all([...this.loops, this.checkpointer.close()])
     this.trimmer.stop()
     await this.logOperations.close()

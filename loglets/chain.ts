@@ -7,6 +7,12 @@
 // transitions come from the Delos paper: extend, truncate, modify. Each increments the version, which is also the
 // metastore's version.
 
+import {
+  type CheckpointRecord,
+  isCheckpointRecord,
+  keptCheckpoints,
+  trimLimitOf,
+} from './checkpoint-record.ts'
 import { type Lsn, lsn } from './contract.ts'
 import { type Notice, parseNotice } from './metastore/notice.ts'
 import { upperBound } from './upper-bound.ts'
@@ -56,6 +62,25 @@ export interface Chain {
   readonly segments: readonly Segment[]
   /** Number of the last takeover (virtual-log/ownership.ts); absent if there was none. */
   readonly epoch?: number
+  /** The checkpoints on a storage backend, oldest first. Absent if the brokers keep them. */
+  readonly checkpoints?: readonly CheckpointRecord[]
+  /** See virtual-log/chain-notes.ts. Once it is present, even if empty, every process maintains it. */
+  readonly notes?: readonly ChainNote[]
+}
+
+/** The fields that identify a loglet's store. */
+export interface LogletSource {
+  readonly id: string
+  readonly spec: string
+  readonly placement?: readonly string[]
+}
+
+/** A loglet on a storage backend that the chain does not refer to. It is garbage unless it is reserved. */
+export interface ChainNote extends LogletSource {
+  /** Reserved by this process for a copy or a checkpoint, until the reservation is revoked. */
+  readonly owner?: number
+  /** Reserved for the successor of this segment, until that segment has one. */
+  readonly expectedIndex?: number
 }
 
 /** The fields that the caller chooses for a new segment. */
@@ -114,6 +139,19 @@ export function startOf(chain: Chain): Lsn {
   return (chain.segments[0] as Segment).start
 }
 
+/** Every loglet that the chain refers to, once each. */
+export function logletsOf({ segments, checkpoints = [] }: Chain): readonly LogletSource[] {
+  const sources = checkpoints.flatMap(({ spec, loglets }) =>
+    loglets.map(loglet => [loglet.id, { ...loglet, spec }] as const),
+  )
+  return [...segments, ...new Map(sources).values()]
+}
+
+/** Clamps a trim to what the chain's checkpoints allow. Without any, the caller is responsible for the state. */
+export function clampTrim({ checkpoints }: Chain, before: Lsn): Lsn {
+  return checkpoints === undefined ? before : lsn(Math.min(before, trimLimitOf(checkpoints)))
+}
+
 /** The hole at the end of a segment where a power failure destroyed acked entries. Every reader sees it as lost. */
 export function lostEndOf({ end, holes }: Segment): Hole | undefined {
   const last = holes?.at(-1)
@@ -162,9 +200,10 @@ export function extend(
   })
 }
 
-/** Drops the sealed segments that lie entirely below `before`. Returns the same chain if there are none. */
+/** Drops the sealed segments entirely below `before` and the trim limit. Returns the same chain if there are none. */
 export function truncate(chain: Chain, before: Lsn): Chain {
-  const kept = chain.segments.filter(s => s.end === undefined || s.end > before)
+  const limit = clampTrim(chain, before)
+  const kept = chain.segments.filter(s => s.end === undefined || s.end > limit)
   if (kept.length === chain.segments.length) return chain
   return validate({ ...chain, version: chain.version + 1, segments: kept })
 }
@@ -200,6 +239,26 @@ export function modify(
   })
 }
 
+/** Records a checkpoint, and drops the oldest beyond those that are kept. @throws {ChainConflictError} */
+export function addCheckpoint(chain: Chain, record: CheckpointRecord): Chain {
+  const { checkpoints = [] } = chain
+  const newest = checkpoints.at(-1)?.applied ?? 0
+  if (record.applied < newest)
+    throw new ChainConflictError(`there is a newer checkpoint, at position ${newest}`)
+  const present = new Set(logletsOf(chain).map(({ id }) => id))
+  const dropped = record.loglets.slice(0, -1).find(({ id }) => !present.has(id))
+  if (dropped !== undefined) throw new ChainConflictError(`loglet ${dropped.id} was dropped`)
+  const kept = [...checkpoints, record].slice(-keptCheckpoints)
+  return validate({ ...chain, version: chain.version + 1, checkpoints: kept })
+}
+
+/** Drops all checkpoints. @throws {ChainConflictError} if one is past `covered` */
+export function dropCheckpoints({ checkpoints = [], ...chain }: Chain, covered: number): Chain {
+  if (checkpoints.some(({ applied }) => applied > covered))
+    throw new ChainConflictError(`there is a checkpoint past position ${covered}`)
+  return validate({ ...chain, version: chain.version + 1 })
+}
+
 /** Records a takeover. */
 export function withEpoch(chain: Chain, epoch: number): Chain {
   return validate({ ...chain, version: chain.version + 1, epoch })
@@ -212,6 +271,10 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError(`the chain's version is ${version}, not a positive integer`)
   if (chain.epoch !== undefined && !isCount(chain.epoch))
     throw new ChainInvalidError(`the chain's epoch is ${chain.epoch}, not an integer`)
+  if (!isListOf(chain.checkpoints, isCheckpointRecord))
+    throw new ChainInvalidError('the chain has an invalid list of checkpoints')
+  if (!isListOf(chain.notes, note => typeof note?.id === 'string' && typeof note.spec === 'string'))
+    throw new ChainInvalidError('the chain has an invalid list of notes')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')
   if (segments.length > segmentsMax)
     throw new ChainInvalidError(
@@ -240,7 +303,8 @@ function segmentViolation(
   if (!isCount(index)) return 'its index is not a non-negative integer'
   if (typeof id !== 'string' || id.length === 0) return 'it has no id'
   if (typeof spec !== 'string' || spec.length === 0) return 'it has no spec'
-  if (!isPlacement(segment.placement)) return 'its placement is not a list of strings'
+  if (!isListOf(segment.placement, text => typeof text === 'string'))
+    return 'its placement is not a list of strings'
   if (!isCount(start)) return `its start ${start} is not a position`
   if (last && end !== undefined) return 'it is the last segment but has an end'
   if (!last && end === undefined) return 'it has no end but is not the last segment'
@@ -253,9 +317,12 @@ function segmentViolation(
   return holesViolation(segment)
 }
 
-function isPlacement(placement: unknown): boolean {
-  if (placement === undefined) return true
-  return Array.isArray(placement) && placement.every(text => typeof text === 'string')
+/** An absent list is valid. */
+function isListOf<T>(
+  list: readonly T[] | undefined,
+  isValid: (item: T | null) => boolean,
+): boolean {
+  return list === undefined || (Array.isArray(list) && list.every(isValid))
 }
 
 function holesViolation({ holes, start, end }: Segment): string | undefined {
@@ -273,8 +340,8 @@ function holesViolation({ holes, start, end }: Segment): string | undefined {
 
 /** The metastore value: JSON with a format number. Every later version must be able to read it. */
 export function encodeChain(chain: Chain): Uint8Array {
-  const { version, segments, epoch } = chain
-  return new TextEncoder().encode(JSON.stringify({ format, version, segments, epoch }))
+  const { version, segments, ...optional } = chain
+  return new TextEncoder().encode(JSON.stringify({ format, version, segments, ...optional }))
 }
 
 /** @throws {ChainInvalidError}, {LogElsewhereError} */
@@ -288,12 +355,7 @@ export function decodeChain(value: Uint8Array): Chain {
       { cause },
     )
   }
-  const found = parsed as {
-    format?: unknown
-    version?: unknown
-    segments?: unknown
-    epoch?: number
-  } | null
+  const found = parsed as { format?: unknown; segments?: unknown } | null
   if (typeof found !== 'object' || found === null || typeof found.format !== 'number')
     throw new ChainInvalidError('the chain in the metastore has no format number')
   const notice = parseNotice(found)
@@ -309,12 +371,8 @@ export function decodeChain(value: Uint8Array): Chain {
     found.segments.some(s => typeof s !== 'object' || s === null)
   )
     throw new ChainInvalidError('the chain in the metastore has no list of segments')
-  const epoch = found.epoch === undefined ? {} : { epoch: found.epoch }
-  return validate({
-    version: found.version as number,
-    segments: found.segments as Segment[],
-    ...epoch,
-  })
+  const { format: _, ...chain } = found
+  return validate(chain as Chain)
 }
 
 function isCount(n: unknown): boolean {

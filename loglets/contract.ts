@@ -183,6 +183,8 @@ export interface LogletParams {
   readonly address?: string
   /** The result of {@link LogletProvider.place}, stored in the chain. Absent for kinds without placement. */
   readonly placement?: string
+  /** For `open`: reads MUST come from the store, because the caller verifies it. */
+  readonly isUncached?: boolean
 }
 
 /**

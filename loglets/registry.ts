@@ -142,6 +142,12 @@ export class LogletRegistry {
     return this.openTree(id, spec, ports, placement)
   }
 
+  /** Like {@link open}, for the leaf of a spec. Reads bypass local caches. */
+  openUncached(id: string, specText: string, placement?: Placement): Promise<Loglet> {
+    const leaf = leafOf(this.validated(specText))
+    return this.providerOf(leaf).open(id, { ...paramsOf(leaf, placement), isUncached: true })
+  }
+
   /** Deletes every leaf. Idempotent; the loglet must be closed. */
   async remove(id: string, specText: string, placement?: Placement): Promise<void> {
     await this.removeTree(id, withLeaves(parseSpec(specText), placement?.length), placement)

@@ -1,10 +1,11 @@
 // Exchanges checkpoints between nodes (architecture.md 5.2). Below the log's trim point, checkpoints are the only
-// source of the state. So a trim waits until enough nodes have a checkpoint past it, and a node whose state ends before
-// the trim point fetches one from another node.
+// source of the state. So a trim waits until enough nodes have a checkpoint past it, unless a storage backend has them.
+// A node whose state ends before the trim point, or far behind the others', fetches one from another node.
 //
 //   state.make   { past, wait? } → { applied }       write a checkpoint, unless there is one at or past `past`;
 //                                                    with `wait: false`, only if the state has already reached `past`
-//   state.list   {}              → { checkpoints }   applied positions, newest last
+//   state.list   {}              → { checkpoints }   applied positions, newest last; a running broker adds its
+//                                                    `applied` and `logBytes`
 //   state.read   { applied, at } → { bytes, size }   a chunk of the checkpoint file or manifest
 //   state.data   { name, at }    → { bytes, size }   a chunk of a data file that a manifest names
 //
@@ -14,17 +15,16 @@
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { Progress } from '../engine/replay-cost.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { isCheckpoint, removeObsoleteFiles } from '../state/checkpoint.ts'
-import { isIntact, writeDataFile } from '../state/checkpoints/data-file.ts'
+import { receiveCheckpoint } from '../state/checkpoint.ts'
+import { writeDataFile } from '../state/checkpoints/data-file.ts'
 import {
   checkpointName,
   checkpointsIn,
   isDataFileName,
   readFile,
-  writeVerified,
 } from '../state/checkpoints/files.ts'
-import { readManifest } from '../state/checkpoints/manifest.ts'
 
 const verbs = {
   make: 'state.make',
@@ -35,6 +35,7 @@ const verbs = {
 const chunkBytes = 1 << 20
 const makeTimeoutMs = 60_000
 const callTimeoutMs = 10_000
+const progressTimeoutMs = 1000
 /** Checkpoints of one node that a fetch tries. */
 const downloadAttemptsMax = 5
 
@@ -52,12 +53,16 @@ export interface CheckpointExchangeOptions {
 export class CheckpointExchange {
   private readonly options: CheckpointExchangeOptions
   private readonly unregisters: (() => void)[]
+  private ownProgress: (() => Progress) | undefined
 
   constructor(options: CheckpointExchangeOptions) {
     this.options = options
     const { net } = options
     this.unregisters = [
-      net.handle(verbs.list, async () => ({ checkpoints: [...(await this.listLocal())] })),
+      net.handle(verbs.list, async () => ({
+        checkpoints: [...(await this.listLocal())],
+        ...this.ownProgress?.(),
+      })),
       net.handle(verbs.read, (_, { applied, at }) =>
         this.serve(checkpointName(Number(applied)), at),
       ),
@@ -70,10 +75,15 @@ export class CheckpointExchange {
 
   /**
    * Starts serving checkpoint requests from other nodes. `write` writes a checkpoint once the state has reached `past`,
-   * and resolves with its position; `applied` returns the state's current position.
+   * and resolves with its position; `applied` and `logBytes` return the state's current progress.
    */
-  offer(write: (past: number) => Promise<number>, applied: () => number): void {
+  offer(
+    write: (past: number) => Promise<number>,
+    applied: () => number,
+    logBytes: () => number = () => 0,
+  ): void {
     const { net } = this.options
+    this.ownProgress = () => ({ applied: applied(), logBytes: logBytes() })
     this.unregisters.push(
       net.handle(verbs.make, async (_, { past, wait }) => {
         const newest = (await this.listLocal()).at(-1) ?? -1
@@ -82,6 +92,19 @@ export class CheckpointExchange {
         return { applied: await write(Number(past)) }
       }),
     )
+  }
+
+  /** The progress of the first running broker that responds; undefined if none does in time. */
+  progress(): Promise<Progress | undefined> {
+    const { net, others } = this.options
+    const responses = others().map(async node => {
+      const options = { timeoutMs: progressTimeoutMs }
+      const { applied, logBytes } = await net.call(node, verbs.list, {}, options)
+      if (typeof applied === 'number' && typeof logBytes === 'number') return { applied, logBytes }
+      throw new Error(`node ${node} has no running broker`)
+    })
+    // Without a response, the caller replays the log.
+    return Promise.any(responses).catch(() => undefined)
   }
 
   /** Has a node whose state has reached `past` write a checkpoint. Returns its position, if there is such a node. */
@@ -94,10 +117,12 @@ export class CheckpointExchange {
     })
   }
 
-  /** Resolves once enough nodes have a checkpoint at or past `past`. @throws THROTTLED if too few can write one */
-  async spread(past: number): Promise<void> {
+  /**
+   * Has the other nodes apply the log up to `past` and write a checkpoint, so that a trim does not overtake them.
+   * @throws THROTTLED if fewer than `replicasNeeded` nodes, including this one, then have one
+   */
+  async spread(past: number, replicasNeeded = this.options.replicasNeeded()): Promise<void> {
     const { net, others } = this.options
-    const replicasNeeded = this.options.replicasNeeded()
     const options = { timeoutMs: makeTimeoutMs }
     const results = await Promise.allSettled(
       others().map(async node =>
@@ -171,26 +196,19 @@ export class CheckpointExchange {
     return Array.isArray(checkpoints) ? Number(checkpoints.at(-1) ?? -1) : -1
   }
 
-  private async download(node: NodeId, applied: number): Promise<void> {
+  private download(node: NodeId, applied: number): Promise<void> {
     const { disk, dir } = this.options
-    await disk.mkdir(dir)
     const chunks = this.chunksOf(node, verbs.read, { applied })
-    await writeVerified(disk, `${dir}/${checkpointName(applied)}`, chunks, async temporary => {
-      const manifest = await readManifest(disk, temporary)
-      if (manifest === undefined) return isCheckpoint(disk, temporary, applied)
-      // Earlier attempts may have left files that are no longer needed.
-      const names = manifest.files.map(({ name }) => name)
-      await removeObsoleteFiles(disk, dir, [...names, temporary.slice(dir.length + 1)])
+    return receiveCheckpoint(disk, dir, applied, chunks, async missing => {
       // Oldest first, the order in which the other node removes them.
-      for (const file of manifest.files)
-        if (!(await isIntact(disk, dir, file))) {
-          const content = this.chunksOf(node, verbs.readData, { name: file.name })
-          await writeDataFile(disk, dir, file, content)
-        }
-      await disk.syncDir(dir)
-      return manifest.applied === applied
+      for (const file of missing)
+        await writeDataFile(
+          disk,
+          dir,
+          file,
+          this.chunksOf(node, verbs.readData, { name: file.name }),
+        )
     })
-    await disk.syncDir(dir)
   }
 
   private async *chunksOf(node: NodeId, verb: string, file: Message): AsyncGenerator<Uint8Array> {

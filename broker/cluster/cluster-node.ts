@@ -575,6 +575,7 @@ export class ClusterNode {
     const moved =
       (event.type === 'reconfigured' && event.outcome === 'installed') ||
       event.type === 'modified' ||
+      event.type === 'checkpoints' ||
       event.type === 'truncated'
     if (!moved) return
     for (const { node } of this.members())

@@ -9,6 +9,7 @@ import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store.ts'
 import type { ReadOnlyMode } from './read-only.ts'
+import type { Progress } from './replay-cost.ts'
 
 /** Limits of the broker core. docs/configuration.md explains what happens when each is reached. */
 export interface BrokerSettings {
@@ -147,9 +148,15 @@ export interface RemoteCheckpoints {
   /** Downloads a checkpoint at or after the position, if another node has one. */
   fetch(past: number): Promise<number | undefined>
   /** Resolves once enough other nodes have a checkpoint at or after the position. @throws THROTTLED */
-  spread(past: number): Promise<void>
+  spread(past: number, replicasNeeded?: number): Promise<void>
   /** Lets other nodes request a checkpoint from this node. */
-  offer(make: (past: number) => Promise<number>, applied: () => number): void
+  offer(
+    make: (past: number) => Promise<number>,
+    applied: () => number,
+    logBytes?: () => number,
+  ): void
+  /** How far another running broker has applied the log, if there is one. */
+  progress?(): Promise<Progress | undefined>
   /** Has another node at or after `past` write a checkpoint. Resolves with its position, if there is such a node. */
   ahead(past: number): Promise<number | undefined>
 }

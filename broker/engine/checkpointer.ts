@@ -6,12 +6,14 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../state/checkpoint.ts'
-import { checkpointsIn } from '../state/checkpoints/files.ts'
+import { readContent } from '../state/checkpoints/data-file.ts'
+import { checkpointName, checkpointsIn, readFile } from '../state/checkpoints/files.ts'
 import {
   defaultCheckpointSizes,
   type WrittenCheckpoint,
   writeIncremental,
 } from '../state/checkpoints/incremental.ts'
+import { type Manifest, readManifest } from '../state/checkpoints/manifest.ts'
 import { compactStateLevel } from '../state/feature-level.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { EngineOptions } from './broker-options.ts'
@@ -29,10 +31,24 @@ export interface CheckpointerOptions
   readonly persister: Pick<Persister, 'whilePaused'>
 }
 
+/** A checkpoint whose files are kept while it is in use. */
+export interface PinnedCheckpoint {
+  readonly manifest: Manifest
+  /** The content of the manifest's file. */
+  readonly encoded: Uint8Array
+  /** Reads and verifies a data file. If that fails, the next checkpoint is a full one. */
+  readonly readFile: (name: string) => Promise<Uint8Array>
+}
+
 export class Checkpointer {
+  /** See {@link WrittenCheckpoint.bytes}. */
+  lastChangedBytes = 0
   private readonly options: CheckpointerOptions
   private readonly stopping = new AbortController()
   private queue: Promise<unknown> = Promise.resolve()
+  private readonly pinned = new Set<Manifest>()
+  /** A data file is corrupt, so the next checkpoint must not inherit any. */
+  private needsFull = false
 
   constructor(options: CheckpointerOptions) {
     this.options = options
@@ -49,9 +65,34 @@ export class Checkpointer {
     return this.exclusive(() => this.writeOne())
   }
 
+  /** Writes a checkpoint for `use`, which does not block later ones. Needs `compactStateLevel`. */
+  async writeAndUse<T>(use: (checkpoint: PinnedCheckpoint) => Promise<T>): Promise<T> {
+    const { disk, checkpointsDir: dir } = this.options
+    const { manifest, encoded } = await this.exclusive(async () => {
+      const path = `${dir}/${checkpointName((await this.writeOne()).applied)}`
+      const encoded = await readFile(disk, path, (file, size) => file.read(0, size))
+      const manifest = await readManifest(disk, path)
+      if (manifest === undefined) throw new Error(`${path} is corrupt`)
+      this.pinned.add(manifest)
+      return { manifest, encoded }
+    })
+    const readDataFile = async (name: string): Promise<Uint8Array> => {
+      const file = manifest.files.find(each => each.name === name)
+      const content = file && (await readContent(disk, dir, file))
+      if (content !== undefined) return content
+      this.needsFull = true
+      throw new Error(`${dir}/${name} is missing or corrupt`)
+    }
+    try {
+      return await use({ manifest, encoded, readFile: readDataFile })
+    } finally {
+      this.pinned.delete(manifest)
+    }
+  }
+
   /** Verifies the newest checkpoint. Writes a full one if it is damaged, or if none reaches `trimPoint`. */
   async scrub(trimPoint: number): Promise<void> {
-    const { store, logger } = this.options
+    const { logger } = this.options
     // The first check does not delay trims, but can fail because a trim has removed a file.
     const isSuspect = !(await this.isUsable(trimPoint))
     await this.exclusive(async () => {
@@ -59,7 +100,7 @@ export class Checkpointer {
       const damaged = await this.newest()
       if (damaged >= trimPoint)
         logger?.warn({ applied: damaged }, 'a checkpoint is corrupt or incomplete; replacing it')
-      store.rebase(undefined)
+      this.needsFull = true
       await this.writeOne()
     })
   }
@@ -76,8 +117,16 @@ export class Checkpointer {
     return hasCheckpoint(disk, checkpointsDir, trimPoint, this.stopping.signal)
   }
 
-  private writeOne(): Promise<WrittenCheckpoint> {
+  private async writeOne(): Promise<WrittenCheckpoint> {
+    const written = await this.writeFiles()
+    this.lastChangedBytes = written.bytes
+    return written
+  }
+
+  private writeFiles(): Promise<WrittenCheckpoint> {
     const { disk, checkpointsDir: dir, store, defer, machine, persister } = this.options
+    if (this.needsFull) store.rebase(undefined)
+    this.needsFull = false
     if (machine.level < compactStateLevel)
       return persister.whilePaused(async applied => ({
         applied,
@@ -102,7 +151,8 @@ export class Checkpointer {
       try {
         return await work()
       } finally {
-        await removeObsoleteFiles(disk, checkpointsDir)
+        const keep = [...this.pinned].flatMap(({ files }) => files.map(({ name }) => name))
+        await removeObsoleteFiles(disk, checkpointsDir, keep)
       }
     })
     // The caller gets the error.

@@ -1,14 +1,21 @@
 // Loads a broker's initial state (architecture.md 5.2) from its state store. If the store ends before the log begins,
-// the state comes from a checkpoint, downloaded from another node if necessary.
+// or a long replay can be saved, the state comes from a checkpoint: on this disk, the storage backend or another node.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { hasCheckpoint, restoreCheckpoint } from '../state/checkpoint.ts'
-import { checkpointName } from '../state/checkpoints/files.ts'
+import { restoreCheckpoint } from '../state/checkpoint.ts'
+import { checkpointName, checkpointsIn } from '../state/checkpoints/files.ts'
 import { baseOf, defaultCheckpointSizes } from '../state/checkpoints/incremental.ts'
 import { readManifest } from '../state/checkpoints/manifest.ts'
 import { allKeys, metaKey } from '../state/keys.ts'
 import { StateMachine } from '../state/state-machine.ts'
 import type { EngineOptions } from './broker-options.ts'
+import { downloadCheckpoint } from './download-checkpoint.ts'
+import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
+
+/** The cost of loading one row, in the unit of {@link replayCost}. */
+const rowCost = 1024
+/** Another node has to write a checkpoint first, which an ordinary restart should not cause. */
+const stalePeerCostMin = 64 << 20
 
 /** Fills an empty store from the newest checkpoint, so that the whole log need not be replayed. */
 export async function restoreEmptyStore(options: EngineOptions): Promise<void> {
@@ -22,21 +29,54 @@ export async function restoreEmptyStore(options: EngineOptions): Promise<void> {
 
 /** Loads the state for a log that begins at `start`. @throws STATE_BEHIND if no checkpoint is recent enough */
 export async function loadState(options: EngineOptions, start: number): Promise<StateMachine> {
-  const { store, disk, checkpointsDir, checkpoints, logger } = options
-  const machine = new StateMachine(store)
-  if (machine.applied >= start) return machine
-  if (checkpoints !== undefined && !(await hasCheckpoint(disk, checkpointsDir, start)))
-    await checkpoints.fetch(start)
-  const applied = (await restore(options)) ?? 0
-  if (applied < start)
-    throw new LogloomError(
-      'STATE_BEHIND',
-      `the log begins at position ${start}, but the newest checkpoint on the reachable nodes ends at ${applied}: ` +
-        'start more nodes',
-      { applied, start },
-    )
-  logger?.info({ applied, start }, 'state loaded from a checkpoint')
-  return new StateMachine(store)
+  const { log, store, disk, checkpointsDir, checkpoints } = options
+  let machine = new StateMachine(store)
+  const load = async (source: string): Promise<void> => {
+    const applied = await restore(options)
+    if (applied === undefined) return
+    options.logger?.info({ applied, start, source }, 'state loaded from a checkpoint')
+    machine = new StateMachine(store)
+  }
+  const isBehind = (): boolean => machine.applied < start
+  // Replacing the state has a cost too.
+  const isFarBehind = (other: Progress | undefined, costMin: number): boolean =>
+    other !== undefined &&
+    replayCost(progressOf(machine), other) > costMin + store.rowCount() * rowCost
+
+  const local = isBehind() ? await checkpointsIn(disk, checkpointsDir) : []
+  if (local.some(applied => applied >= start)) await load('disk')
+
+  let backendProblem = ''
+  const stored = log.checkpoints.kept.at(-1)
+  if (isBehind() || machine.applied === 0 || isFarBehind(stored, replayCostMin)) {
+    // Failures are logged. Another node or the log itself may do instead.
+    const past = Math.max(start, machine.applied + 1)
+    const found = await downloadCheckpoint(options, past).catch((error: Error) => {
+      backendProblem = error.message
+    })
+    if (found !== undefined) await load('backend')
+  }
+
+  const peer = await checkpoints?.progress?.()
+  const peerCostMin = machine.applied === 0 ? replayCostMin : stalePeerCostMin
+  const written =
+    peer !== undefined && peer.applied >= start && isFarBehind(peer, peerCostMin)
+      ? await checkpoints?.ahead(peer.applied)
+      : undefined
+  const past = written ?? (isBehind() ? start : undefined)
+  if (past !== undefined && (await checkpoints?.fetch(past)) !== undefined) await load('node')
+
+  if (!isBehind()) return machine
+  const { applied } = machine
+  const remedy =
+    backendProblem === ''
+      ? 'start more nodes'
+      : `restore the checkpoints on ${stored?.spec}, which cannot be read (${backendProblem})`
+  throw new LogloomError(
+    'STATE_BEHIND',
+    `the log begins at position ${start}, but the newest state on the reachable nodes ends at ${applied}: ${remedy}`,
+    { applied, start },
+  )
 }
 
 /** Restores the newest valid checkpoint, and makes it the base of the next one. @returns its position */

@@ -1,22 +1,25 @@
 // Trims the log, once enough checkpoints cover the new trim point (architecture.md 5.2).
 
 import type { Lsn } from '../../loglets/contract.ts'
+import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { Command, Decision } from '../state/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { BrokerOptions } from './broker-options.ts'
+import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { LiveBatches } from './live-batches.ts'
+import { notOwner } from './not-owner.ts'
 import type { Persister } from './persister.ts'
+import { asUnavailable } from './unavailable.ts'
 
-export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock'> {
+export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' | 'checkpoints'> {
   readonly machine: StateMachine
   readonly liveBatches: LiveBatches
   readonly checkpointer: Checkpointer
   readonly persister: Persister
-  /** Resolves once enough other nodes have a checkpoint at or after the position. */
-  readonly replicateCheckpoint: (past: number) => Promise<void>
+  readonly uploader: Pick<CheckpointUploader, 'spec' | 'cover' | 'economicalTrim'>
   readonly propose: (command: Command) => Promise<Decision>
   readonly sync: () => Promise<void>
 }
@@ -60,7 +63,7 @@ export class LogTrimmer {
         )
     }
     await this.deleteRecordsBelow(before)
-    await this.trimDeadPrefix(before)
+    await this.trimTo(dead => Math.min(before, dead))
     return log.trimPoint
   }
 
@@ -104,31 +107,51 @@ export class LogTrimmer {
   }
 
   /**
-   * Trims up to `before` or the first live batch.
-   * @returns the size of the changes in the checkpoint; 0 if nothing was trimmed
+   * Trims up to the first live batch, or as far as the checkpoints on the backend allow at a reasonable cost.
+   * @returns the size of the changes in the last checkpoint; 0 if nothing was trimmed
    */
-  async trimDeadPrefix(before = Number.MAX_SAFE_INTEGER): Promise<number> {
-    const { log, persister, checkpointer, liveBatches, propose, replicateCheckpoint } = this.options
+  trimDeadPrefix(): Promise<number> {
+    const { machine, uploader } = this.options
+    // The cleaner asks every second while it waits for the next checkpoint.
+    if (uploader.spec !== undefined && !this.frees(uploader.economicalTrim(machine.applied)))
+      return Promise.resolve(0)
+    return this.trimTo(dead => uploader.economicalTrim(dead))
+  }
+
+  /**
+   * Resolves once the state no longer depends on the log below `position`: the backend or enough nodes have checkpoints
+   * at or after it.
+   */
+  async ensureCheckpoint(position: number): Promise<void> {
+    const { checkpointer, checkpoints, uploader } = this.options
+    const isRemote = uploader.spec !== undefined
+    await uploader.cover(position).catch((error: unknown) => {
+      throw error instanceof NotOwnerError ? notOwner(error) : (asUnavailable(error) ?? error)
+    })
+    // The log may have been switched meanwhile.
+    if (isRemote && uploader.spec !== undefined) return checkpoints?.spread(position, 1)
+    await checkpointer.write()
+    await checkpoints?.spread(position)
+  }
+
+  /** `choose` gets the position of the first live batch, and returns the new trim point. */
+  private async trimTo(choose: (dead: number) => number): Promise<number> {
+    const { log, persister, checkpointer, liveBatches, propose } = this.options
     await persister.flush()
-    const safe = Math.min(before, await liveBatches.lowest(this.stopping.signal))
-    if (
-      safe <= log.trimPoint &&
-      !log.chain.segments.some(s => s.end !== undefined && s.end <= safe)
-    )
-      return 0
-    const { bytes } = await checkpointer.write()
-    await replicateCheckpoint(safe)
+    const safe = choose(await liveBatches.lowest(this.stopping.signal))
+    if (!this.frees(safe)) return 0
+    await this.ensureCheckpoint(safe)
     await log.prefixTrim(safe as Lsn)
     await log.truncate()
     await propose({ type: 'trim', before: log.trimPoint, clean: true })
-    return bytes
+    return checkpointer.lastChangedBytes
   }
 
-  /** Resolves once enough nodes, including this one, have a checkpoint at or after `position`. */
-  async ensureCheckpoint(position: number): Promise<void> {
-    const { checkpointer, replicateCheckpoint } = this.options
-    if ((await checkpointer.newest()) < position) await checkpointer.write()
-    await replicateCheckpoint(position)
+  private frees(before: number): boolean {
+    const { trimPoint, chain } = this.options.log
+    return (
+      before > trimPoint || chain.segments.some(({ end }) => end !== undefined && end <= before)
+    )
   }
 
   /** Names of the topics with live batches below `before`. */

@@ -14,6 +14,8 @@ const consequences = {
   retention: 'expired records are not deleted',
   cleaning: 'disk space is not reclaimed and topics are not compacted',
   'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
+  'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',
+  'checkpoint-cleanup': 'replaced checkpoints and segments stay on the storage backend',
   'producer-expiry': 'idle producers are not removed',
   'group-sweep': 'group members and queue locks do not expire',
   'token-sweep': 'expired API keys are not removed',
@@ -46,7 +48,7 @@ interface FailureState {
   readonly logThrottle: LogThrottle
 }
 
-/** Delay before the first retry. It doubles up to the job's interval. */
+/** Delay before the first retry. */
 const jobRetryMs = 1000
 
 export class BackgroundJobs {
@@ -65,14 +67,15 @@ export class BackgroundJobs {
   }
 
   /**
-   * Calls `run` after `firstMs`, then `intervalMs` after each call ends, or sooner after a failure. Stops when `run`
-   * resolves with {@link jobDone}. Never rejects.
+   * Calls `run` after `firstMs`, then `intervalMs` after each call ends, or with backoff up to `retryMsMax` after a
+   * failure. Stops when `run` resolves with {@link jobDone}. Never rejects.
    */
   async every(
     job: JobName,
     intervalMs: number,
     run: () => Promise<unknown>,
     firstMs = intervalMs,
+    retryMsMax = intervalMs,
   ): Promise<void> {
     for (let waitMs = firstMs; ; ) {
       await sleepUnless(this.clock, waitMs, this.signal)
@@ -84,7 +87,7 @@ export class BackgroundJobs {
         waitMs = intervalMs
       } catch (error) {
         const failures = this.failing.get(job)?.count ?? 0
-        waitMs = backoffMs({ baseMs: jobRetryMs, maxMs: intervalMs }, failures)
+        waitMs = backoffMs({ baseMs: jobRetryMs, maxMs: retryMsMax }, failures)
         this.failed(job, error as Error)
       }
     }

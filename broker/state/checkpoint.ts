@@ -5,8 +5,9 @@
 // This file verifies, restores and removes checkpoints of both formats: single files (checkpoints/full-file.ts) and
 // manifests of shared data files (checkpoints/incremental.ts).
 
+import { keptCheckpoints } from '../../loglets/checkpoint-record.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
-import { isIntact, readDataFile } from './checkpoints/data-file.ts'
+import { type DataFile, isIntact, readDataFile } from './checkpoints/data-file.ts'
 import {
   checkpointName,
   checkpointsIn,
@@ -21,8 +22,6 @@ import { readManifest } from './checkpoints/manifest.ts'
 import { rowsPerPage } from './checkpoints/scan.ts'
 import { metaKey } from './keys.ts'
 import type { StateStore, StoreOp } from './store.ts'
-
-const keptCheckpoints = 2
 
 /**
  * Writes and verifies a format 1 checkpoint of the store, which MUST NOT change until this resolves.
@@ -72,6 +71,35 @@ export async function hasCheckpoint(
   return (
     applied >= position && isCheckpoint(disk, `${dir}/${checkpointName(applied)}`, applied, signal)
   )
+}
+
+/**
+ * Adds a checkpoint from another node or a storage backend. `chunks` is its single file or its manifest, which gets its
+ * final name last. `fetchFiles` must store the data files that this node lacks; they come oldest first.
+ * @throws if anything fails its verification
+ */
+export async function receiveCheckpoint(
+  disk: Disk,
+  dir: string,
+  applied: number,
+  chunks: Iterable<Uint8Array> | AsyncIterable<Uint8Array>,
+  fetchFiles: (missing: readonly DataFile[]) => Promise<void>,
+): Promise<void> {
+  await disk.mkdir(dir)
+  await writeVerified(disk, `${dir}/${checkpointName(applied)}`, chunks, async temporary => {
+    const manifest = await readManifest(disk, temporary)
+    if (manifest === undefined) return isCheckpoint(disk, temporary, applied)
+    // Earlier attempts may have left files that are no longer needed.
+    const names = manifest.files.map(({ name }) => name)
+    await removeObsoleteFiles(disk, dir, [...names, temporary.slice(dir.length + 1)])
+    const missing: DataFile[] = []
+    for (const file of new Map(manifest.files.map(each => [each.name, each])).values())
+      if (!(await isIntact(disk, dir, file))) missing.push(file)
+    await fetchFiles(missing)
+    await disk.syncDir(dir)
+    return manifest.applied === applied
+  })
+  await disk.syncDir(dir)
 }
 
 /**

@@ -54,6 +54,8 @@ interface SharedStore {
 }
 
 const cacheBytesDefault = 64 << 20
+/** The read-ahead of a handle that bypasses the shared cache. */
+const privateCacheBytes = 32 << 20
 
 export class BlockLogletProvider<T> implements LogletProvider {
   readonly kind: string
@@ -152,13 +154,14 @@ export class BlockLogletProvider<T> implements LogletProvider {
   ): BlockLoglet {
     const { kind, clock, random, sequencing, writesChecksums = () => true } = this.options
     const { parse, flushMsOf, writesHeads } = this.options
+    const { isUncached = false } = params
     const loglet = new BlockLoglet({
       kind,
       id,
-      store,
+      store: isUncached ? (store.uncached ?? store) : store,
       clock,
       random,
-      cache: this.cache,
+      cache: isUncached ? new PartCache(privateCacheBytes) : this.cache,
       cachePrefix: `${addressOf(params)} ${id}`,
       ring: this.ring,
       flushMs: flushMsOf?.(parse(addressOf(params))) ?? 0,

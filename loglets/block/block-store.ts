@@ -27,6 +27,8 @@ export interface BlockStore {
   create(key: string, bytes: readonly Uint8Array[], signal?: AbortSignal): Promise<boolean>
   /** Reads the object, or bytes `[from, to)` clamped to its size. Undefined if it does not exist. */
   get(key: string, range?: ByteRange, signal?: AbortSignal): Promise<Uint8Array | undefined>
+  /** The store behind a cache. Only caching stores have it. */
+  readonly uncached?: BlockStore
   /** Drops a cached copy that failed its checksum. Only caching stores implement it. */
   invalidate?(key: string): Promise<void>
   /** Up to `limit` keys that begin with `prefix` and sort after `after`, in byte order. */

@@ -41,6 +41,7 @@ export function openDiskCache(options: DiskCacheOptions): DiskCache {
 class CachingStore implements DiskCache {
   readonly blockBytes: number
   readonly concurrency: number
+  readonly uncached: BlockStore
   private readonly options: DiskCacheOptions
   private readonly files: CachedFiles
   private readonly opened: Promise<void>
@@ -53,6 +54,7 @@ class CachingStore implements DiskCache {
 
   constructor(options: DiskCacheOptions) {
     this.options = options
+    this.uncached = options.store
     this.blockBytes = options.store.blockBytes
     this.concurrency = options.store.concurrency
     this.files = options.files ?? new CachedFiles(options)

@@ -22,6 +22,7 @@ import { backendOf } from '../durability.ts'
 import { type MetaStore, MetaStoreCorruptError } from '../metastore/metastore.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
+import { withUpdatedNotes } from './chain-notes.ts'
 import type { VirtualLogEvent } from './events.ts'
 import { NotOwnerError, Ownership, type OwnershipOptions } from './ownership.ts'
 import { SealedLoglet, SealedLogletCache } from './sealed-loglet.ts'
@@ -49,6 +50,8 @@ export class ChainView {
   readonly ownership: Ownership
   /** Aborted when the log is closed, which ends every wait. */
   readonly closing = new AbortController()
+  /** Set once all processes of a shared log know the chain's notes, so that this one may start them. */
+  mayStartNotes = false
   private current: Chain | undefined
   private tailReader: SegmentReader | undefined
   private readers = new Map<string, SegmentReader>()
@@ -155,7 +158,8 @@ export class ChainView {
         if (!(error instanceof ChainConflictError)) throw error
         return { installed: false, chain: await this.adopted(chain) }
       }
-      if (next === chain) return { installed: false, chain }
+      if (next === chain) return { installed: false, chain: await this.adopted(chain) }
+      if (this.mayStartNotes || chain.notes !== undefined) next = withUpdatedNotes(chain, next)
       try {
         const conflicting = await this.write(next)
         if (conflicting === undefined) return { installed: true, chain: await this.adopted(next) }

@@ -27,5 +27,7 @@ export type VirtualLogEvent =
       readonly totalMs: number
     }
   | { readonly type: 'truncated'; readonly segments: readonly Segment[] }
+  /** This process has recorded a checkpoint in the chain, or dropped all of them. */
+  | { readonly type: 'checkpoints' }
   /** The log is sealed and its reconfiguration cannot be found or finished yet; it will be retried. */
   | { readonly type: 'stuck'; readonly segment: Segment; readonly error: Error }

@@ -7,12 +7,20 @@
 // only this process knows about the copy, so it may be deleted if its note is found after a crash.
 
 import { linkSignals } from '../../wire/async/abortable.ts'
-import { type Chain, ChainConflictError, modify, type Segment, segmentByIndex } from '../chain.ts'
+import {
+  type Chain,
+  ChainConflictError,
+  clampTrim,
+  modify,
+  type Segment,
+  segmentByIndex,
+} from '../chain.ts'
 import { type Loglet, type Lsn, position, type Scope } from '../contract.ts'
 import { backendOf } from '../durability.ts'
+import { sourceOf } from './chain-notes.ts'
 import type { ChainView } from './chain-view.ts'
 import { type CopyResult, copySegment } from './copy-segment.ts'
-import { type LogletLifecycle, sourceOf } from './loglet-lifecycle.ts'
+import type { LogletLifecycle } from './loglet-lifecycle.ts'
 
 export interface ModifyOptions {
   /** Aborts the copy and removes it. */
@@ -36,7 +44,10 @@ export interface ModifyRequest {
   readonly trimPoint: () => Lsn
 }
 
-/** False if the segment was concurrently replaced or trimmed. @throws {ChainConflictError} if it is not sealed */
+/**
+ * False if the segment was concurrently replaced or trimmed, or if the chain no longer allows the change.
+ * @throws {ChainConflictError} if it is not sealed
+ */
 export async function modifySegment(
   view: ChainView,
   lifecycle: LogletLifecycle,
@@ -91,7 +102,8 @@ export async function modifySegment(
   const plan = { ...created.source, start, holes, ...trimFields, ...(isMerged && { isMerged }) }
   const chain = await install(view, lifecycle, old, plan)
   if (chain === undefined) {
-    await lifecycle.discard(old)
+    if (segmentByIndex(view.chain, index)?.id === old.id) await lifecycle.confirm(old.id)
+    else await lifecycle.discard(old)
     await lifecycle.discard(created.source)
     return false
   }
@@ -127,6 +139,11 @@ async function install(
   try {
     for (;;) {
       const base = view.chain
+      if (segmentByIndex(base, old.index)?.id !== old.id) return undefined
+      const isNewTrim = plan.isTrimmed === true && old.isTrimmed !== true
+      const end = old.end as Lsn
+      if (lifecycle.isRevoked(base, id) || (isNewTrim && clampTrim(base, end) < end))
+        return undefined
       // The note must expect the same version as the write, before the write is sent.
       await lifecycle.updateNote({ ...sourceOf(plan), expectedVersion: base.version })
       const { installed, chain } = await view.change(
@@ -139,7 +156,6 @@ async function install(
         base,
       )
       if (installed) return chain
-      if (segmentByIndex(chain, old.index)?.id !== old.id) return undefined
     }
   } catch (error) {
     lifecycle.release(old.id)

@@ -10,7 +10,7 @@
 // appends are fenced by sealing the open segment. An operation that passed its check just before the takeover still
 // completes.
 
-import { type Chain, ChainInvalidError, withEpoch } from '../chain.ts'
+import { type Chain, ChainInvalidError, logletsOf, withEpoch } from '../chain.ts'
 import { LogletExistsError, LogletLostError } from '../contract.ts'
 import { backendOf, leafSpecOf, locationOf } from '../durability.ts'
 import type { LogletRegistry } from '../registry.ts'
@@ -133,7 +133,7 @@ export class Ownership {
 
   /** One for each location, with its newest options: a marker can be created there only once. */
   private addresses(): readonly string[] {
-    const specs = new Set(this.view.chain.segments.map(({ spec }) => spec))
+    const specs = new Set(logletsOf(this.view.chain).map(({ spec }) => spec))
     const remote = [...specs].filter(spec => backendOf(spec) !== undefined)
     return [...new Map(remote.map(spec => [locationOf(spec), leafSpecOf(spec)])).values()]
   }

@@ -2,7 +2,7 @@
 // in the Delos paper). The loglets go first so that a stale reader sees "trimmed" and never another segment's data.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { type Chain, segmentByIndex, truncate } from '../chain.ts'
+import { type Chain, clampTrim, segmentByIndex, truncate } from '../chain.ts'
 import {
   type Loglet,
   LogletClosedError,
@@ -73,13 +73,14 @@ export async function truncateChain(
   trimmed: Lsn,
 ): Promise<Chain> {
   const before = view.chain
-  const leaving = before.segments.filter(s => s.end !== undefined && s.end <= trimmed)
+  const limit = clampTrim(before, trimmed)
+  const leaving = before.segments.filter(s => s.end !== undefined && s.end <= limit)
   if (leaving.length === 0) return before
   let changed: ChangeResult
   try {
     for (const segment of leaving) await lifecycle.retire(segment, before.version)
     changed = await view.change(
-      current => truncate(current, trimmed),
+      current => truncate(current, limit),
       () => false,
     )
   } catch (error) {

@@ -9,14 +9,17 @@
 // retries.
 
 import { abortable } from '../../wire/async/abortable.ts'
+
 import {
   type Chain,
+  clampTrim,
   lastSegment,
   lostEndOf,
   type Segment,
   segmentByIndex,
   startOf,
 } from '../chain.ts'
+
 import {
   type Entry,
   LogletClosedError,
@@ -33,10 +36,11 @@ import type { LogletRegistry } from '../registry.ts'
 import { joinResults, readSorted, runEnd } from '../slices.ts'
 import { AppendError } from './append-error.ts'
 import { ChainView } from './chain-view.ts'
+import { CheckpointStore } from './checkpoint-store.ts'
 import type { VirtualLogEvent } from './events.ts'
 import { Follower } from './follow.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
-import { LogletLifecycle } from './loglet-lifecycle.ts'
+import { LogletLifecycle, type Owners } from './loglet-lifecycle.ts'
 import { type ModifyOptions, modifySegment } from './modify.ts'
 import { type OpenChainOptions, openChain } from './open-log.ts'
 import type { OwnershipOptions } from './ownership.ts'
@@ -74,6 +78,8 @@ const sealTakeoverMsDefault = 1000
 const waitEnded = new Error('the wait for the tail has ended')
 
 export class VirtualLog {
+  /** The checkpoints on a storage backend. */
+  readonly checkpoints: CheckpointStore
   private readonly view: ChainView
   private readonly lifecycle: LogletLifecycle
   private readonly follower: Follower
@@ -93,6 +99,7 @@ export class VirtualLog {
     this.volatileSpec = spec => registry.volatile(spec)
     this.view = new ChainView({ metaStore, registry, clock, random, onEvent, ownership })
     this.lifecycle = new LogletLifecycle(this.view)
+    this.checkpoints = new CheckpointStore(this.view, this.lifecycle)
     this.follower = new Follower({
       view: this.view,
       takeoverMs: options.sealTakeoverMs ?? sealTakeoverMsDefault,
@@ -303,11 +310,18 @@ export class VirtualLog {
     )
   }
 
-  /** Drops everything below `before`, clamped to the tail. Returns the current trim point. */
+  /** Drops everything below `before`, clamped to the tail and the chain's trim limit. Returns the trim point. */
   async prefixTrim(before: Lsn): Promise<Lsn> {
-    const reached = await this.track(trimSegments(this.view, before, this.trimPoint))
+    const limit = clampTrim(this.chain, before)
+    const reached = await this.track(trimSegments(this.view, limit, this.trimPoint))
     this.trimmed = lsn(Math.max(this.trimmed, reached))
     return this.trimPoint
+  }
+
+  /** Reads the trim point from the loglets, because another process may have trimmed them. */
+  async refreshTrimPoint(): Promise<void> {
+    const stored = await this.track(trimPointOf(this.view))
+    this.trimmed = lsn(Math.max(this.trimmed, stored))
   }
 
   /** Drops fully trimmed segments from the chain, and deletes their stores. */
@@ -377,10 +391,23 @@ export class VirtualLog {
     if (failure !== undefined) throw failure
   }
 
-  /** Specs of the loglets that {@link collectOrphans} may still delete. */
+  /** Call it once every process that uses the log preserves the chain's notes (chain-notes.ts). */
+  enableChainNotes(owners: Owners): void {
+    this.lifecycle.owners = owners
+    // A standalone log keeps its chain on the same disk as its local notes.
+    this.view.mayStartNotes = !this.isAlone
+  }
+
+  /** Deletes the loglets that the chain's notes show to be unused. Makes no request if there are none. */
+  async collectGarbage(): Promise<void> {
+    const failure = await this.track(this.lifecycle.collectGarbage())
+    if (failure !== undefined) throw failure
+  }
+
+  /** Specs of the loglets that {@link collectOrphans} and {@link collectGarbage} may still delete. */
   async pendingSpecs(): Promise<readonly string[]> {
     const notes = (await this.view.options.metaStore.notes?.list()) ?? []
-    return notes.map(({ spec }) => spec)
+    return [...notes, ...(this.chain.notes ?? [])].map(({ spec }) => spec)
   }
 
   /** Why this process may not change the log's remote segments, as of the last check; undefined if it may. */

@@ -58,17 +58,26 @@ export function isIntact(disk: Disk, dir: string, file: DataFile): Promise<boole
   return matches(disk, `${dir}/${file.name}`, file)
 }
 
+/** Undefined if the file is missing or corrupt. */
+export async function readContent(
+  disk: Disk,
+  dir: string,
+  file: DataFile,
+): Promise<Uint8Array | undefined> {
+  const chunks: Uint8Array[] = []
+  const isValid = await matches(disk, `${dir}/${file.name}`, file, chunk => chunks.push(chunk))
+  return isValid ? Buffer.concat(chunks) : undefined
+}
+
 /** @throws if the file is missing or corrupt */
 export async function readDataFile(
   disk: Disk,
   dir: string,
   file: DataFile,
 ): Promise<readonly StoreOp[]> {
-  const path = `${dir}/${file.name}`
-  const chunks: Uint8Array[] = []
-  const isValid = await matches(disk, path, file, chunk => chunks.push(chunk))
-  const ops = isValid ? decodeOps(Buffer.concat(chunks)) : undefined
-  if (ops === undefined) throw new Error(`${path} is missing or corrupt`)
+  const content = await readContent(disk, dir, file)
+  const ops = content && decodeOps(content)
+  if (ops === undefined) throw new Error(`${dir}/${file.name} is missing or corrupt`)
   return ops
 }
 

@@ -99,6 +99,11 @@ export function baseOf({ id, files }: Manifest, sizes: CheckpointSizes): Base {
   return { id, changedBytesMax: bytes <= sizes.sweepBytesMin ? 0 : bytes / (1 + sweepRatio) }
 }
 
+/** The least that a checkpoint writes, however little has changed, if the previous one has `totalBytes`. */
+export function uploadBytesMin(totalBytes: number, { sweepBytesMin }: CheckpointSizes): number {
+  return Math.min(totalBytes, Math.max(totalBytes / checkpointsPerCycleMax, sweepBytesMin))
+}
+
 /** The manifest with this id, unless one of its files is missing or truncated. */
 async function findComplete(disk: Disk, dir: string, id: string): Promise<Manifest | undefined> {
   for (const applied of (await checkpointsIn(disk, dir)).toReversed()) {

@@ -1,6 +1,6 @@
 // Brokers whose log and metastore are on a storage backend do not depend on each other.
 
-import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
 import type { Client } from '../../../client/index.ts'
 import { until } from '../../until.ts'
@@ -125,7 +125,7 @@ it('a backend that is down at startup is reported and awaited, never mistaken fo
   await until(() => healthOf('n1')?.problems.every(each => !each.includes('the metastore')))
 }, 60_000)
 
-it('a node that missed a trim waits for one that has the state', async () => {
+it('a node that missed a trim gets the state from the backend, while the others are down', async () => {
   await nodes.startAll(() => options)
   await nodes.withClient(client => send(client, 'old'))
   await nodes.stop('n3')
@@ -137,16 +137,7 @@ it('a node that missed a trim waits for one that has the state', async () => {
   })
   await nodes.stop('n1')
   await nodes.stop('n2')
-  const warn = vi.fn()
-  const ignored = (): void => {}
-  const behind = nodes.start('n3', { ...options, logger: { info: ignored, error: ignored, warn } })
-  await until(() =>
-    warn.mock.calls.some(
-      ([, message]) => message === 'waiting for a node with a recent checkpoint',
-    ),
-  )
-  await nodes.start('n1', options)
-  await behind
+  await nodes.start('n3', options)
   const client = await nodes.connect('n3')
   expect((await client.admin().listTopics()).map(({ topic }) => topic)).toEqual(['later', 't'])
   await client.close()

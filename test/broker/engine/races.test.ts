@@ -239,7 +239,7 @@ describe('a trim', () => {
         checkpointsDir: 'c',
       }),
       persister,
-      replicateCheckpoint: async () => {},
+      uploader: { spec: undefined, cover: async () => {}, economicalTrim: dead => dead },
       propose: async command => put(0, sequence++, [command]).applied[0]?.decisions[0] as never,
       sync: async () => {},
     })

@@ -1,0 +1,324 @@
+// Keeps two checkpoints on the log's storage backend, so that the log outlives all data directories (architecture.md
+// 5.2). It decides where and when they are stored; loglets/virtual-log/checkpoint-store.ts does the storing.
+//
+// The job leader uploads as the log grows, and any broker does for a trim. The checkpoints follow the open segment. If
+// that has no backend for them, they are dropped once enough brokers have a later one.
+
+import { lastSegment } from '../../loglets/chain.ts'
+import { keptCheckpoints, trimLimitOf } from '../../loglets/checkpoint-record.ts'
+import { lsn } from '../../loglets/contract.ts'
+import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
+import { abortable, withTimeout } from '../../wire/async/abortable.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { BackgroundJobs } from '../host/background-jobs.ts'
+import { defaultCheckpointSizes, uploadBytesMin } from '../state/checkpoints/incremental.ts'
+import { sizeOf } from '../state/checkpoints/manifest.ts'
+import { remoteStateLevel } from '../state/feature-level.ts'
+import type { StateMachine } from '../state/state-machine.ts'
+import type { BrokerOptions, BrokerSettings } from './broker-options.ts'
+import type { Checkpointer } from './checkpointer.ts'
+import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
+
+export interface CheckpointUploaderOptions
+  extends Pick<
+    BrokerOptions,
+    'log' | 'clock' | 'checkpoints' | 'checkpointSizes' | 'replayStart' | 'logger'
+  > {
+  readonly settings: Pick<BrokerSettings, 'tierTo' | 'reclaimBytesMin' | 'retentionCheckIntervalMs'>
+  readonly machine: StateMachine
+  readonly checkpointer: Checkpointer
+  readonly sessionId: () => number | undefined
+  readonly sync: () => Promise<void>
+}
+
+/** These backends hold too little for checkpoints. */
+const smallBackends: ReadonlySet<string | undefined> = new Set(['zookeeper', 'etcd'])
+/** A checkpoint is stored after this much log, which bounds the replay at full load. */
+const intervalBytesMax = 256 << 20
+/** The log between two checkpoints is at least this multiple of `reclaimBytesMin`, and of the smallest upload. */
+const intervalFactor = 4
+/** Under light load, a checkpoint is stored after both of these. */
+const intervalEntries = 1000
+const intervalMs = 60_000
+const checkIntervalMsMax = 1000
+const shutdownMsMax = 3000
+/** Uploads in a row that may lose a race against another broker. */
+const conflictsMax = 3
+const logStart = { applied: 0, logBytes: 0 }
+
+export class CheckpointUploader {
+  private readonly options: CheckpointUploaderOptions
+  private readonly stopping = new AbortController()
+  private uploads: Promise<unknown> = Promise.resolve()
+  private collections: Promise<unknown> = Promise.resolve()
+  /** The last upload failed. The job retries it, and reports the error. */
+  private isRetrying = false
+  private isTrimPointKnown = false
+  /** The sessions' term when the chain was last read for the reservations of failed brokers. */
+  private collectedTerm = -1
+  /** The chain's version at the last scrub. */
+  private scrubbedVersion = -1
+
+  constructor(options: CheckpointUploaderOptions) {
+    this.options = options
+  }
+
+  /** Where checkpoints belong now; undefined if the brokers keep them. */
+  get spec(): string | undefined {
+    const { log, machine, settings } = this.options
+    if (machine.level < remoteStateLevel) return undefined
+    const open = lastSegment(log.chain).spec
+    const spec = smallBackends.has(backendOf(open)) ? settings.tierTo : open
+    const backend = spec === '' ? undefined : backendOf(spec)
+    return backend === undefined || smallBackends.has(backend) ? undefined : leafSpecOf(spec)
+  }
+
+  /** Size of the log that a broker with an empty directory would replay; undefined if the brokers keep checkpoints. */
+  get lagBytes(): number | undefined {
+    if (this.spec === undefined) return undefined
+    return Math.max(0, this.options.machine.meter.total - this.newest.logBytes)
+  }
+
+  /** Starts the jobs. The promises resolve once `jobs` is stopped, and never reject. */
+  start(jobs: BackgroundJobs): Promise<void>[] {
+    const retryMs = this.options.settings.retentionCheckIntervalMs
+    const checkMs = Math.min(checkIntervalMsMax, retryMs)
+    return [
+      jobs.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
+      jobs.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
+    ]
+  }
+
+  /** Resolves once both checkpoints on the backend are at or after `position`, or none is left if there is no backend. */
+  cover(position: number): Promise<void> {
+    return this.exclusive(async () => {
+      for (let conflicts = 0; ; ) {
+        const { spec } = this
+        if (spec === undefined) return this.withdraw()
+        if (this.covers(spec, position)) return
+        if (!(await this.upload(spec)) && ++conflicts === conflictsMax)
+          throw new LogloomError('THROTTLED', 'other brokers are storing checkpoints')
+      }
+    })
+  }
+
+  /** Like {@link cover}, for the tail. @throws INVALID_REQUEST if the brokers keep the checkpoints */
+  async coverTail(): Promise<void> {
+    const { log, machine, sync } = this.options
+    await sync()
+    if (this.spec === undefined)
+      throw new LogloomError(
+        'INVALID_REQUEST',
+        `a log on ${lastSegment(log.chain).spec} at feature level ${machine.level} has no backend for checkpoints`,
+      )
+    await this.cover(machine.applied)
+  }
+
+  /**
+   * How far the cleaner should trim if the log is dead below `position`. That is less if more checkpoints would cost
+   * too much for what they free: the trim then waits for the next regular ones.
+   */
+  economicalTrim(position: number): number {
+    const { log, machine, settings } = this.options
+    if (this.spec === undefined) return position
+    const limit = Math.min(position, trimLimitOf(log.checkpoints.kept))
+    const freed = machine.meter.estimateBelow(position) - machine.meter.estimateBelow(limit)
+    const isWorthwhile =
+      !this.isRetrying &&
+      this.ageMs >= settings.retentionCheckIntervalMs &&
+      freed >= keptCheckpoints * this.uploadBytesMin
+    return isWorthwhile ? position : limit
+  }
+
+  /** Moves the checkpoints to where they belong, and deletes the previous ones. */
+  async follow(): Promise<void> {
+    if (this.isMisplaced) await this.cover(this.replayStart)
+    await this.collect()
+  }
+
+  /** Stores a last checkpoint, if that is quick and shortens the next start. Never rejects. */
+  async storeBeforeShutdown(): Promise<void> {
+    const { clock, logger, machine } = this.options
+    const { spec } = this
+    const cost = replayCost(this.newest, progressOf(machine))
+    const isWorthwhile = cost >= Math.max(replayCostMin, this.uploadBytesMin)
+    if (spec === undefined || !this.isLeader || !isWorthwhile || this.isRetrying) return
+    const skip = (error: string): void =>
+      logger?.warn({ error }, 'no checkpoint was stored at shutdown: the next start replays more')
+    const stored = this.exclusive(() => this.upload(spec, false))
+    await withTimeout(clock, shutdownMsMax, stored, () => skip('timeout')).catch((error: Error) =>
+      skip(error.message),
+    )
+  }
+
+  /** Reads the checkpoints, unless the log is idle. The job replaces an unreadable one. */
+  async scrub(): Promise<void> {
+    const { log } = this.options
+    const { version } = log.chain
+    if (!this.isLeader || version === this.scrubbedVersion) return
+    const [failure] = await log.checkpoints.verify(this.stopping.signal)
+    if (failure !== undefined) throw failure.error
+    this.scrubbedVersion = version
+  }
+
+  /** Aborts the upload in progress. Another process deletes what it leaves behind. */
+  stop(): void {
+    this.stopping.abort(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
+  }
+
+  private get isLeader(): boolean {
+    const { log, machine, sessionId } = this.options
+    return machine.sessions.isOldest(sessionId()) && log.ownershipProblem === undefined
+  }
+
+  private get newest(): Progress {
+    return this.options.log.checkpoints.kept.at(-1) ?? logStart
+  }
+
+  /** A clock that has jumped back must not suspend the uploads. */
+  private get ageMs(): number {
+    const { clock, log } = this.options
+    return Math.abs(clock.wall() - (log.checkpoints.kept.at(-1)?.createdAt ?? 0))
+  }
+
+  private get uploadBytesMin(): number {
+    const { log, checkpointSizes = defaultCheckpointSizes } = this.options
+    return uploadBytesMin(log.checkpoints.kept.at(-1)?.bytes ?? 0, checkpointSizes)
+  }
+
+  private get isMisplaced(): boolean {
+    const { spec } = this
+    return this.options.log.checkpoints.kept.some(record => record.spec !== spec)
+  }
+
+  /** The state below this position cannot be rebuilt from the log. */
+  private get replayStart(): number {
+    const { log, replayStart = 0 } = this.options
+    const trimmed = log.chain.segments.findLast(({ isTrimmed }) => isTrimmed)
+    const lost = log.lostSegments().at(-1)
+    return Math.max(log.trimPoint, replayStart, trimmed?.end ?? 0, lost?.end ?? 0)
+  }
+
+  private covers(spec: string, position: number): boolean {
+    const { checkpoints } = this.options.log
+    const isUsable = checkpoints.kept.every(
+      record => record.spec === spec && !checkpoints.isUnreadable(record),
+    )
+    return isUsable && trimLimitOf(checkpoints.kept) >= position
+  }
+
+  private get isDue(): boolean {
+    const { machine, settings } = this.options
+    const bytes = Math.max(
+      Math.min(intervalBytesMax, intervalFactor * settings.reclaimBytesMin),
+      intervalFactor * this.uploadBytesMin,
+    )
+    const entries = machine.applied - this.newest.applied
+    return (this.lagBytes ?? 0) > bytes || (entries >= intervalEntries && this.ageMs >= intervalMs)
+  }
+
+  /** Makes no request unless something is due. */
+  private async check(): Promise<void> {
+    const { log, machine } = this.options
+    if (machine.level < remoteStateLevel) return
+    this.enableChainNotes()
+    const { spec, isLeader } = this
+    const { checkpoints } = log
+    if (spec === undefined || log.ownershipProblem !== undefined) this.isRetrying = false
+    if (log.ownershipProblem !== undefined) return
+    if (spec === undefined) return isLeader && this.isMisplaced ? this.cover(0) : undefined
+    if (isLeader && !this.isTrimPointKnown && checkpoints.kept.length < keptCheckpoints) {
+      // Another broker may have trimmed the log under the majority rule.
+      await log.refreshTrimPoint()
+      this.isTrimPointKnown = true
+    }
+    const needsRepair = checkpoints.kept.some(record => checkpoints.isUnreadable(record))
+    if ((isLeader || needsRepair) && !this.covers(spec, this.replayStart))
+      await this.cover(this.replayStart)
+    const isDue = (): boolean => this.isRetrying || (isLeader && this.isDue)
+    if (isDue()) await this.exclusive(async () => isDue() && this.upload(spec))
+  }
+
+  private enableChainNotes(): void {
+    const { log, machine, sessionId, sync } = this.options
+    log.enableChainNotes({
+      self: sessionId,
+      isRunning: owner => owner !== sessionId() && machine.sessions.live.has(owner),
+      sync,
+    })
+  }
+
+  /** @returns false if it lost a race */
+  private async upload(spec: string, isSyncNeeded = true): Promise<boolean> {
+    const { log, logger, machine, checkpointer, sync } = this.options
+    const { sweepBytesMin } = this.options.checkpointSizes ?? defaultCheckpointSizes
+    this.enableChainNotes()
+    try {
+      if (isSyncNeeded) await sync()
+      const stored = await checkpointer.writeAndUse(async ({ manifest, encoded, readFile }) => {
+        const { applied, files } = manifest
+        const checkpoint = {
+          applied: lsn(applied),
+          logBytes: machine.meter.estimateBelow(applied),
+          spec,
+          manifest: encoded,
+          files: files.map(({ name }) => name),
+          readFile,
+          // Small checkpoints share nothing, so that one corrupt object cannot affect both.
+          isIncremental: sizeOf(files) > sweepBytesMin,
+        }
+        return (await log.checkpoints.store(checkpoint, this.stopping.signal)) ? applied : undefined
+      })
+      this.isRetrying = false
+      if (stored !== undefined) logger?.info({ applied: stored, spec }, 'checkpoint stored')
+      return stored !== undefined
+    } catch (error) {
+      this.isRetrying = true
+      throw error
+    }
+  }
+
+  /** Drops the checkpoints from their backend, once enough brokers have a later one. @throws THROTTLED */
+  private async withdraw(): Promise<void> {
+    const { log, logger, checkpointer, checkpoints, sync } = this.options
+    while (log.checkpoints.kept.length > 0) {
+      const { applied } = this.newest
+      await sync()
+      await checkpointer.write()
+      await checkpoints?.spread(applied)
+      if (this.spec !== undefined) return
+      if (await log.checkpoints.drop(applied))
+        logger?.info({}, 'the brokers keep the checkpoints from now on')
+    }
+  }
+
+  private async cleanUp(): Promise<void> {
+    const { log, machine, sessionId } = this.options
+    const { notes } = log.chain
+    const { term } = machine.sessions
+    // A reservation is not announced to the other brokers.
+    if (this.isLeader && term !== this.collectedTerm && (notes ?? this.spec) !== undefined) {
+      await log.refresh()
+      this.collectedTerm = term
+    }
+    const isOwner = notes?.some(({ owner }) => owner !== undefined && owner === sessionId())
+    if (this.isLeader || isOwner === true) await this.collect()
+  }
+
+  private collect(): Promise<void> {
+    const done = this.collections.then(() => this.options.log.collectGarbage())
+    // The caller gets the error.
+    this.collections = done.catch(() => {})
+    return abortable(done, this.stopping.signal)
+  }
+
+  private exclusive<T>(work: () => Promise<T>): Promise<T> {
+    const done = this.uploads.then(() => {
+      this.stopping.signal.throwIfAborted()
+      return work()
+    })
+    // The caller gets the error.
+    this.uploads = done.catch(() => {})
+    return abortable(done, this.stopping.signal)
+  }
+}
