@@ -67,6 +67,12 @@ export interface S3RetryOptions {
   readonly retryTimeoutMs?: number
 }
 
+/** What an attempt was signed with. A concurrent request may have corrected both since. */
+interface Signer {
+  readonly credentials: S3Credentials
+  readonly region: string
+}
+
 type FailedAttempt = {
   readonly failure: S3Failure
   /** Undefined if there was no response. */
@@ -130,10 +136,11 @@ export class S3Client {
       let checked = await this.withBodyHeaders(request, hasCrc)
       for (let attempts = 0, corrections = 0; ; attempts++) {
         const credentials = await abortable(this.options.credentials(), stop.signal)
-        const result = await this.attempt(checked, bodyHash, credentials, stop.signal)
+        const signer = { credentials, region: this.region ?? credentials.region ?? 'us-east-1' }
+        const result = await this.attempt(checked, bodyHash, signer, stop.signal)
         if (result.failure === undefined) return { ...result.response, isAmbiguous }
         // Limit the corrections, in case the store keeps rejecting them.
-        if (corrections++ < 3 && (await abortable(this.correct(result, credentials), stop.signal)))
+        if (corrections++ < 3 && (await abortable(this.correct(result, signer), stop.signal)))
           continue
         const { failure, cause, response } = result
         isAmbiguous ||= failure.isAmbiguous
@@ -186,11 +193,10 @@ export class S3Client {
   private async attempt(
     request: S3Request,
     bodyHash: string,
-    credentials: S3Credentials,
+    { credentials, region }: Signer,
     signal: AbortSignal,
   ): Promise<Attempt> {
     const { method, key, body = [], permission, expected = [] } = request
-    const region = this.regionFor(credentials)
     const target = targetOf(this.address, region)
     const { host } = target
     const path = `${target.path}/${key === undefined ? '' : encodePath(this.address.prefix + key)}`
@@ -222,11 +228,11 @@ export class S3Client {
   /** Adjusts the region, clock offset or credentials after a rejection. True if an immediate retry may succeed. */
   private async correct(
     { failure, response }: FailedAttempt,
-    used: S3Credentials,
+    { credentials: used, region: usedRegion }: Signer,
   ): Promise<boolean> {
     if (response === undefined) return false
     const region = regionOf(response)
-    if (region !== undefined && regionPattern.test(region) && region !== this.regionFor(used)) {
+    if (region !== undefined && regionPattern.test(region) && region !== usedRegion) {
       // An explicit region is a data residency choice, so do not override it.
       if (this.address.region !== undefined)
         throw this.error('failed', 'refused', `the bucket is in ${region}: use region=${region}`)
@@ -246,10 +252,6 @@ export class S3Client {
       secretAccessKey !== used.secretAccessKey ||
       sessionToken !== used.sessionToken
     )
-  }
-
-  private regionFor({ region }: S3Credentials): string {
-    return this.region ?? region ?? 'us-east-1'
   }
 
   /** TLS already protects the body, so it is not hashed. */

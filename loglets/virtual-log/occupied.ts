@@ -2,8 +2,14 @@
 // lost or not mounted: starting empty would hide its records and reuse its offsets.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
+import { StoreError } from '../block/block-store.ts'
 import { ChainInvalidError } from '../chain.ts'
-import { type Loglet, LogletLostError, LogletUnavailableError } from '../contract.ts'
+import {
+  type Loglet,
+  LogletLostError,
+  LogletSpecError,
+  LogletUnavailableError,
+} from '../contract.ts'
 import { backendOf, leafSpecOf } from '../durability.ts'
 import type { LogletRegistry } from '../registry.ts'
 import type { ChainViewOptions } from './chain-view.ts'
@@ -19,7 +25,10 @@ const segmentId = /^\d{6,}-[0-9a-f]+(?:\.\d+)*$/
 /** A broker can start without its tiered storage, so it waits only this long for it. */
 const archiveTimeoutMs = 3000
 
-/** The error for a new log on `spec` whose sealed segments will move to `archiveSpec`; undefined if both are free. */
+/**
+ * The error for a new log on `spec` whose sealed segments will move to `archiveSpec`; undefined if both are free.
+ * @throws {LogletSpecError} if the store at `archiveSpec` responds, but cannot be used
+ */
 export async function findOccupied(
   options: ChainViewOptions,
   spec: string,
@@ -28,13 +37,24 @@ export async function findOccupied(
   const found = await checkAddress(options, spec)
   if (found !== undefined || archiveSpec === undefined) return found
   try {
-    const checked = checkAddress(options, archiveSpec)
+    const checked = checkArchive(options, archiveSpec)
     return await withTimeout(options.clock, archiveTimeoutMs, checked, () => undefined)
   } catch (error) {
+    if (!(error instanceof LogletUnavailableError)) throw error
+    if (error.cause instanceof StoreError && error.cause.reason !== 'unreachable')
+      throw new LogletSpecError(`tiered storage: ${error.message}`)
     // Tiering reports the outage. Two logs at one address never touch each other's loglets.
-    if (error instanceof LogletUnavailableError) return undefined
-    throw error
+    return undefined
   }
+}
+
+async function checkArchive(
+  options: ChainViewOptions,
+  spec: string,
+): Promise<AddressOccupiedError | undefined> {
+  const found = await checkAddress(options, spec)
+  if (found === undefined) await options.registry.prove(spec)
+  return found
 }
 
 async function checkAddress(

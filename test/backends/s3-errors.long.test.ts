@@ -120,10 +120,7 @@ describe.skipIf('skip' in program)('MinIO', () => {
       const prefix = `log${prefixes++}`
       const { address = server.address(prefix), env } = await mistake(server.address(prefix))
       setEnv(env)
-      await expect(use(`s3://${address}`)).rejects.toMatchObject({
-        code: 'LOG_UNAVAILABLE',
-        message: expect.stringContaining(remedy),
-      })
+      expect(await use(`s3://${address}`).then(() => 'no error', String)).toContain(remedy)
       const isLeftProbe = (key: string): boolean =>
         name.endsWith('delete') && key.includes('/prove/')
       expect((await keysBelow(prefix)).filter(key => !isLeftProbe(key))).toEqual([])

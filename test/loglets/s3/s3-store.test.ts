@@ -190,6 +190,15 @@ describe('region discovery', () => {
     expect(fake.requests.map(regionOf)).toEqual(['us-east-1', 'eu-west-1', 'eu-west-1'])
   })
 
+  it('works for requests that are rejected at the same time', async () => {
+    fake.before = elsewhere
+    const store = open()
+    expect(await Promise.all(['a', 'b'].map(name => store.create(name, bytes)))).toEqual([
+      true,
+      true,
+    ])
+  })
+
   it('reports the right region if the address has a different one', async () => {
     fake.before = elsewhere
     await expect(open({}, '&region=us-west-2').create('k', bytes)).rejects.toThrow(
