@@ -352,6 +352,11 @@ export class Broker {
     return this.proposer.backlogBytes
   }
 
+  /** The bytes in flight that saturate the open segment; 0 if unknown. */
+  get saturatingBytes(): number {
+    return this.options.log.copyBytes
+  }
+
   get tailCacheBytes(): number {
     return this.cache.bytes
   }

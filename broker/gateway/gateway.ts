@@ -121,6 +121,7 @@ export class Gateway {
       )
     this.load = new LoadControl(settings, broker.security, options.stats.rejected)
     this.load.budget.backlog = () => broker.backlogBytes
+    this.load.admission.saturatingBytes = () => broker.saturatingBytes
     options.stats.load = this.load
     this.denials = new DenialLog(logger, (ms, fn) => this.timers.after(ms, fn))
     this.stopListening = broker.security.onChange(this.onSecurityChange)

@@ -7,7 +7,8 @@
 // measured rate: it holds what the broker completes in `queueTimeTargetMs`, or less if the event loop lags. A full
 // window is divided evenly among the writing clients (max-min fairness), and a client below its share is admitted. The
 // rate is sampled only while the queue is never empty, and the maximum of the recent measurements is used, as in BBR,
-// so neither an idle broker nor one slow second shrinks the window.
+// so neither an idle broker nor one slow second shrinks the window. On a loglet with a high latency, even a light load
+// keeps the queue from emptying, so there the window also has a minimum that keeps the loglet busy.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from './account.ts'
@@ -42,6 +43,8 @@ export class Admission {
   /** Size of the admitted writes that are still in flight, including overhead. */
   admittedBytes = 0
   readonly shed: Record<ShedReason, number> = { memory: 0, queue: 0 }
+  /** The bytes in flight that saturate the loglet, if it states them. */
+  saturatingBytes: () => number = () => 0
   private readonly options: AdmissionOptions
   private window: number
   /** Bytes in flight that an earlier, larger window admitted. They do not count against clients below their share. */
@@ -138,7 +141,7 @@ export class Admission {
     const { rate, lagMs } = this
     if (rate === undefined) return
     const lagging = lagMs > queueTimeTargetMs ? queueTimeTargetMs / lagMs : 1
-    const target = ((rate * queueTimeTargetMs) / 1000) * lagging
+    const target = Math.max((rate * queueTimeTargetMs) / 1000, this.saturatingBytes() / 2) * lagging
     const window = Math.min(windowBytesMax, Math.max(windowBytesMin, Math.round(target)))
     // The excess grows by at most what the two-window limit shrinks, so a resize never raises the overall limit.
     const excess = this.excess + 2 * (this.window - window)
@@ -177,7 +180,7 @@ export class Admission {
   /** The time needed to complete the writes in flight plus those rejected recently. */
   private retryAfterMs(): number {
     const rejected = this.rejectedHistory.reduce((sum, bytes) => sum + bytes, this.rejectedBytes)
-    const rate = Math.max(this.rate ?? 0, windowBytesMin)
+    const rate = Math.max(this.rate ?? 0, windowBytesMin, this.saturatingBytes())
     const ms = ((this.admittedBytes + rejected) * 1000) / rate
     return Math.ceil(Math.min(retryAfterMsMax, Math.max(retryAfterMsMin, ms)))
   }

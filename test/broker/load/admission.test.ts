@@ -203,3 +203,22 @@ describe('a rejection', () => {
     expect(account.admittedBytes).toBe(0)
   })
 })
+
+it.each([
+  [0, mib / write],
+  [72 * mib, (36 * mib) / write],
+])(
+  'after a light load on a loglet that %i bytes saturate, admits a burst of %i',
+  (bytes, burst) => {
+    const world = new World()
+    world.admission.saturatingBytes = () => bytes
+    const account = new Account('a')
+    // A write is always in flight, as on a store with a high latency.
+    while (world.now < 3000)
+      world.tick(mib / 2, () => {
+        while (world.admission.admittedBytes < 2 * write) world.offer(account)
+      })
+    while (world.offer(account));
+    expect(world.admission.admittedBytes / write).toBe(burst)
+  },
+)
