@@ -60,6 +60,10 @@ export class Load {
     this.producers = startProcess(scriptOf('nodes/producers-client.js'), [JSON.stringify(options)])
   }
 
+  get producersPid(): number {
+    return this.producers.pid
+  }
+
   /** Runs `work` while the load is running. */
   static async during<T>(options: Producers, work: (load: Load) => Promise<T>): Promise<T> {
     const load = new Load(options)

@@ -38,7 +38,7 @@ export interface Sample {
   /** Ack latency, ms. */
   readonly p50: number
   readonly p99: number
-  readonly cpuMs: Readonly<Record<'brokers' | 'minio' | 'proxy', number>>
+  readonly cpuMs: Readonly<Record<'clients' | 'brokers' | 'minio' | 'proxy', number>>
   readonly traffic: Traffic
 }
 

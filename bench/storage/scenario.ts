@@ -200,6 +200,7 @@ async function sample(
   { rampSeconds }: Params,
 ): Promise<Sample> {
   const cpuMs = (): Sample['cpuMs'] => ({
+    clients: cpuMsOf(load.producersPid),
     brokers: servers.reduce((sum, { process }) => sum + cpuMsOf(process.pid), 0),
     minio: cpuMsOf(minio.pid),
     proxy: cpuMsOf(proxy.pid),
@@ -222,6 +223,7 @@ async function sample(
     p50: stats.p50,
     p99: stats.p99,
     cpuMs: {
+      clients: after.clients - before.clients,
       brokers: after.brokers - before.brokers,
       minio: after.minio - before.minio,
       proxy: after.proxy - before.proxy,

@@ -44,15 +44,16 @@ function throughputText({ comparisons }: Result, p: Params): string {
     number(medianOf(samples.map(({ cpuMs, producedMb }) => cpuMs[of] / producedMb)))
   const common = (samples: readonly Sample[]): readonly string[] => [
     number(medianOf(samples.map(({ p50 }) => p50))),
+    cpu(samples, 'clients'),
     cpu(samples, 'brokers'),
   ]
   const rate = (samples: readonly Sample[]): string => spread(spreadOf(samples.map(mbPerSecond)))
   return blocks(
     `**Throughput** of one broker with ${p.producers} SDK producers, which send batches of 64 KiB to
-    ${loads.large.partitions} partitions, or keyed records of 200 B to ${count(loads.keyed.partitions)}. The last three
+    ${loads.large.partitions} partitions, or keyed records of 200 B to ${count(loads.keyed.partitions)}. The last four
     columns are CPU seconds per GB.`,
     table(
-      ['load', 'log', 'MB/s', 'ratio', 'requests/MB', 'ack p50 ms', 'broker', 'MinIO', 'proxy'],
+      ['load', 'log', 'MB/s', 'ratio', 'requests/MB', 'p50 ms', 'SDK', 'broker', 'MinIO', 'proxy'],
       comparisons.flatMap(row => [
         [loads[row.load].label, '`file`', rate(row.file), '', '', ...common(row.file), '', ''],
         [
