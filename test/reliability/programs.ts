@@ -52,6 +52,7 @@ export const programs: readonly Program[] = [
     'supply-chain',
     'backend-faults',
     'tiering',
+    'volume-loss',
   ].map(suite),
   ...['frames', 'batches'].map(target => fuzz(target, '--executions', '100000000')),
   ...[
