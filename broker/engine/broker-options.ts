@@ -43,6 +43,8 @@ export interface BrokerSettings {
   readonly logCleanerTailBytes: number
   /** Loglet spec of the tiered storage for old segments; empty disables tiering. */
   readonly tierTo: string
+  /** The bucket of a broker without a volume; empty if the data directory is durable. */
+  readonly storage: string
   /** Age and size limits for primary storage, beyond which segments are tiered; -1 means no limit. */
   readonly tierAfterMs: number
   readonly tierAfterBytes: number
@@ -76,6 +78,7 @@ export const defaultBrokerSettings: BrokerSettings = {
   logCleanerDedupeBufferSize: 128 << 20,
   logCleanerTailBytes: 1 << 20,
   tierTo: '',
+  storage: '',
   tierAfterMs: 86_400_000,
   tierAfterBytes: 10 * 2 ** 30,
   shared: false,

@@ -24,7 +24,10 @@ export interface CheckpointUploaderOptions
     BrokerOptions,
     'log' | 'clock' | 'checkpoints' | 'checkpointSizes' | 'replayStart' | 'logger'
   > {
-  readonly settings: Pick<BrokerSettings, 'tierTo' | 'reclaimBytesMin' | 'retentionCheckIntervalMs'>
+  readonly settings: Pick<
+    BrokerSettings,
+    'storage' | 'tierTo' | 'reclaimBytesMin' | 'retentionCheckIntervalMs'
+  >
   readonly machine: StateMachine
   readonly checkpointer: Checkpointer
   readonly sessionId: () => number | undefined
@@ -68,7 +71,7 @@ export class CheckpointUploader {
     const { log, machine, settings } = this.options
     if (machine.level < remoteStateLevel) return undefined
     const open = lastSegment(log.chain).spec
-    const spec = smallBackends.has(backendOf(open)) ? settings.tierTo : open
+    const spec = smallBackends.has(backendOf(open)) ? settings.storage || settings.tierTo : open
     const backend = spec === '' ? undefined : backendOf(spec)
     return backend === undefined || smallBackends.has(backend) ? undefined : leafSpecOf(spec)
   }

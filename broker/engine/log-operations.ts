@@ -2,6 +2,7 @@
 // durable loglet after a switch (architecture.md 4.4).
 
 import { ChainConflictError, lastSegment, type Segment } from '../../loglets/chain.ts'
+import type { CheckpointRecord } from '../../loglets/checkpoint-record.ts'
 import { LogletRefusedError, LogletSpecError } from '../../loglets/contract.ts'
 import { describeDurability, durabilityLosses } from '../../loglets/durability.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
@@ -40,6 +41,14 @@ export interface LogDescription {
   readonly applied: number
   readonly trim: number
   readonly segments: readonly SegmentDescription[]
+  /** The checkpoints on a storage backend, oldest first; absent if there are none. */
+  readonly checkpoints?: readonly CheckpointDescription[]
+}
+
+export interface CheckpointDescription
+  extends Pick<CheckpointRecord, 'applied' | 'bytes' | 'createdAt' | 'spec'> {
+  /** Ids of the loglets that hold its files. */
+  readonly loglets: readonly string[]
 }
 
 export interface SwitchResult {
@@ -113,6 +122,15 @@ export class LogOperations {
     const volatile = new Set(log.volatileSegments().map(s => s.index))
     const lost = new Set(log.lostSegments().map(s => s.index))
     const { version, segments } = log.chain
+    const checkpoints = log.checkpoints.kept.map(
+      ({ applied, bytes, createdAt, spec, loglets }) => ({
+        applied,
+        bytes,
+        createdAt,
+        spec,
+        loglets: loglets.map(({ id }) => id),
+      }),
+    )
     return {
       version,
       tail,
@@ -131,6 +149,7 @@ export class LogOperations {
         ...(s.placement === undefined ? {} : { placement: s.placement }),
         ...(s.reason === undefined ? {} : { reason: s.reason }),
       })),
+      ...(checkpoints.length === 0 ? {} : { checkpoints }),
     }
   }
 

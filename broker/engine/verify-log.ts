@@ -19,7 +19,7 @@ export interface VerifyResult {
 const verifyReadBytes = 4 << 20
 const lostDetail = 'the loglet cannot read these positions'
 
-/** Reads the whole log and reports unreadable ranges. `sync` catches up with the tail first. */
+/** Reads the log and the backend's checkpoints, and reports what is unreadable. `sync` catches up first. */
 export async function verifyLog(
   log: VirtualLog,
   machine: StateMachine,
@@ -61,6 +61,11 @@ export async function verifyLog(
         damaged.push({ from: item.from, to: item.to, kind: 'lost', detail: lostDetail })
       at = item.to
     }
+  }
+  for (const { record, error } of await log.checkpoints.verify()) {
+    const { applied, spec } = record
+    const detail = `the checkpoint on ${spec} cannot be read, and will be replaced: ${error.message}`
+    damaged.push({ from: applied, to: applied, kind: 'checkpoint', detail })
   }
   return { ok: damaged.length === 0, entries, bytes, damaged }
 }

@@ -66,6 +66,16 @@ export function logMetrics(families: Families, { broker, log, replicas }: LogSou
   )
   gauge('logloom_tail_cache_bytes', 'Size of the tail cache', b => b.tailCacheBytes)
   segments(families, broker, replicas)
+  families.scalarGauge(
+    'logloom_checkpoint_lag_bytes',
+    'Log bytes after the newest checkpoint on the storage backend',
+    () => broker()?.checkpointStats?.lagBytes,
+  )
+  families.scalarCounter(
+    'logloom_checkpoint_uploaded_bytes_total',
+    'Checkpoint bytes sent to the storage backend',
+    () => broker()?.checkpointStats?.uploadedBytes,
+  )
   tiering(families, broker)
   reconfigurations(families, log)
   const cleaned = (name: string, help: string, pick: keyof CleaningStats): void =>

@@ -50,6 +50,17 @@ export interface LogDescription {
   readonly applied: Lsn
   readonly trim: Lsn
   readonly segments: readonly LogSegment[]
+  /** The checkpoints on a storage backend, oldest first. Absent if only the brokers have checkpoints. */
+  readonly checkpoints?: readonly {
+    /** The state covers the log below this position. */
+    readonly applied: Lsn
+    readonly bytes: number
+    /** In ms since the epoch. */
+    readonly createdAt: number
+    readonly spec: string
+    /** Ids of the loglets that hold its files. */
+    readonly loglets: readonly string[]
+  }[]
   /** Set, with the reason, if the broker cannot reach the other nodes and is reporting its last known state. */
   readonly stale?: string
 }

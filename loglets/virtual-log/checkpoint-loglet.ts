@@ -9,6 +9,7 @@
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import type { Extent } from '../checkpoint-record.ts'
 import { type Loglet, LogletLostError, position } from '../contract.ts'
+import { WriteWindow } from './write-window.ts'
 
 export interface StoredFile extends Extent {
   readonly name: string
@@ -25,42 +26,29 @@ export interface CheckpointIndex {
 const format = 1
 /** With its framing, an entry fits into the usual message limit of 1 MiB. */
 const entryBytes = (1 << 20) - 4096
-const inFlightBytesMin = 8 << 20
 
 /** Appends files to a new loglet. */
 export class ExtentWriter {
-  private readonly loglet: Loglet
-  private readonly inFlight: { readonly bytes: number; readonly acked: Promise<unknown> }[] = []
-  private inFlightBytes = 0
+  private readonly window: WriteWindow
   private next = 0
 
-  constructor(loglet: Loglet) {
-    this.loglet = loglet
+  constructor(loglet: Loglet, signal: AbortSignal) {
+    this.window = new WriteWindow(loglet, signal)
   }
 
-  /** Resolves once the content is queued; the wait is the backpressure. */
+  /** Resolves once the content is queued. */
   async append(content: Uint8Array): Promise<Extent> {
     const extent = { position: this.next, bytes: content.length, crc: crc32(content) }
     for (let at = 0; at < content.length; at += entryBytes) {
-      await this.drain(Math.max(this.loglet.copyBytes ?? 0, inFlightBytesMin) - entryBytes)
       const entry = content.subarray(at, at + entryBytes)
-      const acked = this.loglet.append([entry])
-      // Later appends are never awaited if an earlier one fails.
-      acked.catch(() => {})
-      this.inFlight.push({ bytes: entry.length, acked })
-      this.inFlightBytes += entry.length
-      this.next++
+      await this.window.add(this.next++, [entry], entry.length)
     }
     return extent
   }
 
-  /** Waits until at most `bytesMax` are unacknowledged. */
-  async drain(bytesMax = 0): Promise<void> {
-    while (this.inFlightBytes > bytesMax) {
-      const oldest = this.inFlight.shift() as (typeof this.inFlight)[number]
-      await oldest.acked
-      this.inFlightBytes -= oldest.bytes
-    }
+  /** Resolves once everything is written. */
+  done(): Promise<void> {
+    return this.window.done()
   }
 }
 

@@ -83,7 +83,10 @@ export class CheckpointStore {
       const shared = await this.sharedFiles(checkpoint, signal)
       const prefix = `checkpoint-${String(checkpoint.applied).padStart(16, '0')}`
       created = await lifecycle.createReserved(prefix, checkpoint.spec)
-      const { record, files } = await abortable(this.upload(checkpoint, created, shared), signal)
+      const { record, files } = await abortable(
+        this.upload(checkpoint, created, shared, signal),
+        signal,
+      )
       const { id } = created.source
       await view.abandon(id)
       const own = files.filter(({ loglet }) => loglet === id)
@@ -171,8 +174,9 @@ export class CheckpointStore {
     { applied, logBytes, manifest, files: names, readFile }: NewCheckpoint,
     { loglet, source: { spec, ...own } }: NewLoglet,
     shared: Shared,
+    signal: AbortSignal,
   ): Promise<{ readonly record: CheckpointRecord; readonly files: readonly StoredFile[] }> {
-    const writer = new ExtentWriter(loglet)
+    const writer = new ExtentWriter(loglet, signal)
     const append = (content: Uint8Array): Promise<Extent> => {
       this.uploadedBytes += content.length
       return writer.append(content)
@@ -183,7 +187,7 @@ export class CheckpointStore {
         shared.files.get(name) ?? { name, loglet: own.id, ...(await append(await readFile(name))) },
       )
     const index = await append(encodeIndex({ manifest, files }))
-    await writer.drain()
+    await writer.done()
     await sealAndDrain(loglet)
     const bytes = files.reduce((sum, file) => sum + file.bytes, index.bytes)
     const createdAt = this.view.options.clock.wall()

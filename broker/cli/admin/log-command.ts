@@ -135,9 +135,17 @@ function describe(o: GlobalOptions): Promise<void> {
     const log = await client.admin().describeLog()
     warnIfStale(log, o)
     if (o.format === 'json') return writeJson(log)
-    const { version, tail, applied, trim, segments } = log
+    const { version, tail, applied, trim, segments, checkpoints = [] } = log
     const fields = formatFields({ VERSION: version, TAIL: tail, APPLIED: applied, TRIM: trim })
-    return writeText(`${fields}\n${formatSegments(segments)}`)
+    const rows = checkpoints.map(({ applied: at, bytes, createdAt, spec }) => [
+      String(at),
+      formatBytes(bytes),
+      new Date(createdAt).toISOString(),
+      spec,
+    ])
+    const stored =
+      rows.length === 0 ? '' : `\n${formatTable(['CHECKPOINT', 'SIZE', 'CREATED', 'SPEC'], rows)}`
+    return writeText(`${fields}\n${formatSegments(segments)}${stored}`)
   })
 }
 

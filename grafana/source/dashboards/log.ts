@@ -220,6 +220,16 @@ export const log = baseDashboard(
     }),
   )
   .withPanel(
+    graph('Checkpoint lag', 'What a new broker replays. Grows if uploads fail.', 'bytes', {
+      lag: orZero(max('logloom_checkpoint_lag_bytes')),
+    }),
+  )
+  .withPanel(
+    graph('Checkpoint uploads', 'Checkpoint files sent to the storage backend.', 'Bps', {
+      uploaded: orZero(rate(ofCluster('logloom_checkpoint_uploaded_bytes_total'))),
+    }),
+  )
+  .withPanel(
     graph('Tiering throughput', 'Bytes moved to tiered storage (`tierTo`).', 'Bps', {
       moved: orZero(rate(ofCluster('logloom_tier_moved_bytes_total'))),
     }),
