@@ -66,6 +66,10 @@ export interface Chain {
   readonly checkpoints?: readonly CheckpointRecord[]
   /** See virtual-log/chain-notes.ts. Once it is present, even if empty, every process maintains it. */
   readonly notes?: readonly ChainNote[]
+  /** The location of the bucket that stores this chain (relocate-chain.ts); absent for other metastores. */
+  readonly location?: string
+  /** The Kafka cluster id that the log had before it moved to a bucket. */
+  readonly kafkaClusterId?: string
 }
 
 /** The fields that identify a loglet's store. */

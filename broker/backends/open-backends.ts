@@ -55,7 +55,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
   let writeFence: WriteFence | undefined
   const policy: WritePolicy = {
     fence: () => writeFence,
-    isReadOnly: () => directory?.origin.isCopy === true,
+    isReadOnly: () => settings.readOnly || directory?.origin.isCopy === true,
     writesChecksums: () => directory === undefined || directory.level() >= integrityLevel,
     writesHeads: () => directory === undefined || directory.level() >= remoteStateLevel,
   }

@@ -3,6 +3,7 @@
 
 import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { type KnownMetaStoreState, nodeOf } from '../../loglets/metastore/cluster-metastore.ts'
+import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastore.ts'
 import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { invalidConfig } from '../config/setting-value.ts'
@@ -61,9 +62,10 @@ function findBlocker(
   // Paxos voters respond only to members, but a storage backend responds to any node that has its address.
   if (metaStore.isVoted) return undefined
   if (instance === 0 || clusterMembers.some(member => nodeOf(member) === self)) return undefined
-  if (metaStore instanceof BackendMetaStore && metaStore.registry !== undefined)
+  const own = metaStore instanceof ForwardingMetaStore ? metaStore.origin : metaStore
+  if (own instanceof BackendMetaStore && own.registry !== undefined)
     throw invalidConfig(
-      `${metaStore.name} is the metastore of brokers that use storage; nothing was changed`,
+      `${own.name} is the metastore of brokers that use storage; nothing was changed`,
       'metastore',
       'use --storage instead of --metastore and --peers',
     )

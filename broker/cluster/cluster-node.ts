@@ -1,6 +1,7 @@
 // One cluster node without its broker: the peer connections, the log server, the sequencers, the metastore and the
 // membership view. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
+import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
 import type { SyncReport } from '../../loglets/file/appender.ts'
 import { type LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
@@ -9,6 +10,7 @@ import { majority } from '../../loglets/majority.ts'
 import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
+import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastore.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
@@ -23,7 +25,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
-import type { Finding } from '../host/health.ts'
+import { type Finding, noted } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { currentBootId } from '../host/process-liveness.ts'
@@ -34,7 +36,7 @@ import { awaitLog } from './await-log.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
-import { Discovery } from './discovery.ts'
+import { Discovery, type DiscoveryOptions } from './discovery.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
@@ -59,6 +61,10 @@ import { votesOf } from './votes.ts'
 export interface ClusterNodeOptions {
   readonly config: ClusterConfig
   readonly metaStoreKind: MetaStoreKind
+  /** Opens the metastore of a bucket that the cluster has moved to. */
+  readonly openStorage: (storage: string) => BackendMetaStore
+  /** This node runs only to move the log to a bucket, so it does not follow if another node is first. */
+  readonly isMoving?: boolean | undefined
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store' | 'level' | 'raiseLevel'>
   /** Where the log server keeps its replicas. */
@@ -92,8 +98,8 @@ export class ClusterNode {
   readonly checkDirectory: () => void
   private readonly config: ClusterConfig
   private readonly peers: PeerList
-  /** Undefined if the cluster has fixed peers. */
-  private readonly discovery: Discovery | undefined
+  /** Undefined while the cluster has fixed peers. */
+  private discovery: Discovery | undefined
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
   private url: string | undefined
@@ -110,6 +116,7 @@ export class ClusterNode {
   private membersChanged: () => void = () => {}
   private readonly logger: BrokerLogger
   private readonly stopping = new AbortController()
+  private readonly leavingFixedPeers = new AbortController()
   private watching: Promise<void> = Promise.resolve()
   private readonly reconcilingMembers: Promise<void>
   private closing: Promise<void> | undefined
@@ -164,7 +171,7 @@ export class ClusterNode {
         })
       : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
-    this.metaStore = options.metaStoreKind.open({
+    const origin = options.metaStoreKind.open({
       net,
       disk,
       clock,
@@ -175,17 +182,27 @@ export class ClusterNode {
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
     })
     const { standaloneLog, logger } = options
-    const { metaStore } = this
-    if (config.isDiscovered && metaStore instanceof BackendMetaStore) {
-      const peerUrl = config.listen && peers.all.get(config.self)
-      const self = {
-        node: config.self,
-        incarnation,
-        level: featureLevel,
-        ...(peerUrl && { peerUrl }),
-      }
-      this.discovery = new Discovery({ self, metaStore, peers, net, clock, logger })
+    const peerUrl = config.listen && peers.all.get(config.self)
+    const self = {
+      node: config.self,
+      incarnation,
+      level: featureLevel,
+      ...(peerUrl && { peerUrl }),
     }
+    const discovering = { self, net, clock, logger }
+    if (config.isDiscovered && origin instanceof BackendMetaStore) {
+      this.metaStore = origin
+      this.discovery = new Discovery({ ...discovering, metaStore: origin, peers })
+    } else
+      this.metaStore = new ForwardingMetaStore({
+        origin,
+        node: config.self,
+        open: options.openStorage,
+        nextTo: spec => (backendOf(spec) === 's3' ? leafSpecOf(spec) : undefined),
+        mayFollow: () => this.log !== undefined && options.isMoving !== true,
+        onFollow: metaStore => this.followToStorage({ ...discovering, metaStore }, onFatal),
+      })
+    const { metaStore } = this
     // An adopted log is finalized without waiting for absent nodes, which keeps older releases out.
     this.absentLevel = standaloneLog?.isLocal === true ? scaleOutLevel : 0
     this.roster = new Roster({
@@ -239,7 +256,7 @@ export class ClusterNode {
       this.isMember = isMember
       void this.updateMembershipError(isMember ? [] : ['the metastore'])
     }
-    const { signal } = this.stopping
+    const signal = AbortSignal.any([this.stopping.signal, this.leavingFixedPeers.signal])
     this.reconcilingMembers = config.isDiscovered
       ? Promise.resolve()
       : reconcileMembers(this.membership(), clock, onMembership, signal)
@@ -333,6 +350,30 @@ export class ClusterNode {
   /** The feature level that all discovered brokers support; 0 if the cluster has fixed peers. */
   get registeredLevel(): number {
     return this.discovery?.metaStore.registry?.level ?? 0
+  }
+
+  /** The bucket that the cluster has moved to since this node was started with fixed peers. */
+  get movedTo(): string | undefined {
+    return this.metaStore instanceof ForwardingMetaStore ? this.metaStore.movedTo : undefined
+  }
+
+  /** Registers in the bucket's metastore, so that the nodes that were restarted with `storage` accept this one. */
+  private async followToStorage(
+    options: Omit<DiscoveryOptions, 'peers'>,
+    onFatal: (error: Error) => void,
+  ): Promise<void> {
+    // Peers stay listed when they deregister, so that they can reconnect as soon as they have restarted.
+    const track = (node: NodeId, url: string | undefined): void => {
+      if (url !== undefined) this.peers.track(node, url)
+    }
+    const discovery = new Discovery({ ...options, peers: { track } })
+    await discovery.register()
+    this.leavingFixedPeers.abort()
+    this.discovery = discovery
+    this.notMemberError = undefined
+    const { signal } = discovery.fence
+    signal.addEventListener('abort', () => onFatal(signal.reason as Error))
+    this.logger.info({ storage: options.metaStore.name }, 'the cluster has moved to a bucket')
   }
 
   /** Nodes of the cluster that are up, this one first. */
@@ -481,6 +522,13 @@ export class ClusterNode {
     return [
       ...found,
       ...(this.discovery?.findings() ?? []),
+      ...(this.movedTo === undefined
+        ? []
+        : [
+            noted(
+              `restart this node with --storage '${this.movedTo}': the cluster has moved there`,
+            ),
+          ]),
       ...(this.certificate?.findings(Date.now()) ?? []),
     ]
   }
@@ -526,6 +574,9 @@ export class ClusterNode {
 
   /** Logs once, and shows in `health`, that the nodes in `by` do not recognize this node. Empty clears the error. */
   private async updateMembershipError(by: readonly NodeId[]): Promise<void> {
+    // The others may have moved to a bucket, which a read finds out. If it fails, the error below stands.
+    if (by.length > 0) await this.log?.refresh().catch(() => {})
+    if (this.movedTo !== undefined) return
     if (by.length === 0) {
       if (this.notMemberError !== undefined)
         this.logger.info({}, 'the other nodes recognize this node again')
@@ -577,10 +628,15 @@ export class ClusterNode {
       event.type === 'modified' ||
       event.type === 'checkpoints' ||
       event.type === 'truncated'
-    if (!moved) return
-    for (const { node } of this.members())
-      if (node !== this.self)
-        this.net.call(node, chainVerb, { version }, { timeoutMs: notifyTimeoutMs }).catch(() => {})
+    if (moved) void this.notifyChain(version)
+  }
+
+  /** Resolves once the other nodes have read the chain, or have failed to. */
+  async notifyChain(version: number, timeoutMs = notifyTimeoutMs): Promise<void> {
+    const others = this.members().filter(({ node }) => node !== this.self)
+    await Promise.allSettled(
+      others.map(({ node }) => this.net.call(node, chainVerb, { version }, { timeoutMs })),
+    )
   }
 
   /** Close the VirtualLog first. Idempotent. */

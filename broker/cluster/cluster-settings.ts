@@ -92,7 +92,7 @@ export function clusterConfigOf(settings: Settings): ClusterConfig | undefined {
 
 /** Without a cluster secret, the broker has no peers, and a fixed name so that it fences its predecessor. */
 function storageConfigOf(settings: Settings): ClusterConfig {
-  const { node, peerHost, peerUrl, clusterId, metastore } = settings
+  const { node, peerHost, peerUrl, clusterId, storage: metastore } = settings
   if (node !== '') checkNodeId(node)
   if (settings.clusterSecret !== '' || settings.clusterSecretFile !== '') {
     if (peerUrl !== '' && !isPeerUrl(peerUrl))
@@ -160,7 +160,7 @@ function configWithPeers(
     isDiscovered: settings.storage !== '',
     peers,
     listen: { host: peerHost, port: Number(new URL(peers.get(node) ?? '').port) },
-    metastore: settings.metastore,
+    metastore: settings.storage || settings.metastore,
     clusterId,
     clusterSecret: secret.text,
     ...(other === undefined ? {} : { otherClusterSecret: other.text }),

@@ -2,6 +2,7 @@
 // predecessor, so a misconfigured broker must fail earlier.
 
 import { StoreError } from '../../loglets/block/block-store.ts'
+import { decodeChain, LogElsewhereError } from '../../loglets/chain.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import {
   MetaStoreCorruptError,
@@ -16,6 +17,7 @@ import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { Discovery } from './discovery.ts'
+import { rejectCopy } from './storage-copy.ts'
 
 export interface JoinStorageOptions {
   readonly discovery: Discovery
@@ -35,8 +37,10 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
   const logThrottle = new LogThrottle(clock)
   let hasResponded = (await metaStore.known()).instance > 0
   const join = async (): Promise<void> => {
-    await metaStore.read()
+    const { value } = await metaStore.read()
     hasResponded = true
+    // This also waits for a log that is being moved to the bucket.
+    if (value !== undefined) rejectCopy(metaStore.name, decodeChain(value))
     await checkPrefix(options)
     await discovery.register()
   }
@@ -44,14 +48,21 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
     backoff: { baseMs: 50, maxMs: 1000 },
     sleep: ms => clock.sleep(ms),
     shouldRetry: error => {
-      if (!hasResponded || !(error instanceof MetaStoreUnavailableError)) return false
-      if (error.cause instanceof StoreError && error.cause.reason !== 'unreachable') return false
-      if (logThrottle.isDue) logger.warn({ error: error.message }, 'waiting for the bucket')
+      const isReserved = error instanceof LogElsewhereError && error.notice.notice === 'expected'
+      if (!isReserved && !(hasResponded && isOutage(error))) return false
+      if (logThrottle.isDue)
+        logger.warn({ error: (error as Error).message }, 'waiting for the bucket')
       return true
     },
   }).catch((error: Error) => {
-    throw explain(error)
+    throw explainStorageError(error)
   })
+}
+
+/** Whether a metastore is unreachable, as opposed to rejecting this process. */
+export function isOutage(error: unknown): boolean {
+  if (!(error instanceof MetaStoreUnavailableError)) return false
+  return !(error.cause instanceof StoreError) || error.cause.reason === 'unreachable'
 }
 
 async function checkPrefix({
@@ -94,7 +105,8 @@ const explanations: readonly (readonly [new (message: string) => Error, ErrorCod
   [MetaStoreUnavailableError, 'LOG_UNAVAILABLE', 'check --storage and the AWS credentials'],
 ]
 
-function explain(cause: Error): Error {
+/** Adds the remedy to an error of the bucket's metastore. */
+export function explainStorageError(cause: Error): Error {
   const [, code, hint] = explanations.find(([type]) => cause instanceof type) ?? []
   return code && hint ? new LogloomError(code, cause.message, {}, { cause, hint }) : cause
 }

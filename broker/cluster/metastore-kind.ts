@@ -8,15 +8,17 @@ import type {
   MetaStoreMember,
   StoredMetaStoreState,
 } from '../../loglets/metastore/cluster-metastore.ts'
-import type { NoteStore } from '../../loglets/metastore/metastore.ts'
+import type { MetaStore, NoteStore } from '../../loglets/metastore/metastore.ts'
 import { Acceptor, readAcceptorState } from '../../loglets/metastore/paxos/acceptor.ts'
 import { PaxosMetaStore } from '../../loglets/metastore/paxos/paxos-metastore.ts'
 import type { Net } from '../../loglets/ports/net.ts'
+import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { notOwner } from '../engine/not-owner.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
+import { ephemeralDisk } from '../host/ephemeral-disk.ts'
 import { peersFile } from './rpc/peer-list.ts'
 
 export interface MetaStorePorts {
@@ -58,11 +60,7 @@ const paxosKind: MetaStoreKind = {
 }
 
 /** @throws INVALID_CONFIG */
-export function metaStoreKindOf(
-  metastore: string,
-  { registers }: Pick<Engines, 'registers'>,
-): MetaStoreKind {
-  if (metastore === 'paxos') return paxosKind
+function providerOf(metastore: string, { registers }: Pick<Engines, 'registers'>): () => MetaStore {
   const [kind = '', address] = metastore.split(/:\/\/(.*)/s)
   const provider = registers.find(each => each.kind === kind)
   const known = ['paxos', ...registers.map(each => `${each.kind}://…`)].join(', ')
@@ -73,23 +71,58 @@ export function metaStoreKindOf(
   } catch (error) {
     throw invalid(`metastore: ${(error as Error).message}`, 'correct the address')
   }
+  return () => provider.open(address)
+}
+
+/** @throws INVALID_CONFIG */
+export function metaStoreKindOf(
+  metastore: string,
+  backends: Pick<Engines, 'registers'>,
+): MetaStoreKind {
+  if (metastore === 'paxos') return paxosKind
+  const open = providerOf(metastore, backends)
   return {
     stored: async disk => {
       if ((await readAcceptorState(disk, paxosDir)).version > 0)
         throw invalid(
           `metastore=${metastore}, but the cluster of this node has its metastore on the nodes`,
-          'use --metastore paxos, or omit it; a cluster cannot change its metastore',
+          'use --metastore paxos, or omit it; a cluster can only move to --storage',
         )
       return (await seenBackendMetaStore(disk)) ?? { birth: undefined, version: 0 }
     },
     open: ports =>
       new BackendMetaStore({
         ...ports,
-        store: provider.open(address),
+        store: open(),
         name: metastore,
         dir: backendDir,
       }),
   }
+}
+
+/** A metastore on a storage backend, not compared with any data directory. Does no I/O. @throws INVALID_CONFIG */
+export function openDetachedMetaStore(
+  name: string,
+  backends: Pick<Engines, 'registers'>,
+  birth?: string,
+): BackendMetaStore {
+  const ports = { disk: ephemeralDisk(), dir: backendDir, clock: nodeClock, random: nodeRandom }
+  const store = providerOf(name, backends)()
+  return new BackendMetaStore({ ...ports, store, name, birth, initialMembers: [] })
+}
+
+/** The id of the metastore that a data directory belongs to; undefined if it has never reached one. */
+export async function storedBirth(disk: Disk): Promise<string | undefined> {
+  return (
+    (await seenBackendMetaStore(disk))?.birth ?? (await readAcceptorState(disk, paxosDir)).birth
+  )
+}
+
+/** Ties a data directory to the metastore that its log has moved to. It gives up its vote in the old one. */
+export async function adoptMetaStore(disk: Disk, metaStore: BackendMetaStore): Promise<void> {
+  await metaStore.saveTo(disk, backendDir)
+  for (const path of [paxosDir, peersFile]) await disk.remove(path)
+  await disk.syncDir('metastore')
 }
 
 /** What a data directory has seen of a metastore on a storage backend; undefined if it never used one. */

@@ -13,7 +13,11 @@ import { packageCommit, packageVersion } from '../host/package-version.ts'
 import { ClusterNode } from './cluster-node.ts'
 import { clusterConfigOf } from './cluster-settings.ts'
 import { serveCordon } from './cordon.ts'
-import { metaStoreKindOf, rejectCopyWithMetaStore } from './metastore-kind.ts'
+import {
+  metaStoreKindOf,
+  openDetachedMetaStore,
+  rejectCopyWithMetaStore,
+} from './metastore-kind.ts'
 import { openLogDirs } from './open-log-dirs.ts'
 
 export interface RunningLogServer {
@@ -64,6 +68,7 @@ export async function startLogServer({
     const node = await ClusterNode.start({
       config,
       metaStoreKind: metaStoreKindOf(config.metastore, engines),
+      openStorage: storage => openDetachedMetaStore(storage, engines),
       disk: nodeDisk(directory.path),
       directory,
       logDirs: logDirs.dirs,

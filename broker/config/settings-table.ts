@@ -55,6 +55,10 @@ const security = {
     'maximum lifetime of minted tokens; 0 disables them, even existing ones',
     { min: 0, max: 86_400_000, limit: '`LIMIT_EXCEEDED`' },
   ),
+  tokenKeyFile: text(
+    '',
+    "a former standalone broker's `token.key`, whose minted tokens stay valid",
+  ),
   tlsCertFile: text('', 'certificate chain (PEM); enables TLS for clients'),
   tlsKeyFile: text('', 'private key (PEM) for `tlsCertFile`'),
   tlsTerminatedUpstream: flag(
@@ -98,6 +102,10 @@ const storage = {
   storage: text(
     '',
     '`s3://BUCKET/PREFIX` for the log, the metastore and checkpoints; `data` is then only a cache',
+  ),
+  readOnly: flag(
+    false,
+    'with `storage`: serve the log as of startup, and never write to the bucket',
   ),
   data: text('./.logloom', 'data directory; optional for a `memory` log'),
   logDirs: list(

@@ -56,6 +56,12 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   }
   if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
   else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
+  if (resolved.readOnly === true && resolved.storage === '')
+    throw invalidConfig(
+      'readOnly needs storage',
+      'readOnly',
+      'pass --storage s3://BUCKET/PREFIX; to inspect a log on disks, start a copy of its data directory',
+    )
   if (!/^(file|paxos|[a-z0-9-]+:\/\/.+)$/.test(String(resolved.metastore)))
     throw invalidConfig(
       `metastore=${String(resolved.metastore)} is not valid`,

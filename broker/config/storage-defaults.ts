@@ -19,14 +19,14 @@ export function applyStorageDefaults(
       'storage',
       'use s3://BUCKET/PREFIX; for other backends, see docs/backends.md',
     )
+  // `peers`, `metastore` and `logDirs` locate a log that has yet to move to the bucket (start/move-to-storage.ts).
+  const isMoving = String(resolved.peers) !== ''
+  if (isMoving && !isExplicit('metastore')) resolved.metastore = 'paxos'
   const implied: readonly (readonly [SettingName, unknown, reason: string])[] = [
     ['loglet', storage, 'the log is in the bucket'],
-    ['metastore', storage, 'the metastore is in the bucket'],
+    ...(isMoving ? [] : [['metastore', storage, 'the metastore is in the bucket'] as const]),
     ['roles', ['broker'], 'there are no log servers'],
-    ['peers', [], 'brokers find each other through the bucket'],
     ['join', false, 'brokers join by themselves'],
-    ['logDirs', [], 'the local disk is only a cache'],
-    ['lostLogDirs', [], 'the local disk is only a cache'],
   ]
   for (const [name, value, reason] of implied) {
     if (isExplicit(name) && String(resolved[name]) !== String(value))

@@ -69,6 +69,7 @@ export interface GatewayOptions {
   readonly cordon?: GatewayContext['cordon']
   readonly nodes?: () => readonly NodeStatus[]
   readonly cluster?: ClusterChanges
+  readonly kafkaClusterId?: string | undefined
   readonly logDirs?: GatewayContext['logDirs']
 }
 
@@ -145,6 +146,7 @@ export class Gateway {
       cordon: options.cordon,
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
+      kafkaClusterId: options.kafkaClusterId,
       logDirs: options.logDirs ?? (() => []),
       startedAt: performance.now(),
       connections: () => this.connections,

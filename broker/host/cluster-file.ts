@@ -20,6 +20,8 @@ export interface ClusterFile {
   readonly clusterId: string | undefined
   /** A random id of this directory. It changes if a node loses its disk, so peers can tell that the data is gone. */
   readonly store: string
+  /** The bucket that has the log, if the directory is only a cache. */
+  readonly storage?: string | undefined
 }
 
 /** The node and cluster for which a directory is opened. */
@@ -28,22 +30,27 @@ export interface Membership {
   readonly clusterId: string | undefined
   /** If undefined, the stored id is used; a new directory gets a random id. */
   readonly nodeId: NodeId | undefined
+  /** See {@link ClusterFile.storage}. */
+  readonly storage?: string | undefined
 }
 
 /** Opens only directories that belong to no cluster. */
 export const noCluster: Membership = { clusterId: undefined, nodeId: undefined }
 
+/** The owner of a read-only broker's directory, which holds a fork of the log's state. */
+export const readOnlyOwner: Membership = { clusterId: '(read-only)', nodeId: 'read-only' }
+
 /** Creates the contents for a new directory. @throws INVALID_CONFIG */
 export function newClusterFile(membership: Membership): ClusterFile {
-  const { clusterId, nodeId = `n-${randomBytes(4).toString('hex')}` } = membership
+  const { clusterId, storage, nodeId = `n-${randomBytes(4).toString('hex')}` } = membership
   if (!nodeIdPattern.test(nodeId)) throw invalid('nodeId', nodeId, nodeIdPattern.source)
   if (clusterId !== undefined && !isName(clusterId))
     throw invalid('clusterId', clusterId, '1 to 64 visible ASCII characters')
-  return { clusterId, nodeId, store: `s-${randomBytes(6).toString('hex')}` }
+  return { clusterId, nodeId, store: `s-${randomBytes(6).toString('hex')}`, storage }
 }
 
-export function formatClusterFile({ clusterId, nodeId, store }: ClusterFile): string {
-  return `${JSON.stringify({ clusterId, nodeId, store })}\n`
+export function formatClusterFile({ clusterId, nodeId, store, storage }: ClusterFile): string {
+  return `${JSON.stringify({ clusterId, nodeId, store, storage })}\n`
 }
 
 /** Parses the `cluster.json` of directory `path`. @throws DATA_DIR_FOREIGN if it does not identify the owner */
@@ -54,14 +61,14 @@ export function parseClusterFile(path: string, text: string): ClusterFile {
   } catch {
     // Reported below.
   }
-  const { nodeId, clusterId, store = nodeId } = (value ?? {}) as Record<string, unknown>
+  const { nodeId, clusterId, store = nodeId, storage } = (value ?? {}) as Record<string, unknown>
   const isValid =
     typeof nodeId === 'string' &&
     nodeIdPattern.test(nodeId) &&
     typeof store === 'string' &&
     isName(store) &&
     (clusterId === undefined || (typeof clusterId === 'string' && isName(clusterId)))
-  if (isValid) return { nodeId, clusterId, store }
+  if (isValid) return { nodeId, clusterId, store, ...(typeof storage === 'string' && { storage }) }
   throw new LogloomError(
     'DATA_DIR_FOREIGN',
     `${path}: cluster.json does not identify the node that owns the directory`,
@@ -72,6 +79,13 @@ export function parseClusterFile(path: string, text: string): ClusterFile {
 
 /** @throws DATA_DIR_FOREIGN, naming both identities, if the directory belongs to another node or cluster */
 export function checkMembership(path: string, found: ClusterFile, membership: Membership): void {
+  if (found.storage !== undefined)
+    throw new LogloomError(
+      'DATA_DIR_FOREIGN',
+      `${path} is a cache of the log in ${found.storage}; nothing in it was changed`,
+      { path },
+      { hint: `pass --storage '${found.storage}', or choose another --data` },
+    )
   const isOurs =
     found.clusterId === membership.clusterId &&
     (membership.nodeId === undefined || found.nodeId === membership.nodeId)

@@ -28,6 +28,8 @@ export interface DataDirectory {
   readonly store: string
   /** Undefined for a standalone broker. */
   readonly clusterId: string | undefined
+  /** The bucket that had the log when the directory was opened, if it is only a cache. */
+  readonly storage?: string | undefined
   readonly origin: DirectoryOrigin
   /** The feature level in `VERSION`. */
   readonly level: () => number
@@ -80,11 +82,11 @@ export async function openDataDirectory(
       level = to
     }
     const found = loadClusterFile(path, membership, initialOwner, allowStandalone)
-    const joinCluster = ({ clusterId, nodeId = found.nodeId }: Membership): void =>
+    const joinCluster = ({ clusterId, nodeId = found.nodeId, storage }: Membership): void =>
       writeDurably(
         path,
         'cluster.json',
-        formatClusterFile({ clusterId, nodeId, store: found.store }),
+        formatClusterFile({ clusterId, nodeId, store: found.store, storage }),
       )
     const origin = new DirectoryOrigin(path)
     return { path, ...found, origin, level: () => level, raiseLevel, joinCluster, release }

@@ -31,7 +31,8 @@ export class ClusterMetadata {
   }
 
   get clusterId(): string {
-    const { cluster, serverId, settings } = this.context
+    const { cluster, kafkaClusterId, serverId, settings } = this.context
+    if (kafkaClusterId !== undefined) return kafkaClusterId
     // The server id consists of the node id and a random suffix for each start.
     return cluster === undefined ? serverId.replace(/-[0-9a-f]{8}$/, '') : settings.clusterId
   }

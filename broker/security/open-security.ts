@@ -85,6 +85,6 @@ function scopedTokens(admin: AdminToken | undefined, options: SecretsOptions): S
     // A single broker signs with this key. Its tokens stay valid when it gets a cluster secret.
     ...(settings.storage === '' ? [] : [admin.signingKey]),
   ]
-  const former = cluster && formerTokenKey(directory)
+  const former = formerTokenKey(cluster && directory, settings.tokenKeyFile)
   return new ScopedTokens(key, ...others, ...(former === undefined ? [] : [former]))
 }

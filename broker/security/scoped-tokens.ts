@@ -103,8 +103,12 @@ export function adminTokenKey(adminToken: string): Uint8Array {
   )
 }
 
-/** The key left in the data directory from when the broker ran standalone, if any. @throws INVALID_CONFIG */
-export function formerTokenKey(directory: string | undefined): Uint8Array | undefined {
+/** The key from when the broker ran standalone, if any: in `file`, or left in the directory. @throws INVALID_CONFIG */
+export function formerTokenKey(directory: string | undefined, file = ''): Uint8Array | undefined {
+  const missing = (): never => {
+    throw invalidConfig(`tokenKeyFile: there is no file ${file}`, 'tokenKeyFile', keyFileHint)
+  }
+  if (file !== '') return readKey('tokenKeyFile', file, missing, keyFileHint)
   const exists = directory !== undefined && existsSync(`${directory}/token.key`)
   return exists ? standaloneTokenKey(directory) : undefined
 }
@@ -113,12 +117,20 @@ export function formerTokenKey(directory: string | undefined): Uint8Array | unde
 export function standaloneTokenKey(directory: string | undefined): Uint8Array {
   if (directory === undefined) return randomBytes(keyBytes)
   const path = `${directory}/token.key`
-  const { text } = secretFile('data', path, () => randomBytes(keyBytes).toString('base64url'))
+  const hint = `delete ${path} and restart to generate a new key; this invalidates existing scoped tokens`
+  return readKey('data', path, () => randomBytes(keyBytes).toString('base64url'), hint)
+}
+
+const keyFileHint =
+  "copy token.key from the standalone broker's data directory, or remove tokenKeyFile"
+
+function readKey(setting: string, path: string, generate: () => string, hint: string): Uint8Array {
+  const { text } = secretFile(setting, path, generate)
   const key = Buffer.from(text, 'base64url')
   if (keyPattern.test(text) && key.length === keyBytes) return key
   throw invalidConfig(
-    `data: ${path} does not contain a key: expected ${keyBytes} bytes as base64url`,
-    'data',
-    `delete ${path} and restart to generate a new key; this invalidates existing scoped tokens`,
+    `${setting}: ${path} does not contain a key: expected ${keyBytes} bytes as base64url`,
+    setting,
+    hint,
   )
 }

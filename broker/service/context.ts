@@ -105,6 +105,8 @@ export interface GatewayContext {
   readonly logDirs: () => readonly LogDirStatus[]
   /** Undefined for a standalone broker. */
   readonly cluster: ClusterChanges | undefined
+  /** Overrides the cluster id that Kafka clients see. */
+  readonly kafkaClusterId?: string | undefined
   /** Monotonic time in ms. */
   readonly startedAt: number
   /** Oldest first. */

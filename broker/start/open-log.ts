@@ -3,7 +3,7 @@
 
 import { StoreError } from '../../loglets/block/block-store.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
-import { backendOf } from '../../loglets/durability.ts'
+import { backendOf, locationOf } from '../../loglets/durability.ts'
 import { logletsRoot } from '../../loglets/file/log-dir.ts'
 import { dirIdsOf, type LogDirs } from '../../loglets/file/log-dirs.ts'
 import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
@@ -23,6 +23,7 @@ import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
+import type { ReadOnlyMode } from '../engine/read-only.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
@@ -59,6 +60,8 @@ export interface OpenLog {
   readonly cordon?: Cordon
   /** Keeps a standalone log on the right log directories until the signal is aborted. Never rejects. */
   readonly monitor?: (signal: AbortSignal) => Promise<void>
+  /** Present if the log is a fork (read-only-log.ts). */
+  readonly readOnly?: ReadOnlyMode
 }
 
 const openRetryMs = 100
@@ -188,7 +191,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   opened = log
   await cluster.serve(log, spec => registry.place(spec))
   const probe = async (spec: string): Promise<void> => {
-    rejectLocalSpec(settings, spec)
+    rejectLocalSpec({ storage: cluster.movedTo ?? settings.storage }, spec)
     registry.validate(spec)
     if (backendOf(spec) === undefined) return
     log.requireOwnership(spec)
@@ -210,7 +213,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
 }
 
 /** @throws INVALID_SPEC for a loglet on the brokers' own disks, if those are only a cache */
-function rejectLocalSpec({ storage }: Settings, spec: string): void {
+function rejectLocalSpec({ storage }: Pick<Settings, 'storage'>, spec: string): void {
   if (storage === '' || backendOf(spec) !== undefined) return
   throw new LogloomError(
     'INVALID_SPEC',
@@ -229,6 +232,7 @@ function commonOptions({
     clock: nodeClock,
     random: nodeRandom,
     initialSpec: settings.loglet,
+    location: settings.storage === '' ? undefined : locationOf(settings.storage),
     archiveSpec: settings.tierTo === '' ? undefined : settings.tierTo,
     ownership: directory === undefined ? undefined : ownershipOf(directory, cluster),
   }

@@ -42,6 +42,9 @@ export function toLogloomError(cause: unknown): unknown {
   if (cause instanceof NotOwnerError) return notOwner(cause)
   const translate = (code: ErrorCode, hint?: string): LogloomError =>
     new LogloomError(code, (cause as Error).message, {}, { cause, ...(hint && { hint }) })
+  const { notice } = cause instanceof LogElsewhereError ? cause : {}
+  if (notice?.notice === 'left' && notice.to.startsWith('s3://'))
+    return translate('DATA_DIR_FOREIGN', `pass --storage '${notice.to}'`)
   for (const [type, code, hint] of translations)
     if (cause instanceof type) return translate(code, hint)
   if (isOutOfFiles(cause)) return tooManyFiles(cause)

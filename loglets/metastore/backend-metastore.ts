@@ -37,10 +37,12 @@ export interface BackendMetaStoreOptions {
   readonly random: Random
   /** The members of a new cluster. */
   readonly initialMembers: readonly MetaStoreMember[]
+  /** The id that the metastore gets with its first value, if it continues another one. Default: a random id. */
+  readonly birth?: string | undefined
   readonly notes?: NoteStore
 }
 
-interface Header extends Omit<KnownMetaStoreState, 'instance'> {
+interface Header extends Omit<KnownMetaStoreState, 'instance' | 'value'> {
   readonly birth: string
   /** Absent if the cluster has fixed peers. */
   readonly registry?: BrokerRegistry
@@ -130,7 +132,9 @@ export class BackendMetaStore implements ClusterMetaStore {
   ): Promise<WriteResult> {
     const { header, ...found } = await this.change(({ header: now }) => {
       this.checkWriter(now?.registry)
-      return (now?.version ?? 0) === expectedVersion ? { value, version } : undefined
+      if ((now?.version ?? 0) !== expectedVersion) return undefined
+      const birth = expectedVersion === 0 ? this.options.birth : undefined
+      return { value, version, ...(birth && { birth }) }
     })
     const at = header?.version ?? 0
     return found.isWritten
@@ -159,6 +163,24 @@ export class BackendMetaStore implements ClusterMetaStore {
     })
   }
 
+  /** Like `write`, but the metastore also gets a new id and loses its registrations. Returns false on a conflict. */
+  async restart(value: Uint8Array, expectedVersion: number): Promise<boolean> {
+    const birth = this.options.random.hex(16)
+    const { isWritten } = await this.change(({ header }) => {
+      if (header?.version !== expectedVersion) return undefined
+      const registry = { level: header.registry?.level ?? 0, brokers: [] }
+      return { value, version: expectedVersion + 1, birth, registry }
+    })
+    return isWritten
+  }
+
+  /** Replaces what a directory has seen with the latest response. */
+  async saveTo(disk: Disk, dir: string): Promise<void> {
+    const content = new TextEncoder().encode(`${JSON.stringify({ format, ...this.seen })}\n`)
+    await makeDir(disk, dir)
+    await replaceFile(disk, dir, fileName, [content])
+  }
+
   /** Calls `listener` whenever a read or write finds a newer state. */
   onChange(listener: () => void): void {
     this.listeners.push(listener)
@@ -179,7 +201,7 @@ export class BackendMetaStore implements ClusterMetaStore {
       const header = {
         version: version ?? found.header?.version ?? 0,
         members: members ?? found.header?.members ?? initialMembers,
-        birth: found.header?.birth ?? random.hex(16),
+        birth: next.birth ?? found.header?.birth ?? random.hex(16),
         ...(registry === undefined ? {} : { registry }),
       }
       const { seen } = this
@@ -253,12 +275,9 @@ export class BackendMetaStore implements ClusterMetaStore {
     this.seen = seen
     for (const listener of this.listeners) listener()
     const { disk, dir } = this.options
-    const content = new TextEncoder().encode(`${JSON.stringify({ format, ...seen })}\n`)
     this.saving = this.saving.then(async () => {
       // A newer state was seen in the meantime, and its write is queued after this one.
-      if (this.seen !== seen) return
-      await makeDir(disk, dir)
-      await replaceFile(disk, dir, fileName, [content])
+      if (this.seen === seen) await this.saveTo(disk, dir)
     })
     // A full disk must not cut the node off from its metastore. It only means that less is known after a restart.
     this.saving = this.saving.catch(() => {})

@@ -47,6 +47,8 @@ export interface KnownMetaStoreState {
   readonly instance: number
   readonly version: number
   readonly members: readonly MetaStoreMember[]
+  /** Absent unless this node stores it. */
+  readonly value?: Uint8Array | undefined
 }
 
 /** What a data directory knows about a metastore before it is opened; version 0 if it has never seen a value. */

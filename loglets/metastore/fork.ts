@@ -51,11 +51,12 @@ export async function forkLog(options: ForkOptions): Promise<Fork> {
 }
 
 /** The part of `source` that precedes `own`, followed by `own`. */
-export function forkChain(source: Chain, own: Segment): Chain {
+function forkChain({ notes: _, checkpoints = [], ...source }: Chain, own: Segment): Chain {
   const shared = source.segments
     .filter(({ index, start }) => index < own.index && start <= own.start)
     .map(segment => (segment.index === own.index - 1 ? endAt(segment, own.start) : segment))
-  return validate({ ...source, segments: [...shared, own] })
+  const earlier = checkpoints.filter(({ applied }) => applied <= own.start)
+  return validate({ ...source, segments: [...shared, own], checkpoints: earlier })
 }
 
 function endAt({ holes = [], ...segment }: Segment, end: Lsn): Segment {

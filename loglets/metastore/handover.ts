@@ -9,18 +9,19 @@
 // At any moment, at most one metastore has a writable chain: each step is one compare-and-set, and step 2 happens only
 // after step 1 has prevented other nodes from starting a log in the new metastore. After a crash, the same call resumes
 // from what the two contain. Before step 2 the log still belongs to the old metastore, so aborting changes nothing.
+// Several nodes of a cluster may run the same handover concurrently.
 
 import { type Chain, decodeChain, encodeChain, LogElsewhereError } from '../chain.ts'
 import type { ClusterMetaStore } from './cluster-metastore.ts'
 import { type MetaStore, MetaStoreUnavailableError } from './metastore.ts'
-import { type ExpectedNotice, encodeNotice, type LeftNotice, type Notice } from './notice.ts'
+import { encodeNotice, type LeftNotice, type Notice } from './notice.ts'
 
 export interface HandoverOptions {
   readonly from: MetaStore
   readonly to: ClusterMetaStore
   /** The name of the new metastore, as shown to operators. */
   readonly name: string
-  /** The node that imports the log, and its data directory. */
+  /** The node that imports the log, and the log's identity: its data directory, or its cluster's `birth`. */
   readonly node: string
   readonly store: string
   /**
@@ -29,7 +30,7 @@ export interface HandoverOptions {
    */
   readonly prepare?: (chain: Chain) => Promise<Chain>
   /** Called between steps 2 and 3, and again after a crash: the old metastore is closed permanently. */
-  readonly onLeft: () => void
+  readonly onLeft?: () => void
 }
 
 /** The new metastore has, or expects, another log. Nothing was changed. */
@@ -38,7 +39,7 @@ export class HandoverRejectedError extends Error {
   readonly code = 'HANDOVER_REFUSED'
 }
 
-interface Content {
+export interface Content {
   readonly version: number
   /** The encoded chain; undefined if the metastore is empty or holds a notice. */
   readonly chain: Uint8Array | undefined
@@ -65,8 +66,8 @@ async function takeStep(options: HandoverOptions): Promise<boolean> {
   if (left?.chain !== undefined) {
     checkTarget(left, name, birth)
     if (found.chain !== undefined) return true
-    if (!isExpected(found.notice, options)) throw occupiedError(name, found)
-    onLeft()
+    if (!isReservedFor(found.notice, store)) throw occupiedError(name, found)
+    onLeft?.()
     const chain = decodeChain(new TextEncoder().encode(left.chain))
     const version = Math.max(old.version, found.version + 1)
     await to.write(encodeChain({ ...chain, version }), found.version, version)
@@ -76,7 +77,11 @@ async function takeStep(options: HandoverOptions): Promise<boolean> {
     await to.write(encodeNotice({ notice: 'expected', node, store }), found.version)
     return false
   }
-  if (!isExpected(found.notice, options)) throw occupiedError(name, found)
+  if (!isReservedFor(found.notice, store)) {
+    // Another node may have completed this handover between the two reads.
+    if ((await contentOf(from)).version !== old.version) return false
+    throw occupiedError(name, found)
+  }
   // This node could not store what it has just read: its disk is full.
   if (birth === undefined)
     throw new MetaStoreUnavailableError('the metastore is not known to this node yet')
@@ -102,22 +107,24 @@ export async function pendingChainOf(from: MetaStore): Promise<Chain | undefined
   return decodeChain(new TextEncoder().encode(notice.chain))
 }
 
-async function contentOf(metastore: MetaStore): Promise<Content> {
+export async function contentOf(metastore: MetaStore): Promise<Content> {
   const { value, version } = await metastore.read()
-  if (value === undefined) return { version, chain: undefined, notice: undefined }
+  const notice = noticeIn(value)
+  return { version, chain: notice === undefined ? value : undefined, notice }
+}
+
+/** Undefined for a chain, and for an empty metastore. @throws {ChainInvalidError} */
+export function noticeIn(value: Uint8Array | undefined): Notice | undefined {
   try {
-    decodeChain(value)
-    return { version, chain: value, notice: undefined }
+    if (value !== undefined) decodeChain(value)
+    return undefined
   } catch (error) {
-    if (!(error instanceof LogElsewhereError)) throw error
-    return { version, chain: undefined, notice: error.notice }
+    if (error instanceof LogElsewhereError) return error.notice
+    throw error
   }
 }
 
-function isExpected(
-  notice: Notice | undefined,
-  { store }: HandoverOptions,
-): notice is ExpectedNotice {
+export function isReservedFor(notice: Notice | undefined, store: string): boolean {
   return notice?.notice === 'expected' && notice.store === store
 }
 

@@ -18,6 +18,8 @@ export interface OpenChainOptions {
   readonly initialSpec: string
   /** The tiered storage for sealed segments. As with `initialSpec`, a new log rejects it if it holds another log. */
   readonly archiveSpec?: string | undefined
+  /** See `Chain.location`; recorded on the first start. */
+  readonly location?: string | undefined
   /** Whether an operator has confirmed that the missing store of a durable segment will not come back. */
   readonly isDeclaredLost?: (segment: Segment) => boolean
 }
@@ -32,7 +34,7 @@ export const lostSpan = 2 ** 32
 export async function openChain(
   view: ChainView,
   lifecycle: LogletLifecycle,
-  { initialSpec: spec, archiveSpec, isDeclaredLost }: OpenChainOptions,
+  { initialSpec: spec, archiveSpec, location, isDeclaredLost }: OpenChainOptions,
 ): Promise<void> {
   let chain = await view.load()
   if (chain === undefined) {
@@ -41,7 +43,7 @@ export async function openChain(
     if (occupied !== undefined) chain = await view.load()
     if (occupied !== undefined && chain === undefined) throw occupied
   }
-  if (chain === undefined) await firstStart(view, lifecycle, spec)
+  if (chain === undefined) await firstStart(view, lifecycle, spec, location)
   else await view.adopt(chain)
   await replaceLostSegment(view, lifecycle, isDeclaredLost)
   if (view.options.ownership?.isTakingOver !== true) await lifecycle.collectOrphans()
@@ -51,6 +53,7 @@ async function firstStart(
   view: ChainView,
   lifecycle: LogletLifecycle,
   spec: string,
+  location: string | undefined,
 ): Promise<void> {
   if (backendOf(spec) !== undefined) await view.options.registry.prove(spec)
   const created = await lifecycle.create(0, spec, { expectedIndex: -1 })
@@ -58,7 +61,7 @@ async function firstStart(
   const { source } = created
   const first = firstChain({ ...source, createdAt: clock.wall(), reason: 'first start' })
   try {
-    const installed = await view.begin(first)
+    const installed = await view.begin(location === undefined ? first : { ...first, location })
     if (installed) await lifecycle.confirm(source.id)
     else await lifecycle.discard(source)
   } catch (error) {

@@ -31,8 +31,6 @@ it.each([
   ['loglet', { loglet: 's3://logs/b' }],
   ['metastore', { metastore: 'etcd://host/a' }],
   ['roles', { roles: ['broker', 'logserver'] }],
-  ['peers', { node: 'n1', peers: ['n1=ws://127.0.0.1:5740'], clusterSecret }],
-  ['logDirs', { logDirs: ['/mnt/a'] }],
   ['node', { node: 'Not Valid' }],
   ['peerUrl', { peerUrl: 'ws://pod:5650' }],
   ['peerUrl', { peerUrl: 'pod:5650', clusterSecret }],

@@ -1,0 +1,48 @@
+// Turns a restored copy of a bucket into a log of its own, before a broker writes to it. The copy's metastore names the
+// original's objects and brokers, so it gets a chain that names the copy, no registrations, and a new identity, which
+// the original's brokers and data directories reject.
+
+import { type Chain, decodeChain, encodeChain } from '../../loglets/chain.ts'
+import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
+import { contentOf } from '../../loglets/metastore/handover.ts'
+import { isCopied, locationsOutside, relocateChain } from '../../loglets/relocate-chain.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+/** Does nothing unless the metastore is a copy. @throws INVALID_CONFIG if it shares loglets with its original */
+export async function detachCopy(metaStore: BackendMetaStore, logger: BrokerLogger): Promise<void> {
+  const { name } = metaStore
+  const { chain: value } = await contentOf(metaStore)
+  const found = value && decodeChain(value)
+  if (found === undefined || !isCopied(found, name)) return
+  const chain = relocateChain({ ...found, version: found.version + 1 }, name)
+  const shared = locationsOutside(chain, name)
+  if (shared.length > 0)
+    throw new LogloomError(
+      'INVALID_CONFIG',
+      `${name} is a copy of ${found.location}, and would delete that log's data on ${shared.join(', ')}; ` +
+        'nothing was changed',
+      { key: 'storage' },
+      {
+        hint: 'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
+      },
+    )
+  // If this fails, another broker on the copy was first.
+  if (await metaStore.restart(encodeChain(chain), found.version))
+    logger.warn(
+      { storage: name, original: found.location },
+      'the bucket is a copy, or its address has changed: it continues as a separate log',
+    )
+}
+
+/** Call it before registering. @throws DATA_DIR_FOREIGN if the metastore is a copy that was not detached */
+export function rejectCopy(name: string, chain: Chain): void {
+  if (!isCopied(chain, name)) return
+  throw new LogloomError(
+    'DATA_DIR_FOREIGN',
+    `the log of this data directory is at ${chain.location}, and ${name} is a copy of it or another address; ` +
+      'nothing was changed',
+    {},
+    { hint: 'correct --storage; to continue the log at this address, use an empty --data' },
+  )
+}

@@ -1,0 +1,272 @@
+// Opens the part of a broker that needs no clients: its cluster node, log and state. start-broker.ts adds the gateway.
+
+import { existsSync } from 'node:fs'
+import type { Sequencing } from '../../loglets/block/sequencing.ts'
+import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { retry } from '../../wire/async/backoff.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { OpenBackends } from '../backends/open-backends.ts'
+import { Broker } from '../broker.ts'
+import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
+import type { ClusterConfig } from '../cluster/cluster-settings.ts'
+import { serveCordon } from '../cluster/cordon.ts'
+import {
+  metaStoreKindOf,
+  openDetachedMetaStore,
+  rejectCopyWithMetaStore,
+} from '../cluster/metastore-kind.ts'
+import { openLogDirs } from '../cluster/open-log-dirs.ts'
+import { findStandaloneLog } from '../cluster/standalone-log.ts'
+import { claimAsCache } from '../cluster/storage-directory.ts'
+import type { Settings } from '../config/settings.ts'
+import type { BrokerOptions } from '../engine/broker-options.ts'
+import { checkAddress } from '../gateway/listen-on.ts'
+import { BootClock } from '../host/boot-clock.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import { diskFindings } from '../host/disk-space.ts'
+import { ephemeralDisk } from '../host/ephemeral-disk.ts'
+import type { Finding } from '../host/health.ts'
+import type { LogDirManager } from '../host/log-dir-manager.ts'
+import { describeLogDirs, type LogDirStatus, logDirFindings } from '../host/log-dir-status.ts'
+import { LogThrottle } from '../host/log-throttle.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import { makeDirectory } from '../host/make-directory.ts'
+import { packageVersion } from '../host/package-version.ts'
+import { GatewayStats } from '../load/stats.ts'
+import { LogStats } from '../metrics/log-stats.ts'
+import { type AdminToken, reconcileNewToken } from '../security/admin-token.ts'
+import { MemoryStore } from '../state/memory-store.ts'
+import type { StateStore } from '../state/store.ts'
+import { createLogObserver } from './log-observer.ts'
+import { type OpenLog, openLog } from './open-log.ts'
+import { openReadOnlyLog } from './read-only-log.ts'
+import { establishOwnership } from './remote-ownership.ts'
+import { applyStorageOptions } from './storage-options.ts'
+
+export interface CoreOptions {
+  readonly settings: Settings
+  /** Undefined for a standalone or read-only broker. */
+  readonly config: ClusterConfig | undefined
+  /** Undefined for a broker that keeps nothing on disk. */
+  readonly directory: DataDirectory | undefined
+  readonly backends: OpenBackends
+  /** The admin token, if all nodes are expected to share it. */
+  readonly sharedToken?: AdminToken | undefined
+  /** See the same option of `ClusterNodeOptions`. */
+  readonly isMoving?: boolean
+  /** Additional findings for `health`. */
+  readonly findings?: () => readonly Finding[]
+  /** Called before the node waits for its log. */
+  readonly onCluster?: (cluster: ClusterNode) => Promise<void>
+  readonly logger: BrokerLogger
+  readonly onFatal: (error: Error) => void
+}
+
+export interface Core extends Pick<OpenLog, 'log'> {
+  readonly broker: Broker
+  readonly cluster: ClusterNode | undefined
+  readonly nodeId: string
+  readonly logDirs: LogDirManager | undefined
+  readonly logDirStatus: () => readonly LogDirStatus[]
+  readonly cordon: OpenLog['cordon']
+  readonly monitor: OpenLog['monitor']
+  readonly logStats: LogStats
+  readonly gatewayStats: GatewayStats
+}
+
+/** Path of the state store in the data directory. It is created the first time the broker reaches the log. */
+const storeDir = 'state/store'
+/** Sealed segments of a volatile loglet are copied to a loglet of this spec. */
+const durableSpec = 'file'
+const stateRetryMs = 500
+
+/** Whether a broker on this directory has ever reached its log. */
+export function hasState({ path }: DataDirectory): boolean {
+  return existsSync(`${path}/${storeDir}`)
+}
+
+/** Adds a function to `cleanups` for each resource that it opens. They must be run in reverse order. */
+export async function openCore(
+  { settings, config, directory, backends, logger, onFatal, ...more }: CoreOptions,
+  cleanups: (() => Promise<void>)[],
+): Promise<Core> {
+  const { sharedToken, isMoving, findings, onCluster } = more
+  const logStats = new LogStats()
+  const gatewayStats = new GatewayStats(settings.metricsTopicsMax)
+  const observer = createLogObserver(logStats, gatewayStats)
+  const isNew = directory !== undefined && !hasState(directory)
+  if (config?.isDiscovered === true && directory !== undefined) await claimAsCache(directory)
+  const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
+  cleanups.push(async () => logDirs?.close())
+  const logDirStatus = (): readonly LogDirStatus[] => (logDirs ? describeLogDirs(logDirs.dirs) : [])
+  // Check the port first; otherwise the node would join the cluster, fail and leave on every restart.
+  if (config !== undefined) await checkAddress(settings.port, settings.host)
+  const cluster =
+    config &&
+    (await joinCluster(config, directory, logDirs, backends, {
+      adminToken: sharedToken,
+      version: packageVersion(),
+      isMoving,
+      logger,
+      onFatal,
+      onSync: report => observer.synced('native', report.ms),
+      onReplicated: ms => observer.replicated('native', ms),
+    }))
+  if (cluster !== undefined) cleanups.push(() => cluster.close())
+  const fence = cluster?.fence
+  backends.setFence(fence)
+  if (cluster !== undefined && logDirs !== undefined) serveCordon(cluster.net, logDirs)
+  if (cluster !== undefined) await onCluster?.(cluster)
+  const nodeId = cluster?.self ?? directory?.nodeId ?? 'memory'
+  const disk = directory === undefined ? ephemeralDisk() : nodeDisk(directory.path)
+  const backendLoglets = backends.createLogletProviders(cluster && sequencingIn(cluster))
+  const host = { settings, directory, logDirs, disk, logger, onFatal }
+  const { log, probe, cordon, monitor, readOnly } = await (settings.readOnly
+    ? openReadOnlyLog(settings, backends, backendLoglets)
+    : openLog({ ...host, cluster, backendLoglets, observer }))
+  cleanups.push(() => log.close())
+  const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
+  if (directory !== undefined && readOnly === undefined)
+    await establishOwnership(log, directory, usage, logger)
+  // A node that has run before keeps a token that it had to regenerate.
+  if (sharedToken?.created === true)
+    reconcileNewToken(sharedToken, isNew ? nodesWithOtherToken(cluster, sharedToken) : [], logger)
+  const store = directory === undefined ? new MemoryStore() : await openStore(directory)
+  cleanups.push(() => store.close())
+  const bootClock = directory === undefined ? undefined : new BootClock(directory.path, disk)
+  const expectedTime = bootClock?.time
+  const options: BrokerOptions = {
+    disk,
+    clock: nodeClock,
+    ...(expectedTime === undefined ? {} : { expectedTime }),
+    doubtMs: bootClock?.untrustedMs ?? 0,
+    random: nodeRandom,
+    defer: fn => setImmediate(fn),
+    log,
+    store,
+    checkpointsDir,
+    ...(cluster === undefined
+      ? {}
+      : {
+          checkpoints: cluster.checkpoints,
+          replayStart: cluster.replayStart,
+          members: () => cluster.memberLevels(),
+          isGone: node => cluster.isGone(node),
+          ...(fence && { fence }),
+        }),
+    ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
+    readOnly,
+    nodeId,
+    settings: {
+      ...settings,
+      shared: cluster !== undefined,
+      // A standalone broker copies sealed volatile segments to its disk.
+      ...(directory === undefined || cluster !== undefined || readOnly ? {} : { durableSpec }),
+    },
+    observe: {
+      appended: (spec, bytes, records, ms) => logStats.appended(spec, bytes, records, ms),
+      produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
+    },
+    // In a cluster, a full disk on this node does not mean a full log.
+    ...(logDirs === undefined || cluster !== undefined
+      ? {}
+      : { freeBytes: () => logDirs.dirs.targets()[0]?.space?.free }),
+    prove: probe,
+    findings: () => [
+      ...backends.findings(),
+      ...(cluster?.findings() ?? logDirFindings(logDirStatus())),
+      ...(directory === undefined ? [] : diskFindings(directory.path)),
+      ...(findings?.() ?? []),
+    ],
+    // start-broker.ts reports the fence, once the clients have been notified.
+    onFatal: error => (fence?.signal.aborted === true ? undefined : onFatal(error)),
+    logger,
+  }
+  const broker = await (cluster === undefined ? Broker.open(options) : openNode(options, logger))
+  // Without this record, the next start is treated like a start after a reboot.
+  await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
+  // The broker closes its own log and store.
+  cleanups.splice(-2, 2, () => broker.close())
+  // In a fork, the sessions of the writing brokers would keep their jobs and groups forever.
+  if (readOnly !== undefined) await broker.endSessions(() => true)
+  await cluster?.finishImport(broker)
+  void cluster?.endDeadSessions(broker)
+  if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
+  const logParts = { log, logDirs, logDirStatus, cordon, monitor }
+  return { ...logParts, broker, cluster, nodeId, logStats, gatewayStats }
+}
+
+/** The brokers that can act as sequencer on a backend where concurrent writers conflict. */
+function sequencingIn(cluster: ClusterNode): Sequencing {
+  const [self] = cluster.members()
+  return {
+    net: cluster.net,
+    self: cluster.self,
+    incarnation: self?.incarnation ?? '',
+    members: () => cluster.members().filter(({ broker }) => broker),
+  }
+}
+
+/** The nodes that already had a different token. Nodes that share a directory all have the newly generated one. */
+function nodesWithOtherToken(
+  cluster: ClusterNode | undefined,
+  { id }: AdminToken,
+): readonly string[] {
+  const members = cluster?.members() ?? []
+  return members
+    .filter(({ adminToken = id, madeToken }) => adminToken !== id && madeToken !== true)
+    .map(({ node }) => node)
+}
+
+async function joinCluster(
+  config: ClusterConfig,
+  directory: DataDirectory | undefined,
+  manager: LogDirManager | undefined,
+  backends: OpenBackends,
+  options: Omit<
+    ClusterNodeOptions,
+    'config' | 'directory' | 'logDirs' | 'disk' | 'metaStoreKind' | 'openStorage' | 'standaloneLog'
+  >,
+): Promise<ClusterNode> {
+  if (directory === undefined || manager === undefined)
+    throw new LogloomError('INVALID_CONFIG', 'a cluster node needs a data directory', {
+      key: 'data',
+    })
+  rejectCopyWithMetaStore(directory, config)
+  const disk = nodeDisk(directory.path)
+  const metaStoreKind = metaStoreKindOf(config.metastore, backends)
+  const standaloneLog = config.isDiscovered
+    ? undefined
+    : await findStandaloneLog(directory, disk, config)
+  return ClusterNode.start({
+    ...options,
+    config,
+    directory,
+    logDirs: manager.dirs,
+    disk,
+    metaStoreKind,
+    openStorage: storage => openDetachedMetaStore(storage, backends),
+    standaloneLog,
+  })
+}
+
+/** A node that was down during a trim must copy the state from another node, so it waits until one is up. */
+function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker> {
+  const logThrottle = new LogThrottle(nodeClock)
+  return retry(() => Broker.open(options), {
+    backoff: { baseMs: stateRetryMs, maxMs: stateRetryMs },
+    sleep: ms => nodeClock.sleep(ms),
+    shouldRetry: error => {
+      if (!(error instanceof LogloomError) || error.code !== 'STATE_BEHIND') return false
+      const fields = { code: error.code, error: error.message }
+      if (logThrottle.isDue) logger.warn(fields, 'waiting for a node with a recent checkpoint')
+      return true
+    },
+  })
+}
+
+async function openStore(directory: DataDirectory): Promise<StateStore> {
+  const { openLmdbStore } = await import('../state/lmdb-store.ts')
+  return openLmdbStore(makeDirectory(`${directory.path}/${storeDir}`))
+}

@@ -1,0 +1,71 @@
+// Opens the log of a broker with `readOnly`: a private fork of the log in a bucket (loglets/metastore/fork.ts). The
+// broker does not register, so no other broker knows of it, and its backends reject every write.
+//
+// The fork's state must never be mistaken for the log's. So the data directory has an owner of its own, which no other
+// broker accepts, and it is emptied at each start.
+
+import { type Chain, decodeChain } from '../../loglets/chain.ts'
+import type { LogletProvider } from '../../loglets/contract.ts'
+import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
+import { forkLog } from '../../loglets/metastore/fork.ts'
+import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { LogletRegistry } from '../../loglets/registry.ts'
+import { relocateChain } from '../../loglets/relocate-chain.ts'
+import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { OpenBackends } from '../backends/open-backends.ts'
+import { explainStorageError } from '../cluster/join-storage.ts'
+import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
+import type { Settings } from '../config/settings.ts'
+import { ReadOnlyMode } from '../engine/read-only.ts'
+import { readOnlyOwner } from '../host/cluster-file.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import type { OpenLog } from './open-log.ts'
+
+const privateSpec = 'memory'
+
+/** Deletes what an earlier read-only broker has left. @throws DATA_DIR_FOREIGN for any other broker's directory */
+export async function resetReadOnlyDirectory({ path, clusterId }: DataDirectory): Promise<void> {
+  if (clusterId !== readOnlyOwner.clusterId)
+    throw new LogloomError(
+      'DATA_DIR_FOREIGN',
+      `${path} belongs to a broker that writes; nothing in it was changed`,
+      { path },
+      { hint: 'give the read-only broker an empty --data of its own' },
+    )
+  for (const dir of ['state', 'cache']) await nodeDisk(path).remove(dir)
+}
+
+/** @throws INVALID_CONFIG if the prefix has no log; LOG_UNAVAILABLE, LOG_LOST */
+export async function openReadOnlyLog(
+  { storage, memoryLogletBytesMax }: Settings,
+  backends: OpenBackends,
+  backendLoglets: readonly LogletProvider[],
+): Promise<OpenLog> {
+  const source = openDetachedMetaStore(storage, backends)
+  const readChain = async (): Promise<Chain> => {
+    const { value } = await source.read()
+    if (value !== undefined) return relocateChain(decodeChain(value), storage)
+    throw new LogloomError(
+      'INVALID_CONFIG',
+      `${storage} has no metastore, and a read-only broker creates none`,
+      { key: 'storage' },
+      { hint: 'check --storage; a copy must include the object PREFIX/metastore' },
+    )
+  }
+  const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
+  const registry = new LogletRegistry([memory, ...backendLoglets])
+  const ports = { clock: nodeClock, random: nodeRandom }
+  try {
+    const fork = await forkLog({ readChain, registry, ports, spec: privateSpec })
+    const readOnly = new ReadOnlyMode(storage, fork.start)
+    return {
+      log: await VirtualLog.open({ ...ports, metaStore: fork, registry, initialSpec: privateSpec }),
+      probe: () => Promise.reject(readOnly.writeError()),
+      readOnly,
+    }
+  } catch (error) {
+    throw explainStorageError(error as Error)
+  }
+}
