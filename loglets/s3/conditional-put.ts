@@ -27,13 +27,17 @@ export async function putIf(
   body: Uint8Array,
   etag: string | undefined,
   retryTimeoutMs: number,
+  storageClass?: string,
 ): Promise<PutResult> {
   const { status, headers, isAmbiguous } = await client.send(
     {
       method: 'PUT',
       key,
       body: [body],
-      headers: etag === undefined ? { 'if-none-match': '*' } : { 'if-match': etag },
+      headers: {
+        ...(etag === undefined ? { 'if-none-match': '*' } : { 'if-match': etag }),
+        ...(storageClass === undefined ? {} : { 'x-amz-storage-class': storageClass }),
+      },
       permission: 's3:PutObject',
       expected: [412, 'NoSuchKey'],
     },
@@ -50,8 +54,8 @@ export async function probeConditionalWrites(
   random: Random,
 ): Promise<ConditionalWrites> {
   const [key, absentKey] = [`prove/${random.hex(8)}`, `prove/${random.hex(8)}`]
-  const put = (to: string, etag: string | undefined): Promise<PutResult> =>
-    putIf(client, to, Buffer.from(random.hex(8)), etag, probeRetryMs)
+  const put = (to: string, etag: string | undefined, storageClass?: string): Promise<PutResult> =>
+    putIf(client, to, Buffer.from(random.hex(8)), etag, probeRetryMs, storageClass)
   const unsupported = (problem: string): Error =>
     client.error('unsupported', 'refused', `${problem}: use another store for the metastore`)
   const etagOf = ({ etag, isAmbiguous }: PutResult, problem: string): string => {
@@ -67,7 +71,9 @@ export async function probeConditionalWrites(
       permission: 's3:DeleteObject',
       expected: ['NoSuchKey'],
     })
-  const first = etagOf(await put(key, undefined), 'it rejects the creation of a new object')
+  // The log's storage class is tested here too, because the metastore is written before the log.
+  const created = await put(key, undefined, client.address.storageClass)
+  const first = etagOf(created, 'it rejects the creation of a new object')
   const written = [key]
   try {
     const [replaced, onAbsent] = await Promise.all([put(key, first), put(absentKey, unknownEtag)])

@@ -8,7 +8,7 @@ import { rootDirectory } from '../repo/sources.ts'
 import { manifestArguments } from './manifest.ts'
 
 it('examples/kubernetes starts cluster nodes with valid settings', () => {
-  const [command, ...flags] = manifestArguments()
+  const [command, ...flags] = manifestArguments('logloom.yaml')
   expect(command).toBe('start')
   const given = flags.map(flag => {
     const [, name = '', value = ''] = /^--([a-z-]+)=(.+)$/.exec(flag) ?? []

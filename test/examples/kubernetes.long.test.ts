@@ -1,14 +1,18 @@
 // Runs three local processes with the flags of examples/kubernetes; only addresses and paths differ. They must form a
-// cluster, pass the probes, and survive the loss of one node.
+// cluster, pass the probes, and survive the loss of one node, or of all if they use a bucket.
 
 import { mkdirSync, writeFileSync } from 'node:fs'
 import { get } from 'node:https'
+import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
-import { expect, it } from 'vitest'
-import { run, start, temporaryDirectory } from '../broker/cli/cli-process.ts'
+import { pipeline } from 'node:stream'
+import { expect, it, onTestFinished } from 'vitest'
+import { roleArn, startFakeAws } from '../broker/backends/fake-aws.ts'
+import { type RunningCommand, run, start, temporaryDirectory } from '../broker/cli/cli-process.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
 import { TestCa } from '../broker/security/certificates.ts'
-import { manifestArguments, manifestProbes } from './manifest.ts'
+import { startFakeS3 } from '../loglets/s3/fake-s3.ts'
+import { type Manifest, manifestArguments, manifestEnv, manifestProbes } from './manifest.ts'
 
 const nodes = [0, 1, 2]
 
@@ -18,7 +22,7 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   const ports = await Promise.all(nodes.map(() => freePort()))
   const peerPorts = await Promise.all(nodes.map(() => freePort()))
   const argumentsOf = (node: number): readonly string[] => [
-    ...manifestArguments().map(each =>
+    ...manifestArguments('logloom.yaml').map(each =>
       each
         .replace('$(POD_NAME).logloom-nodes.$(NAMESPACE).svc:5640', `localhost:${ports[node]}`)
         .replace('$(POD_NAME)', `logloom-${node}`)
@@ -35,11 +39,7 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   const running = nodes.map(node => start(argumentsOf(node)))
   await Promise.all(running.map(each => each.until(stdout => stdout.includes('ready '))))
 
-  const probes = manifestProbes()
-  expect([...probes.keys()]).toEqual(['startupProbe', 'readinessProbe', 'livenessProbe'])
-  for (const port of ports)
-    for (const [probe, path] of probes)
-      expect(`${probe} ${await statusOf(port, path)}`).toBe(`${probe} 200`)
+  for (const port of ports) await passProbes('logloom.yaml', port)
 
   const url = ports.map(port => `wss://localhost:${port}`).join(',')
   const logloom = (args: string, input = '') =>
@@ -52,6 +52,82 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   const { stdout } = await logloom('consume orders -e')
   expect(stdout.trim().split('\n').sort()).toEqual(['one', 'three', 'two'])
 }, 180_000)
+
+it('brokers without volumes use their role, and keep all records when all pods are replaced', async () => {
+  const directory = temporaryDirectory()
+  const clientEnv = writeSecrets(directory)
+  const [s3, aws] = [await startFakeS3(), await startFakeAws()]
+  onTestFinished(async () => void (await Promise.all([s3.close(), aws.close()])))
+  writeFileSync(join(directory, 'token'), aws.token)
+  const endpoints: number[] = []
+  const service = await startService(endpoints)
+
+  const startPod = async (suffix: string): Promise<RunningCommand> => {
+    const [port, peerPort] = [await freePort(), await freePort()]
+    const env = manifestEnv('logloom-s3.yaml', {
+      'metadata.name': `logloom-7d9c6b5f48-${suffix}`,
+      'metadata.namespace': 'default',
+      'status.podIP': '127.0.0.1',
+    })
+    const args = manifestArguments('logloom-s3.yaml').map(each =>
+      each
+        .replace(/\$\((\w+)\)/g, (reference, name: string) => env[name] ?? reference)
+        .replace('my-bucket/logloom?', `logs/logloom?endpoint=${s3.endpoint}&`)
+        .replace('logloom.default.svc:5640', `localhost:${service}`)
+        .replace(':5740', `:${peerPort}`)
+        .replace('0.0.0.0', '127.0.0.1')
+        .replace('=/data/', `=${temporaryDirectory()}/`)
+        .replace('=/secrets/', `=${directory}/`),
+    )
+    // EKS sets these two for the service account.
+    const role = { AWS_ROLE_ARN: roleArn, AWS_WEB_IDENTITY_TOKEN_FILE: join(directory, 'token') }
+    const local = { HOME: directory, AWS_ACCESS_KEY_ID: '', AWS_PROFILE: '' }
+    const pod = start([...args, `--port=${port}`], {
+      env: { ...env, ...role, ...local, AWS_ENDPOINT_URL_STS: aws.url },
+    })
+    await pod.until(stdout => stdout.includes('ready '))
+    await passProbes('logloom-s3.yaml', port)
+    endpoints.push(port)
+    return pod
+  }
+  const logloom = (args: string, input = '') =>
+    run([...args.split(' '), '--url', `wss://localhost:${service}`], { env: clientEnv, input })
+
+  const pods = await Promise.all(['aaaaa', 'bbbbb', 'ccccc'].map(startPod))
+  expect(aws.issued).toBe(3)
+  expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
+  const members = (await logloom('cluster describe')).stdout.match(/logloom-7d9c6b5f48-\w+/g)
+  expect(new Set(members).size).toBe(3)
+  expect(await logloom('topic create orders --partitions 3')).toMatchObject({ code: 0 })
+  expect(await logloom('produce orders', 'one\ntwo\n')).toMatchObject({ code: 0 })
+  for (const pod of pods) pod.child.kill('SIGKILL')
+  await Promise.all(pods.map(pod => pod.exited))
+  endpoints.length = 0
+  await startPod('ddddd')
+  expect(await logloom('produce orders', 'three\n')).toMatchObject({ code: 0 })
+  const { stdout } = await logloom('consume orders -e')
+  expect(stdout.trim().split('\n').sort()).toEqual(['one', 'three', 'two'])
+}, 180_000)
+
+/** Like a Service, forwards each connection to the next of the ports. Returns its own. */
+async function startService(ports: readonly number[]): Promise<number> {
+  let connections = 0
+  const server = createServer(client => {
+    const pod = connect(ports[connections++ % ports.length] ?? 0, '127.0.0.1')
+    // An error closes both sockets, as it would through a Service.
+    pipeline(client, pod, client, () => {})
+  })
+  await new Promise<void>(resolve => server.listen(0, '127.0.0.1', resolve))
+  onTestFinished(() => void server.close())
+  return (server.address() as AddressInfo).port
+}
+
+async function passProbes(manifest: Manifest, port: number): Promise<void> {
+  const probes = manifestProbes(manifest)
+  expect([...probes.keys()]).toEqual(['startupProbe', 'readinessProbe', 'livenessProbe'])
+  for (const [probe, path] of probes)
+    expect(`${probe} ${await statusOf(port, path)}`).toBe(`${probe} 200`)
+}
 
 /** Creates the secrets that README.md describes, and returns a client's environment variables. */
 function writeSecrets(directory: string): Readonly<Record<string, string>> {
