@@ -17,11 +17,11 @@ export interface StorageBrokers {
   readonly s3: FakeS3
   readonly root: string
   /** The spec of a prefix; brokers use `log` by default. */
-  spec(prefix?: string): string
+  readonly spec: (prefix?: string) => string
   /** Starts a broker, by default on a new directory. */
-  start(options?: StartBrokerOptions): Promise<StorageBroker>
+  readonly start: (options?: StartBrokerOptions) => Promise<StorageBroker>
   /** Writes a secret file, and returns its path. */
-  secretFile(name: string, text: string): Promise<string>
+  readonly secretFile: (name: string, text: string) => Promise<string>
 }
 
 export const clusterSecret = 'a secret for the storage tests'
