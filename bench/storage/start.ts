@@ -60,7 +60,8 @@ export const storageStart = scenario<Params, Result>({
       for (let restart = 0; restart < p.restarts; restart++) {
         const target = Math.max(length, stored + p.stepBytes)
         while (stored < target) {
-          stored += await fill(server, target - stored)
+          // Aiming a little higher avoids many short runs.
+          stored += await fill(server, target - stored + p.stepBytes / 2)
           context.tick(`log of ${bytesText(stored)}`)
         }
         await server.stop('SIGKILL')
