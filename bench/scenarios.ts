@@ -2,6 +2,7 @@
 
 import { switchDisks } from './disks/scenario.ts'
 import { kafka } from './kafka/scenario.ts'
+import { kafkaLoglet } from './kafka-loglet/scenario.ts'
 import { fanOut } from './limits/fan-out.ts'
 import { halfLoad } from './limits/half-load.ts'
 import { hardware } from './limits/hardware.ts'
@@ -61,4 +62,5 @@ export const scenarios: readonly Scenario[] = [
   sendMemory,
   storage,
   storageStart,
+  kafkaLoglet,
 ]

@@ -183,6 +183,7 @@ public class WorkloadClient {
       double batchBytes = metric(producer.metrics(), "producer-metrics", "batch-size-avg");
       double batches = metric(producer.metrics(), "producer-topic-metrics", "byte-total") / batchBytes;
       return Map.of(
+          "records", records,
           "recordsPerSecond", records / seconds,
           "batchRecords", (records + 1) / batches,
           "batchBytes", batchBytes,
@@ -225,6 +226,7 @@ public class WorkloadClient {
   private KafkaProducer<byte[], byte[]> newProducer() {
     var config = config();
     if (command.has("codec")) config.put("compression.type", command.get("codec").asText());
+    if (command.has("batchBytes")) config.put("batch.size", integer("batchBytes"));
     return new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
   }
 

@@ -34,7 +34,12 @@ export interface JavaCommands {
   readonly roundTrips: Records & { readonly skipLinger: boolean }
   /** Each pass uses a new consumer. */
   readonly read: { readonly topic: string; readonly records: number; readonly passes: number }
-  readonly saturate: Omit<Records, 'records'> & { readonly seconds: number; readonly step?: number }
+  readonly saturate: Omit<Records, 'records'> & {
+    readonly seconds: number
+    readonly step?: number
+    /** Overrides `batch.size`. */
+    readonly batchBytes?: number
+  }
   readonly traffic: object
   readonly close: object
 }
@@ -46,6 +51,7 @@ export interface Traffic {
 }
 
 export interface Saturation {
+  readonly records: number
   readonly recordsPerSecond: number
   /** Mean batch size. */
   readonly batchRecords: number

@@ -227,12 +227,19 @@ describe('scenarios', () => {
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
     // These need KAFKA_HOME, ZOOKEEPER_HOME or MinIO.
-    const needInstallation = ['workloads', 'kafka', 'paper-move', 'storage', 'storage-start']
+    const needInstallation = [
+      'workloads',
+      'kafka',
+      'kafka-loglet',
+      'paper-move',
+      'storage',
+      'storage-start',
+    ]
     const secondsOf = (some: typeof scenarios): number =>
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(27 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(55 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(59 * 60)
   })
 })

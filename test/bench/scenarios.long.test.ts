@@ -15,6 +15,8 @@ const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
 const timeoutMs = 120_000
 const zookeeper = backendProgram('zookeeper')
 const minio = backendProgram('minio')
+const kafka = backendProgram('kafka')
+const kafkaHome = 'path' in kafka ? { KAFKA_HOME: kafka.path } : {}
 const zookeeperHome = 'path' in zookeeper ? { ZOOKEEPER_HOME: zookeeper.path } : {}
 
 async function bench(
@@ -23,7 +25,13 @@ async function bench(
 ): Promise<{ code: number; stderr: string }> {
   const where = ['--results', join(root, 'results'), '--docs', join(root, 'docs')]
   const child = spawn(process.execPath, [main, ...args, ...where], {
-    env: { ...process.env, BENCH_DIR: root, BENCH_CLI: cliPath, ...zookeeperHome },
+    env: {
+      ...process.env,
+      BENCH_DIR: root,
+      BENCH_CLI: cliPath,
+      ...zookeeperHome,
+      ...(args.includes('kafka-loglet') ? kafkaHome : {}),
+    },
     stdio: ['ignore', 'ignore', 'pipe'],
   })
   let stderr = ''
@@ -41,10 +49,11 @@ describe('npm run bench', () => {
   })
   afterAll(() => rmSync(root, { recursive: true, force: true }))
 
-  // `node dist/test/kafka/run.js TOOLS speed` covers the scenarios that need Kafka.
+  // `node dist/test/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
   const needKafka = ['workloads', 'kafka']
   const isMissing = (name: string): boolean =>
     (name === 'paper-move' && 'skip' in zookeeper) ||
+    (name === 'kafka-loglet' && 'skip' in kafka) ||
     (name.startsWith('storage') && 'skip' in minio)
   for (const { name, title } of scenarios.filter(({ name }) => !needKafka.includes(name)))
     it.skipIf(isMissing(name))(
