@@ -40,8 +40,8 @@ export async function faultyZooKeeper(): Promise<FaultyBackend> {
         name: 'session expired',
         ms: expiryMs,
         isReported: false,
-        begin: ({ broker }) => void broker.child.kill('SIGSTOP'),
-        end: ({ broker }) => void broker.child.kill('SIGCONT'),
+        begin: ({ pid }) => void process.kill(pid, 'SIGSTOP'),
+        end: ({ pid }) => void process.kill(pid, 'SIGCONT'),
       },
       {
         name: 'quota full',

@@ -1,31 +1,35 @@
-// Injects repeated faults into the storage backend of a broker under produce and read load. No acked record may be
-// lost, and the broker must report the problem and recover. The long run tests all faults concurrently, each with its
-// own backend.
+// Injects repeated faults into the storage backend of a broker or a cluster under produce and read load. No acked
+// record may be lost, and the broker must report the problem and recover. The long run tests a single broker's faults
+// concurrently, each with its own backend.
 // Usage: node dist/test/reliability/backend-faults.js [--short] [--seconds N] [--backend NAME] [--fault NAME] [--json]
-// `--seconds` applies to each fault.
+// `--seconds` applies to each fault, except that a cluster's faults share it. Each fault occurs at least once.
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
-import {
-  type BrokerProcess,
-  startBrokerProcess,
-  withDirectory,
-} from '../acceptance/broker-process.ts'
+import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { violations } from '../acceptance/chaos.ts'
 import { CheckedLoad, type LoadReport } from '../acceptance/checked-load.ts'
+import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import {
   type BackendFault,
   type FaultyBackend,
   faultyBackends,
 } from '../backends/faulty-backend.ts'
-import { type Suite, type SuiteResult, suiteMain } from './suite.ts'
+import { type Suite, type SuiteOptions, type SuiteResult, suiteMain } from './suite.ts'
 
 const secondsOf = { short: 20, long: 600 } as const
 /** A light load: this tests faults, not throughput. */
 const recordsPerSecond = { short: 2000, long: 500 } as const
-/** Longest time from the end of a fault to the next ack, ms. */
+/** Longest time from the end of a fault, or from a failover, to the next ack, ms. */
 const recoveryMsMax = 20_000
+
+interface Brokers {
+  readonly urls: readonly string[]
+  /** The first broker's process id. */
+  readonly pid: number
+  close(): Promise<unknown>
+}
 
 interface FaultReport extends LoadReport {
   readonly times: number
@@ -35,6 +39,7 @@ interface FaultReport extends LoadReport {
 }
 
 interface Load {
+  readonly form: SuiteOptions['form']
   readonly seconds: number
   readonly recordsPerSecond: number
 }
@@ -44,8 +49,7 @@ type Outcomes = (readonly [string, FaultReport | Error])[]
 
 export const run: Suite = async ({ form, seconds = secondsOf[form] }) => {
   const started = performance.now()
-  const load = { seconds, recordsPerSecond: recordsPerSecond[form] }
-  const runBackend = form === 'long' ? runConcurrently : runSequentially
+  const load = { form, seconds, recordsPerSecond: recordsPerSecond[form] }
   const outcomes = await Promise.all(
     Object.entries(faultyBackends)
       .filter(([name]) => isChosen('backend', name))
@@ -54,91 +58,75 @@ export const run: Suite = async ({ form, seconds = secondsOf[form] }) => {
   return resultOf(outcomes.flat(), Math.round((performance.now() - started) / 1000))
 }
 
-/** Each fault gets its own broker and log. */
+/** Each fault gets its own brokers and log. */
+async function runBackend(
+  name: string,
+  open: (typeof faultyBackends)[string],
+  load: Load,
+): Promise<Outcomes> {
+  const first = await open()
+  const faults = first.faults.filter(
+    fault => isChosen('fault', fault.name) && (load.form === 'long' || fault.isLongOnly !== true),
+  )
+  if (first.isForCluster === true)
+    return runSequentially(name, first, faults, {
+      ...load,
+      seconds: Math.ceil(load.seconds / faults.length),
+    })
+  if (load.form === 'short' || faults.length <= 1) return runSequentially(name, first, faults, load)
+  const running: Promise<Outcomes>[] = []
+  for (const { name: faultName } of faults) {
+    const backend = running.length === 0 ? first : await open()
+    const own = backend.faults.filter(fault => fault.name === faultName)
+    running.push(runSequentially(name, backend, own, load))
+  }
+  return (await Promise.all(running)).flat()
+}
+
+/** An error in one fault's run does not stop the others. Closes the backend. */
 async function runSequentially(
   name: string,
-  open: (typeof faultyBackends)[string],
-  load: Load,
-): Promise<Outcomes> {
-  const backend = await open()
-  try {
-    const outcomes: Outcomes = []
-    for (const fault of backend.faults.filter(each => isChosen('fault', each.name)))
-      outcomes.push([`${name}, ${fault.name}`, await outcomeOf(backend, fault, load)])
-    return outcomes
-  } finally {
-    await backend.close()
-  }
-}
-
-/** Each fault also gets its own backend servers. */
-async function runConcurrently(
-  name: string,
-  open: (typeof faultyBackends)[string],
-  load: Load,
-): Promise<Outcomes> {
-  const running: Promise<Outcomes[number]>[] = []
-  let backend = await open()
-  const faults = backend.faults.map((_, i) => i)
-  for (const index of faults.filter(i => isChosen('fault', backend.faults[i]?.name ?? ''))) {
-    if (running.length > 0) backend = await open()
-    running.push(runIsolated(name, backend, backend.faults[index] as BackendFault, load))
-  }
-  if (running.length === 0) await backend.close()
-  return Promise.all(running)
-}
-
-async function runIsolated(
-  name: string,
   backend: FaultyBackend,
-  fault: BackendFault,
+  faults: readonly BackendFault[],
   load: Load,
-): Promise<Outcomes[number]> {
-  const outcome = await outcomeOf(backend, fault, load)
+): Promise<Outcomes> {
+  const outcomes: Outcomes = []
+  for (const fault of faults) {
+    const outcome = await runFault(backend, fault, load).catch((error: unknown) => error as Error)
+    outcomes.push([`${name}, ${fault.name}`, outcome])
+  }
   await backend.close()
-  return [`${name}, ${fault.name}`, outcome]
-}
-
-/** An error in one fault's run does not stop the others. */
-function outcomeOf(
-  backend: FaultyBackend,
-  fault: BackendFault,
-  load: Load,
-): Promise<FaultReport | Error> {
-  return runFault(backend, fault, load).catch((error: unknown) => error as Error)
+  return outcomes
 }
 
 function runFault(
-  { specOf, env = {} }: FaultyBackend,
+  backend: FaultyBackend,
   fault: BackendFault,
   { seconds, recordsPerSecond: rate }: Load,
 ): Promise<FaultReport> {
   return withDirectory(async directory => {
     const path = `faults/${fault.name.replaceAll(' ', '-')}`
-    const broker = await startBrokerProcess({
-      data: join(directory, 'broker'),
-      args: ['--loglet', specOf(path), '--log-level', 'warn'],
-      env,
-    })
+    const { urls, pid, close } = await startBrokers(directory, backend, path)
+    const target = { path, url: urls[0] as string, pid }
     try {
-      const load = await CheckedLoad.start({
-        urls: [broker.url],
-        seconds,
-        recordsMax: rate * seconds,
-      })
+      const load = await CheckedLoad.start({ urls, seconds, recordsMax: rate * seconds })
       const deadline = performance.now() + seconds * 1000
       let times = 0
       let reported = 0
       let recoveryMs = 0
-      while (performance.now() < deadline) {
+      do {
         await sleep(2000)
         times++
-        await fault.begin({ path, broker })
-        await sleep(fault.ms)
-        if (fault.isReported && (await reportsProblem(broker))) reported++
-        await fault.end({ path, broker })
+        try {
+          await fault.begin(target)
+          if (fault.isTolerated === true) recoveryMs = Math.max(recoveryMs, await nextAck(load))
+          await sleep(fault.ms)
+          if (fault.isReported && (await reportsProblem(target.url))) reported++
+        } finally {
+          await fault.end(target)
+        }
         recoveryMs = Math.max(recoveryMs, await nextAck(load))
-      }
+      } while (performance.now() < deadline)
       return {
         ...(await load.finish()),
         times,
@@ -146,14 +134,28 @@ function runFault(
         recoveryMs,
       }
     } finally {
-      await broker.kill('SIGTERM')
+      await close()
     }
   })
 }
 
+async function startBrokers(
+  directory: string,
+  { specOf, env = {}, isForCluster = false }: FaultyBackend,
+  path: string,
+): Promise<Brokers> {
+  const args = ['--loglet', specOf(path), '--log-level', 'warn']
+  if (isForCluster) {
+    const cluster = await ClusterOfProcesses.start(directory, 3, { args })
+    return { urls: cluster.urls, pid: cluster.pid(0), close: () => cluster.close() }
+  }
+  const broker = await startBrokerProcess({ data: join(directory, 'broker'), args, env })
+  return { urls: [broker.url], pid: broker.pid, close: () => broker.kill('SIGTERM') }
+}
+
 /** Whether the broker's health check reports a problem. */
-async function reportsProblem(broker: BrokerProcess): Promise<boolean> {
-  const client = await connect(broker.url)
+async function reportsProblem(url: string): Promise<boolean> {
+  const client = await connect(url)
   try {
     const { status } = await client.admin().health()
     return status !== 'ok'
@@ -185,7 +187,10 @@ function resultOf(outcomes: Outcomes, seconds: number): SuiteResult {
       : []),
     ...(report.recoveryMs > recoveryMsMax ? [`${name}: no ack for ${report.recoveryMs} ms`] : []),
   ])
-  const figures = all.map(([name, { recoveryMs }]) => [`${name}: recoveryMs`, recoveryMs] as const)
+  const figures = all.flatMap(([name, { recoveryMs, longestGapMs }]) => [
+    [`${name}: recoveryMs`, recoveryMs] as const,
+    [`${name}: longestGapMs`, longestGapMs] as const,
+  ])
   return {
     name: 'backend-faults',
     command: 'node dist/test/reliability/backend-faults.js',

@@ -51,6 +51,7 @@ export const programs: readonly Program[] = [
     'acl-matrix',
     'supply-chain',
     'backend-faults',
+    'kafka-leaders',
     'tiering',
     'volume-loss',
   ].map(suite),
