@@ -1,0 +1,24 @@
+import { describe, it } from 'vitest'
+import { runLogletConformance } from '../../../loglets/conformance/index.ts'
+import { kafkaFixture } from './fixture.ts'
+import { address, type Simulation, simulate } from './simulate.ts'
+
+let current: Simulation
+
+const simulatedIt = (name: string, rule: () => Promise<void>): void =>
+  it(name, () =>
+    simulate(simulation => {
+      current = simulation
+      return rule()
+    }),
+  )
+
+for (const options of ['?partitions=1', ''])
+  runLogletConformance(
+    `kafka://${address}${options} on a fake cluster`,
+    () => {
+      const { kafka, clock, random } = current
+      return kafkaFixture(() => address + options, { connect: kafka.connect, clock, random })()
+    },
+    { describe, it: simulatedIt },
+  )
