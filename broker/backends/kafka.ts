@@ -62,7 +62,9 @@ function statusOf({ cluster, audit }: KafkaClient): BackendStatus {
   return {
     unresponsiveMs,
     findings: () => [
-      ...outageFindings(cluster.name, unresponsiveMs, wait?.reason),
+      ...(cluster.isThrottled
+        ? [degraded(`raise this broker's quotas on ${cluster.name}: it throttles the log`)]
+        : outageFindings(cluster.name, unresponsiveMs, wait?.reason)),
       ...audit.problems.slice(0, problemsShownMax).map(problem => degraded(problem)),
     ],
   }

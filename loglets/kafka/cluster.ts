@@ -35,6 +35,8 @@ const backoff = { baseMs: 10, maxMs: 500 }
 /** How long a Metadata request waits for one node before it also asks the next. */
 const hedgeMs = 250
 const anyNodeTimeoutMs = 10_000
+/** Kafka measures quotas over about this long, and throttles in bursts. */
+const quotaWindowMs = 10_000
 
 export class KafkaCluster {
   readonly name: string
@@ -49,6 +51,7 @@ export class KafkaCluster {
   private readonly waits = new Set<Wait>()
   /** The first operation that timed out, unless another has succeeded since. */
   private timedOut: Wait | undefined
+  private throttledUntil = Number.NEGATIVE_INFINITY
   private readonly closing = new AbortController()
 
   constructor(address: KafkaAddress, connect: Connect, clock: Clock) {
@@ -65,6 +68,16 @@ export class KafkaCluster {
 
   get longestWait(): Wait | undefined {
     return this.timedOut ?? this.waits.values().next().value
+  }
+
+  /** True if Kafka has enforced a quota recently. */
+  get isThrottled(): boolean {
+    return this.clock.now() < this.throttledUntil + quotaWindowMs
+  }
+
+  /** Kafka delays the next request itself, so there is nothing to do but report it. */
+  recordThrottle(ms: number): void {
+    if (ms > 0) this.throttledUntil = Math.max(this.throttledUntil, this.clock.now() + ms)
   }
 
   /** The connection to a node that Metadata has listed. @throws {KafkaError} */

@@ -14,7 +14,6 @@ import {
   type LogletProvider,
 } from '../contract.ts'
 import type { Clock, Random } from '../ports/ports.ts'
-import { segmentIdOf } from '../registry.ts'
 import { StripedLoglet } from '../striped/striped-loglet.ts'
 import { parseKafkaAddress } from './address.ts'
 import { createTopic, deleteTopic } from './admin.ts'
@@ -45,6 +44,8 @@ export interface KafkaClient {
 
 /** Limits the default of one stripe per Kafka node: an append waits for every stripe. */
 const defaultStripesMax = 8
+/** Other loglets get one stripe: checkpoints, ownership markers, and the leaves of `striped:N:kafka://…`. */
+const segmentId = /^\d+-[0-9a-f]+$/
 
 export class KafkaLogletProvider implements LogletProvider {
   readonly kind = 'kafka'
@@ -140,12 +141,9 @@ export class KafkaLogletProvider implements LogletProvider {
       { length: control.header.stripes },
       (_, index) => new PartitionLoglet(new Partition(topic, index), control, this.cache),
     )
-    const [first] = stripes as [PartitionLoglet]
+    if (stripes.length === 1) return stripes[0] as PartitionLoglet
     try {
-      if (stripes.length > 1) return await StripedLoglet.over(stripes, this.options)
-      // Without it, `waitTail` would download the partition from its start.
-      await first.checkTail()
-      return first
+      return await StripedLoglet.over(stripes, this.options)
     } catch (error) {
       await Promise.all(stripes.map(stripe => stripe.close()))
       throw error
@@ -181,8 +179,7 @@ async function listTopics(cluster: KafkaCluster): Promise<readonly string[]> {
 async function stripesFor(cluster: KafkaCluster, id: string): Promise<number> {
   const { partitions, replicas } = cluster.address
   if (partitions !== undefined) return partitions
-  // A leaf of `striped:N:kafka://…` is a stripe already.
-  if (segmentIdOf(id) !== id) return 1
+  if (!segmentId.test(id)) return 1
   const { brokers } = await cluster.metadata([])
   return Math.min(Math.max(brokers.length, replicas), defaultStripesMax)
 }

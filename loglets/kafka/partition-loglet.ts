@@ -49,6 +49,7 @@ export class PartitionLoglet implements Loglet {
   private readonly tailCheck = new CoalescedTask(() => this.retry(() => this.refreshTail()))
   private readonly pollChannel = Symbol('poll')
   private isFollowing = false
+  private hasCheckedTail = false
   private deletedBefore = 0
   private readonly closing = new AbortController()
 
@@ -169,6 +170,7 @@ export class PartitionLoglet implements Loglet {
       this.appender.stop(error)
       throw error
     }
+    this.hasCheckedTail = true
     this.advance(end, seal)
   }
 
@@ -200,6 +202,8 @@ export class PartitionLoglet implements Loglet {
   }
 
   private async poll(): Promise<void> {
+    // The first poll must not download the partition from its start.
+    if (!this.hasCheckedTail) return this.refreshTail()
     const { partition } = this
     const { tail } = this.watch
     const options = { channel: this.pollChannel, maxBytes: pollBytes, maxWaitMs: pollWaitMs }

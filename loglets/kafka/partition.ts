@@ -71,7 +71,9 @@ export class Partition {
       const seal = findsSeal
         ? this.offsetAt(connection, leader, sealTimestamp).catch(() => 0)
         : undefined
-      const { baseOffset } = checked(this.name, (await produced).topics[0]?.partitions[0])
+      const response = await produced
+      topic.cluster.recordThrottle(response.throttleTimeMs)
+      const { baseOffset } = checked(this.name, response.topics[0]?.partitions[0])
       const found = (await seal) ?? 0
       return { offset: baseOffset, isBeforeSeal: found < 0 || found > baseOffset }
     })
@@ -110,10 +112,9 @@ export class Partition {
         topics: [{ topicId: this.topic.id, partitions: [partition] }],
       })
       const result = checked(this.name, response).topics[0]?.partitions[0]
-      if (result === undefined)
-        throw new KafkaError(
-          `${this.name}: Kafka throttles reads for ${response.throttleTimeMs} ms: raise consumer_byte_rate`,
-        )
+      this.topic.cluster.recordThrottle(response.throttleTimeMs)
+      // A throttled response has no partitions.
+      if (result === undefined) throw new KafkaError(`${this.name}: Kafka throttled the read`)
       const { records } = checked(this.name, result)
       return records.length === 0 ? undefined : decodeBatches(records)
     })

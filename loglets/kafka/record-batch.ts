@@ -61,7 +61,8 @@ export function encodeBatch(
     // No attributes, and no timestamp delta.
     writer.int16(0)
     writer.uvarint(zigzag(delta))
-    writer.uvarint(zigzag(-1))
+    // A topic that someone has made compacted rejects records without a key, and must still be sealed.
+    writer.uvarint(zigzag(value === null ? 0 : -1))
     writer.uvarint(length)
     for (const buffer of value ?? []) writer.raw(buffer)
     // No headers.

@@ -64,7 +64,7 @@ export class SettingsAudit {
     try {
       while (due.size > 0) {
         const topics = [...due].slice(0, pageSize)
-        const results = await cluster.retry(() => auditTopics(cluster, topics))
+        const results = await auditTopics(cluster, topics)
         this.failure = undefined
         for (const topic of topics) {
           const problems = results.get(topic)
@@ -81,7 +81,7 @@ export class SettingsAudit {
     }
   }
 
-  /** The cluster reports outages itself. */
+  /** After a transient error, the topics stay due for the next round. */
   private onFailure(error: unknown): undefined {
     if (!isTransient(error) && !this.cluster.closed.aborted) this.failure = (error as Error).message
   }

@@ -21,7 +21,7 @@ import { connectKafka, type KafkaCredentials } from '../../loglets/kafka/connect
 import { KafkaLogletProvider } from '../../loglets/kafka/kafka-provider.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { incrementalAlterConfigs, resourceTypes } from '../../wire/kafka/messages/configs.ts'
-import { alterUserScramCredentials, createAcls } from '../../wire/kafka/messages/security.ts'
+import { alterClientQuotas, alterUserScramCredentials, createAcls } from '../../wire/kafka/messages/security.ts'
 import { deleteRecords } from '../../wire/kafka/messages/topics.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
 import { useFileBroker } from '../broker/file-broker.ts'
@@ -88,7 +88,10 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
   }
 
   beforeAll(async () => {
-    servers = await KafkaServers.start({ listeners: ['SSL', 'SASL_SSL', 'SASL_PLAINTEXT'], properties })
+    servers = await KafkaServers.start({
+      listeners: ['SSL', 'SASL_SSL', 'SASL_PLAINTEXT'],
+      properties,
+    })
     const allow = (resourceName: string, operation: number) => {
       const prefixedTopic = { resourceType: 2, patternType: 4, resourceName }
       return { ...prefixedTopic, principal: 'User:app', host: '*', operation, permissionType: 3 }
@@ -98,14 +101,21 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
       ...(operation === operations.delete ? [] : [allow('no-delete.', operation)]),
     ])
     await servers.request(0, createAcls, 3, { acls })
-    for (const [mechanism, bits] of [[1, 256], [2, 512]] as const) {
+    for (const [mechanism, bits] of [
+      [1, 256],
+      [2, 512],
+    ] as const) {
       const [salt, iterations] = [Buffer.from('salt'), 4096]
       const saltedPassword = pbkdf2Sync(password, salt, iterations, bits / 8, `sha${bits}`)
       const upsertions = [{ name: 'app', mechanism, iterations, salt, saltedPassword }]
       await servers.request(0, alterUserScramCredentials, 0, { deletions: [], upsertions })
     }
     // The node applies its metadata in order, and has all of the above once it has a later topic.
-    const provider = new KafkaLogletProvider({ connect: connectKafka, clock: nodeClock, random: nodeRandom })
+    const provider = new KafkaLogletProvider({
+      connect: connectKafka,
+      clock: nodeClock,
+      random: nodeRandom,
+    })
     await provider.create('a', paramsOf(addressOf('ready')))
     await provider.close()
   }, 300_000)
@@ -137,7 +147,10 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
       topics: [{ name: 'deleted.a', partitions: [{ index: 0, offset: 4 }] }],
       timeoutMs: 30_000,
     })
-    expect(await readAll(loglet, 0, 4)).toMatchObject([{ gap: 'trimmed' }, { gap: 'lost', from: 2 }])
+    expect(await readAll(loglet, 0, 4)).toMatchObject([
+      { gap: 'trimmed' },
+      { gap: 'lost', from: 2 },
+    ])
   })
 
   it('reads batches that Kafka compressed', async () => {
@@ -147,6 +160,30 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     for (const n of [0, 5]) await appendMany(loglet, 5, n)
     await expectEntries(loglet, 0, range(0, 10))
     await loglet.seal()
+  })
+
+  it('rejects appends to a topic that someone made compacted, but seals it', async () => {
+    const loglet = await providerWith().create('a', paramsOf(addressOf('compact')))
+    await setConfig('compact.a', 'cleanup.policy', 'compact')
+    const failure = await until(() => loglet.append(entryOf(0)).then(() => undefined, error => error as Error))
+    expect(failure.message).toContain('cleanup.policy')
+    await loglet.seal()
+  })
+
+  it('keeps writing and reading under a quota, and reports it', async () => {
+    const setQuotas = (remove: boolean) => {
+      const entity = [{ entityType: 'client-id', entityName: 'logloom' }]
+      const values = ['producer_byte_rate', 'consumer_byte_rate'].map(key => ({ key, value: 100_000, remove }))
+      return servers.request(0, alterClientQuotas, 1, { entries: [{ entity, values }], validateOnly: false })
+    }
+    await setQuotas(false)
+    onTestFinished(async () => void (await setQuotas(true)))
+    const provider = providerWith()
+    const loglet = await provider.create('a', paramsOf(addressOf('quota')))
+    const append = () => loglet.append(entryOf(0, 100_000))
+    await until(async () => (await append()) >= 0 && provider.clients[0]?.cluster.isThrottled)
+    const last = await append()
+    expect((await readAll(loglet, 0, last + 1)).map(({ kind }) => kind)).toEqual(Array(last + 1).fill('entry'))
   })
 
   it.each<[string, Listener]>([
@@ -181,7 +218,12 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
 
   it.each<[string, Listener, KafkaCredentials, string]>([
     ['app&sasl=plain', 'SASL_PLAINTEXT', { auth: () => 'app:wrong' }, 'correct kafkaAuthFile'],
-    ['app&tls=true&sasl=scram-sha-512', 'SASL_SSL', { auth: () => 'app:x', tls }, 'correct kafkaAuthFile'],
+    [
+      'app&tls=true&sasl=scram-sha-512',
+      'SASL_SSL',
+      { auth: () => 'app:x', tls },
+      'correct kafkaAuthFile',
+    ],
     ['app&sasl=plain', 'SASL_PLAINTEXT', {}, 'set kafkaAuthFile'],
     ['app&sasl=scram-sha-256', 'SASL_PLAINTEXT', { auth }, 'use sasl=plain'],
     ['app&sasl=plain', 'PLAINTEXT', { auth }, 'omit the option'],
@@ -190,7 +232,12 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     ['app&tls=true', 'PLAINTEXT', { tls }, 'check that this is a TLS listener'],
     ['app&tls=true', 'SSL', {}, 'kafkaTlsCaFile'],
     ['app&tls=true', 'SSL', { tls: () => ({ ca: ca.cert }) }, 'kafkaTlsCertFile'],
-    ['no-delete&tls=true&sasl=plain', 'SASL_SSL', { auth, tls }, 'denies Delete on the topics no-delete.*'],
+    [
+      'no-delete&tls=true&sasl=plain',
+      'SASL_SSL',
+      { auth, tls },
+      'denies Delete on the topics no-delete.*',
+    ],
     ['other&tls=true&sasl=plain', 'SASL_SSL', { auth, tls }, 'denies Read, Write'],
   ])('names the remedy for %s on %s (%#)', async (path, listener, credentials, remedy) => {
     const [, prefix = '', options] = /^([^&]*)(.*)$/.exec(path) ?? []
@@ -213,8 +260,12 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
 
     it('rejects a switch to too few or unreachable nodes before anything is written', async () => {
       const admin = (await files.start()).admin()
-      await expect(admin.switchLog(`kafka://${servers.hosts.join()}/few`)).rejects.toThrow('?replicas=1')
-      await expect(admin.switchLog(`kafka://127.0.0.1:${await freePort()}/few`)).rejects.toThrow('start Kafka')
+      await expect(admin.switchLog(`kafka://${servers.hosts.join()}/few`)).rejects.toThrow(
+        '?replicas=1',
+      )
+      await expect(admin.switchLog(`kafka://127.0.0.1:${await freePort()}/few`)).rejects.toThrow(
+        'start Kafka',
+      )
       expect([(await admin.describeLog()).segments.length, await topics('few')]).toEqual([1, []])
     })
 

@@ -27,6 +27,9 @@ it.each<[string | PlacedSpec, string | PlacedSpec, string[]]>([
   ['file', 'etcd://host/log', []],
   ['etcd://host/log', 'file', ['1 replica instead of the replication of etcd']],
   ['etcd://host/log', native('native', 3), []],
+  ['file', 'kafka://host/log', ['before Kafka syncs them']],
+  ['file,sync=50ms', 'kafka://host/log', []],
+  ['kafka://host/log', 'striped:2:kafka://host/log?replicas=1', ['1 replica instead of 3']],
   [native('native', 3), native('striped:2:native', 3, 3), []],
   [native('native', 5), native('striped:auto:native', 3, 3), ['3 replicas instead of 5']],
   [

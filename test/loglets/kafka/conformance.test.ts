@@ -13,12 +13,12 @@ const simulatedIt = (name: string, rule: () => Promise<void>): void =>
     }),
   )
 
-for (const options of ['?partitions=1', ''])
+// With three stripes. One stripe runs on a real node in `test/backends`.
   runLogletConformance(
-    `kafka://${address}${options} on a fake cluster`,
+    `kafka://${address} on a fake cluster`,
     () => {
       const { kafka, clock, random } = current
-      return kafkaFixture(() => address + options, { connect: kafka.connect, clock, random })()
+      return kafkaFixture(() => address, { connect: kafka.connect, clock, random })()
     },
     { describe, it: simulatedIt },
   )

@@ -183,10 +183,14 @@ export class FakeKafka {
       return this.onLeader(node, name, request, () => ({ errorCode: codeOf('REQUEST_TIMED_OUT') }))
     }
     const fault = this.onProduce()
-    const isAppendTime = this.topics.get(name)?.configs.get('message.timestamp.type') !== 'CreateTime'
+    const isAppendTime =
+      this.topics.get(name)?.configs.get('message.timestamp.type') !== 'CreateTime'
     const response = this.onLeader(node, name, request, partition => ({
       ...(fault?.isStored !== false &&
-        partition.append(Buffer.concat(request.records), isAppendTime ? this.clock.wall() : undefined)),
+        partition.append(
+          Buffer.concat(request.records),
+          isAppendTime ? this.clock.wall() : undefined,
+        )),
       ...(fault?.error !== undefined && { errorCode: codeOf(fault.error) }),
     }))
     for (const wake of this.pollers.splice(0)) wake()
@@ -198,7 +202,10 @@ export class FakeKafka {
     const request = only(partitions)
     const [name = '', topic] = [...this.viewOf(node)].find(([, { id }]) => id === topicId) ?? []
     if (maxWaitMs > 0 && topic?.partitions[request.index]?.end === request.fetchOffset)
-      await Promise.race([this.clock.sleep(maxWaitMs), new Promise<void>(wake => this.pollers.push(wake))])
+      await Promise.race([
+        this.clock.sleep(maxWaitMs),
+        new Promise<void>(wake => this.pollers.push(wake)),
+      ])
     return this.onLeader(node, name, request, partition => {
       if (request.fetchOffset < partition.start || request.fetchOffset > partition.end)
         return { errorCode: codeOf('OFFSET_OUT_OF_RANGE') }
@@ -230,7 +237,10 @@ export class FakeKafka {
     const configs = new Map([...pairs, ...this.forcedConfigs])
     const replicasOf = (index: number) =>
       nodeIds.map(id => (id + index) % nodeIds.length).slice(0, replicationFactor)
-    const partitions = Array.from({ length: numPartitions }, (_, i) => new FakePartition(replicasOf(i)))
+    const partitions = Array.from(
+      { length: numPartitions },
+      (_, i) => new FakePartition(replicasOf(i)),
+    )
     if (!validateOnly) this.topics.set(name, { id: `id${++this.lastId}`, configs, partitions })
     return { topics: [{ errorCode: 0, configErrorCode: 0, configs: listOf(configs) }] }
   }

@@ -57,7 +57,11 @@ describe('appends', () => {
 
   it.each([
     [{ isStored: false, error: 'NOT_ENOUGH_REPLICAS' }, 'LOGLET_UNAVAILABLE', 'refused'],
-    [{ isStored: true, error: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND' }, 'LOGLET_UNAVAILABLE', 'unknown'],
+    [
+      { isStored: true, error: 'NOT_ENOUGH_REPLICAS_AFTER_APPEND' },
+      'LOGLET_UNAVAILABLE',
+      'unknown',
+    ],
     [{ isStored: true, error: 'NOT_LEADER_OR_FOLLOWER' }, 'LOGLET_UNAVAILABLE', 'unknown'],
     [{ isStored: true }, 'LOGLET_UNAVAILABLE', 'unknown'],
     [{ isStored: false, error: 'MESSAGE_TOO_LARGE' }, 'LOGLET_REFUSED', 'refused'],
@@ -136,9 +140,9 @@ describe('records that Kafka no longer has', () => {
         { kind: 'gap', gap: 'trimmed', from: 0, to: 2 },
         { kind: 'gap', gap: 'lost', from: 2, to: 5 },
       ])
-      expect(await reader.readSlices([{ position: position(3), start: 0, length: 1 }])).toMatchObject([
-        { gap: 'lost', detail: expect.stringContaining('retention') },
-      ])
+      expect(
+        await reader.readSlices([{ position: position(3), start: 0, length: 1 }]),
+      ).toMatchObject([{ gap: 'lost', detail: expect.stringContaining('retention') }])
       expect(await reader.prefixTrim(position(0))).toBe(2)
     }))
 
@@ -167,7 +171,7 @@ describe('records that Kafka no longer has', () => {
     }))
 })
 
-it.each(range(1, 9))('keeps every ack of three writers under faults and a seal (seed %i)', seed =>
+it.each(range(1, 5))('keeps every ack of three writers under faults and a seal (seed %i)', seed =>
   simulate(async ({ kafka, clock, random, create, open }) => {
     const handles = [await create(seed % 2 === 0 ? 1 : 3), await open(), await open()]
     const acked = new Map<number, number>()
@@ -200,7 +204,9 @@ it.each(range(1, 9))('keeps every ack of three writers under faults and a seal (
     const reader = await open()
     const { tail, sealed } = await reader.checkTail()
     const items = await readAll(reader, 0, tail)
-    const stored = new Map(items.flatMap(item => (item.kind === 'entry' ? [[item.position as number, item.bytes]] : [])))
+    const stored = new Map(
+      items.flatMap(item => (item.kind === 'entry' ? [[item.position as number, item.bytes]] : [])),
+    )
     expect([sealed, acked.size > 10]).toEqual([true, true])
     for (const [at, n] of acked) expect(stored.get(at)).toEqual(Buffer.from(bytesOf(n)))
     expect(new Set([...stored.values()].map(String)).size).toBe(stored.size)

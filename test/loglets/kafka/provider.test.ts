@@ -30,10 +30,11 @@ it.each([
 })
 
 describe('a topic', () => {
-  it('has a stripe per Kafka node, unless it is a stripe itself', () =>
+  it('has a stripe per Kafka node, if it is a whole segment', () =>
     simulate(async ({ provider }) => {
-      expect((await provider().create('a', params)).stripeCount).toBe(3)
-      expect((await provider().create('b.0', params)).stripeCount).toBeUndefined()
+      expect((await provider().create('000001-ab', params)).stripeCount).toBe(3)
+      for (const id of ['000002-ab.0', 'owner-log-1', 'checkpoint-1-ab'])
+        expect((await provider().create(id, params)).stripeCount).toBeUndefined()
     }))
 
   it('is listed under its prefix until it is removed, and leaves no connection behind', () =>
@@ -52,7 +53,9 @@ describe('a topic', () => {
   it('is created by exactly one of several processes', () =>
     simulate(async ({ create }) => {
       const results = await Promise.allSettled(range(0, 4).map(() => create()))
-      const codes = results.map(each => (each.status === 'fulfilled' ? 'created' : each.reason.code))
+      const codes = results.map(each =>
+        each.status === 'fulfilled' ? 'created' : each.reason.code,
+      )
       expect(codes.sort()).toEqual([...Array(3).fill('LOGLET_EXISTS'), 'created'])
     }))
 
@@ -126,8 +129,12 @@ describe('an unsafe setting', () => {
     simulate(async ({ kafka, create }) => {
       const loglet = await create()
       kafka.topics.get('log.a')?.configs.set('message.timestamp.type', 'LogAppendTime')
-      expect((await failureOf(loglet.seal())).message).toContain('message.timestamp.type=CreateTime')
-      expect(await loglet.readNext(position(0), position(1), 100)).toMatchObject([{ gap: 'filler' }])
+      expect((await failureOf(loglet.seal())).message).toContain(
+        'message.timestamp.type=CreateTime',
+      )
+      expect(await loglet.readNext(position(0), position(1), 100)).toMatchObject([
+        { gap: 'filler' },
+      ])
     }))
 })
 
@@ -159,6 +166,7 @@ describe('requests', () => {
   it('are not needed to read what a long poll has returned', () =>
     simulate(async ({ kafka, create, open }) => {
       const [writer, reader] = [await create(), await open()]
+      await reader.checkTail()
       await Promise.all([reader.waitTail(position(0)), appendMany(writer, 10)])
       kafka.requests.length = 0
       await expectEntries(reader, 0, range(0, 10))
@@ -174,8 +182,13 @@ describe('requests', () => {
         await reader.readNext(position(199), position(200), 1)
         kafka.requests.length = 0
         kafka.fetchedBytes = 0
-        await reader.readSlices(positions.map(at => ({ position: position(at), start: 5, length: 9 })))
-        return [kafka.requests.filter(name => name === 'Fetch').length, Math.round(kafka.fetchedBytes / 10_080)]
+        await reader.readSlices(
+          positions.map(at => ({ position: position(at), start: 5, length: 9 })),
+        )
+        return [
+          kafka.requests.filter(name => name === 'Fetch').length,
+          Math.round(kafka.fetchedBytes / 10_080),
+        ]
       }
       expect(await read(range(0, 100))).toEqual([1, 100])
       expect(await read([0, 50, 100])).toEqual([3, 3])

@@ -9,7 +9,8 @@ const signature = 'v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4='
 
 async function scram(...responses: string[]): Promise<readonly string[]> {
   const sent: string[] = []
-  const exchange = async (message: string): Promise<string> => responses[sent.push(message) - 1] ?? ''
+  const exchange = async (message: string): Promise<string> =>
+    responses[sent.push(message) - 1] ?? ''
   await authenticate('scram-sha-256', 'user:pencil', exchange, nonce)
   return sent
 }
