@@ -3,10 +3,12 @@
 // It closes itself when it is idle, when a response is overdue, and before its SASL session expires (KIP-368). The
 // connection that replaces it authenticates with the current credentials.
 
+import { clearTimeout, setTimeout } from 'node:timers'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { readResponse, writeRequest } from '../../wire/kafka/codec/api.ts'
 import { apiVersions } from '../../wire/kafka/messages/cluster.ts'
 import { saslAuthenticate, saslHandshake } from '../../wire/kafka/messages/security.ts'
+import { nodeClock } from '../ports/node-clock.ts'
 import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
 import type { KafkaAddress, SaslMechanism } from './address.ts'
 import { KafkaError, permanentError } from './errors.ts'
@@ -96,7 +98,7 @@ class SocketConnection implements Connection {
   }
 
   get isUsable(): boolean {
-    return this.state !== 'closed' && performance.now() < this.expiresAt
+    return this.state !== 'closed' && nodeClock.now() < this.expiresAt
   }
 
   send<Q, R>(api: ClientApi<Q, R>, body: Q): Promise<R> {
@@ -125,7 +127,7 @@ class SocketConnection implements Connection {
     const credentials = this.credentials.auth?.()
     if (credentials === undefined)
       throw permanentError(`sasl=${sasl} needs credentials: set kafkaAuthFile on every broker`)
-    const startedAt = performance.now()
+    const startedAt = nodeClock.now()
     const { errorCode, mechanisms } = await this.sendNow(saslHandshake, {
       mechanism: sasl.toUpperCase(),
     })
@@ -183,7 +185,7 @@ class SocketConnection implements Connection {
       const response = readResponse(request.api, request.version, frame)
       // A node that enforces a quota responds at once, and then ignores the connection for that long (KIP-219).
       const { throttleTimeMs = 0 } = response as { readonly throttleTimeMs?: number }
-      this.throttledUntil = performance.now() + throttleTimeMs
+      this.throttledUntil = nodeClock.now() + throttleTimeMs
       this.inFlight.shift()
       request.resolve(response as never)
     } catch (error) {
@@ -197,7 +199,7 @@ class SocketConnection implements Connection {
   private restartTimer(): void {
     clearTimeout(this.timer)
     const isIdle = this.state === 'ready' && this.inFlight.length === 0
-    const throttledMs = Math.max(0, this.throttledUntil - performance.now())
+    const throttledMs = Math.max(0, this.throttledUntil - nodeClock.now())
     const timeOut = (): void =>
       this.fail(new KafkaError(`${this.name} did not respond within ${responseTimeoutMs} ms`))
     this.timer = isIdle

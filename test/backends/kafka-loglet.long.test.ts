@@ -21,7 +21,11 @@ import { connectKafka, type KafkaCredentials } from '../../loglets/kafka/connect
 import { KafkaLogletProvider } from '../../loglets/kafka/kafka-provider.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { incrementalAlterConfigs, resourceTypes } from '../../wire/kafka/messages/configs.ts'
-import { alterClientQuotas, alterUserScramCredentials, createAcls } from '../../wire/kafka/messages/security.ts'
+import {
+  alterClientQuotas,
+  alterUserScramCredentials,
+  createAcls,
+} from '../../wire/kafka/messages/security.ts'
 import { deleteRecords } from '../../wire/kafka/messages/topics.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
 import { useFileBroker } from '../broker/file-broker.ts'
@@ -165,7 +169,12 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
   it('rejects appends to a topic that someone made compacted, but seals it', async () => {
     const loglet = await providerWith().create('a', paramsOf(addressOf('compact')))
     await setConfig('compact.a', 'cleanup.policy', 'compact')
-    const failure = await until(() => loglet.append(entryOf(0)).then(() => undefined, error => error as Error))
+    const failure = await until(() =>
+      loglet.append(entryOf(0)).then(
+        () => undefined,
+        error => error as Error,
+      ),
+    )
     expect(failure.message).toContain('cleanup.policy')
     await loglet.seal()
   })
@@ -173,8 +182,15 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
   it('keeps writing and reading under a quota, and reports it', async () => {
     const setQuotas = (remove: boolean) => {
       const entity = [{ entityType: 'client-id', entityName: 'logloom' }]
-      const values = ['producer_byte_rate', 'consumer_byte_rate'].map(key => ({ key, value: 100_000, remove }))
-      return servers.request(0, alterClientQuotas, 1, { entries: [{ entity, values }], validateOnly: false })
+      const values = ['producer_byte_rate', 'consumer_byte_rate'].map(key => ({
+        key,
+        value: 100_000,
+        remove,
+      }))
+      return servers.request(0, alterClientQuotas, 1, {
+        entries: [{ entity, values }],
+        validateOnly: false,
+      })
     }
     await setQuotas(false)
     onTestFinished(async () => void (await setQuotas(true)))
@@ -183,7 +199,9 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     const append = () => loglet.append(entryOf(0, 100_000))
     await until(async () => (await append()) >= 0 && provider.clients[0]?.cluster.isThrottled)
     const last = await append()
-    expect((await readAll(loglet, 0, last + 1)).map(({ kind }) => kind)).toEqual(Array(last + 1).fill('entry'))
+    expect((await readAll(loglet, 0, last + 1)).map(({ kind }) => kind)).toEqual(
+      Array(last + 1).fill('entry'),
+    )
   })
 
   it.each<[string, Listener]>([

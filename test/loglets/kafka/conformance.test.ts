@@ -14,11 +14,11 @@ const simulatedIt = (name: string, rule: () => Promise<void>): void =>
   )
 
 // With three stripes. One stripe runs on a real node in `test/backends`.
-  runLogletConformance(
-    `kafka://${address} on a fake cluster`,
-    () => {
-      const { kafka, clock, random } = current
-      return kafkaFixture(() => address, { connect: kafka.connect, clock, random })()
-    },
-    { describe, it: simulatedIt },
-  )
+runLogletConformance(
+  `kafka://${address} on a fake cluster`,
+  () => {
+    const { kafka, clock, random } = current
+    return kafkaFixture(() => address, { connect: kafka.connect, clock, random })()
+  },
+  { describe, it: simulatedIt },
+)

@@ -56,7 +56,7 @@ describe('a topic', () => {
       const codes = results.map(each =>
         each.status === 'fulfilled' ? 'created' : each.reason.code,
       )
-      expect(codes.sort()).toEqual([...Array(3).fill('LOGLET_EXISTS'), 'created'])
+      expect(codes.map(String).sort()).toEqual([...Array(3).fill('LOGLET_EXISTS'), 'created'])
     }))
 
   it('is found although a node does not know it yet', () =>
@@ -160,7 +160,7 @@ describe('requests', () => {
       await clock.sleep(10)
       kafka.requests.length = 0
       await alternate(5)
-      expect(kafka.requests).toEqual(Array(10).fill(['Produce', 'ListOffsets']).flat())
+      expect(kafka.requests).toEqual(range(0, 10).flatMap(() => ['Produce', 'ListOffsets']))
     }))
 
   it('are not needed to read what a long poll has returned', () =>
