@@ -2,33 +2,26 @@
 // membership view. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
 import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
-import type { SyncReport } from '../../loglets/file/appender.ts'
-import { type LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
-import type { LogDirs } from '../../loglets/file/log-dirs.ts'
-import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { majority } from '../../loglets/majority.ts'
 import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import type { ClusterMetaStore } from '../../loglets/metastore/cluster-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { ForwardingMetaStore } from '../../loglets/metastore/forwarding-metastore.ts'
 import { adoptedLossEnd } from '../../loglets/native/adopt.ts'
-import { LogServer } from '../../loglets/native/log-server.ts'
+import type { LogServer } from '../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
-import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
+import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
-import type { Disk } from '../../loglets/ports/ports.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
-import { openSegmentFiles } from '../host/file-limit.ts'
 import { type Finding, noted } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { currentBootId } from '../host/process-liveness.ts'
 import { Certificate } from '../security/certificate.ts'
 import type { NodeStatus } from '../service/context.ts'
 import { baseLevel, featureLevel, type NodeLevel, scaleOutLevel } from '../state/feature-level.ts'
@@ -42,6 +35,7 @@ import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
 import { addNode, type Membership, reconcileMembers, removeNode } from './membership.ts'
 import type { MetaStoreKind } from './metastore-kind.ts'
+import { createLogServer, openReplicaDirs, type ReplicaDirsOptions } from './node-replicas.ts'
 import { monitorPlacement, possibleServers } from './placement-monitor.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
@@ -58,25 +52,20 @@ import {
 import type { StandaloneLog } from './standalone-log.ts'
 import { votesOf } from './votes.ts'
 
-export interface ClusterNodeOptions {
+export interface ClusterNodeOptions extends ReplicaDirsOptions {
   readonly config: ClusterConfig
   readonly metaStoreKind: MetaStoreKind
   /** Opens the metastore of a bucket that the cluster has moved to. */
   readonly openStorage: (storage: string) => BackendMetaStore
   /** This node runs only to move the log to a bucket, so it does not follow if another node is first. */
   readonly isMoving?: boolean | undefined
-  readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store' | 'level' | 'raiseLevel'>
-  /** Where the log server keeps its replicas. */
-  readonly logDirs: LogDirs
   /** The log of a standalone broker, to be imported into the cluster. */
   readonly standaloneLog?: StandaloneLog | undefined
   /** The admin token, if all nodes should have the same one. */
   readonly adminToken?: { readonly id: string; readonly created: boolean } | undefined
   readonly version: string
   readonly logger: BrokerLogger
-  readonly onFatal: (error: Error) => void
-  readonly onSync?: (report: SyncReport, dir: LogDir) => void
   /** Called when a sequencer on this node has replicated an entry to a quorum, with the time it took, ms. */
   readonly onReplicated?: (ms: number) => void
 }
@@ -140,36 +129,7 @@ export class ClusterNode {
     this.config = config
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
-    const onFull = (isFull: boolean): void => {
-      if (isFull)
-        this.logger.error(
-          { node: config.self },
-          'the disk is full: this node stores no replicas of new records; free up space on its disks',
-        )
-      else
-        this.logger.info(
-          { node: config.self },
-          'disk space is available: this node stores replicas again',
-        )
-    }
-    const onCorrupt = (loglet: string): void =>
-      this.logger.error(
-        { node: config.self, loglet },
-        'a replica has a corrupt entry: reads use the other replicas; check the disk',
-      )
-    this.logServer = servesLog
-      ? new LogServer({
-          net,
-          disk,
-          clock,
-          store,
-          root: logletsRoot,
-          files: dirs.dataFiles,
-          dirs,
-          onFull,
-          onCorrupt,
-        })
-      : undefined
+    this.logServer = servesLog ? createLogServer({ ...options, net, dirs }) : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
     const origin = options.metaStoreKind.open({
       net,
@@ -281,18 +241,7 @@ export class ClusterNode {
     const { config, version, logger, disk } = options
     for (const warning of config.warnings) logger.warn({}, warning)
     const incarnation = nodeRandom.hex(8)
-    for (const dir of ['loglets', 'metastore']) await disk.mkdir(dir)
-    await disk.syncDir('.')
-    const dirs = await ReplicaDirs.open(
-      new LogDirsProvider({
-        dirs: options.logDirs,
-        clock: nodeClock,
-        boot: currentBootId(),
-        openFiles: openSegmentFiles(),
-        onFatal: options.onFatal,
-        observe: (report, dir) => options.onSync?.(report, dir),
-      }),
-    )
+    const dirs = await openReplicaDirs(options)
     const { self, clusterId, clusterSecret, listen } = config
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
     const stored = config.isDiscovered ? undefined : await loadPeers(disk)

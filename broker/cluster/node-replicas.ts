@@ -1,0 +1,76 @@
+// The replicas on a cluster node: the directories that hold them, and the log server that serves them.
+
+import type { SyncReport } from '../../loglets/file/appender.ts'
+import { type LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
+import type { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
+import { LogServer } from '../../loglets/native/log-server.ts'
+import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
+import type { Net } from '../../loglets/ports/net.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import type { Disk } from '../../loglets/ports/ports.ts'
+import type { DataDirectory } from '../host/data-directory.ts'
+import { openSegmentFiles } from '../host/file-limit.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import { currentBootId } from '../host/process-liveness.ts'
+
+export interface ReplicaDirsOptions {
+  readonly disk: Disk
+  /** Where the log server keeps its replicas. */
+  readonly logDirs: LogDirs
+  readonly onFatal: (error: Error) => void
+  readonly onSync?: (report: SyncReport, dir: LogDir) => void
+}
+
+export interface NodeLogServerOptions {
+  readonly net: Net
+  readonly disk: Disk
+  readonly directory: Pick<DataDirectory, 'store'>
+  readonly dirs: ReplicaDirs
+  readonly logger: BrokerLogger
+}
+
+/** Also creates the node's folders in the data directory. */
+export async function openReplicaDirs(options: ReplicaDirsOptions): Promise<ReplicaDirs> {
+  const { disk, logDirs, onFatal, onSync } = options
+  for (const dir of [logletsRoot, 'metastore']) await disk.mkdir(dir)
+  await disk.syncDir('.')
+  return ReplicaDirs.open(
+    new LogDirsProvider({
+      dirs: logDirs,
+      clock: nodeClock,
+      boot: currentBootId(),
+      openFiles: openSegmentFiles(),
+      onFatal,
+      observe: (report, dir) => onSync?.(report, dir),
+    }),
+  )
+}
+
+/** A log server that logs its disk problems. */
+export function createLogServer(options: NodeLogServerOptions): LogServer {
+  const { net, disk, directory, dirs, logger } = options
+  const node = net.self
+  return new LogServer({
+    net,
+    disk,
+    clock: nodeClock,
+    store: directory.store,
+    root: logletsRoot,
+    files: dirs.dataFiles,
+    dirs,
+    onFull: isFull => {
+      if (isFull)
+        logger.error(
+          { node },
+          'the disk is full: this node stores no replicas of new records; free up space on its disks',
+        )
+      else logger.info({ node }, 'disk space is available: this node stores replicas again')
+    },
+    onCorrupt: loglet =>
+      logger.error(
+        { node, loglet },
+        'a replica has a corrupt entry: reads use the other replicas; check the disk',
+      ),
+  })
+}
