@@ -185,6 +185,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {
       cluster.checkDirectory()
+      cluster.fence?.signal.throwIfAborted()
       return true
     },
   )
