@@ -317,6 +317,7 @@ export class ClusterNode {
     }
     const discovery = new Discovery({ ...options, peers: { track } })
     await discovery.register()
+    if (this.closing !== undefined) return discovery.close()
     this.leavingFixedPeers.abort()
     this.discovery = discovery
     this.notMemberError = undefined

@@ -41,7 +41,7 @@ import { MemoryStore } from '../state/memory-store.ts'
 import type { StateStore } from '../state/store.ts'
 import { createLogObserver } from './log-observer.ts'
 import { type OpenLog, openLog } from './open-log.ts'
-import { openReadOnlyLog } from './read-only-log.ts'
+import { openReadOnlyBroker, openReadOnlyLog } from './read-only-log.ts'
 import { establishOwnership } from './remote-ownership.ts'
 import { applyStorageOptions } from './storage-options.ts'
 
@@ -184,13 +184,15 @@ export async function openCore(
       fence === undefined ? onFatal : error => void reportUnlessFenced(error, fence, onFatal),
     logger,
   }
-  const broker = await (cluster === undefined ? Broker.open(options) : openNode(options, logger))
+  const broker = await (readOnly
+    ? openReadOnlyBroker(options)
+    : cluster
+      ? openNode(options, logger)
+      : Broker.open(options))
   // Without this record, the next start is treated like a start after a reboot.
   await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
-  // In a fork, the sessions of the writing brokers would keep their jobs and groups forever.
-  if (readOnly !== undefined) await broker.endSessions(() => true)
   await cluster?.finishImport(broker)
   void cluster?.endDeadSessions(broker)
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)

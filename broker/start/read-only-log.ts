@@ -15,9 +15,11 @@ import { relocateChain } from '../../loglets/relocate-chain.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
+import { Broker } from '../broker.ts'
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { Settings } from '../config/settings.ts'
+import type { BrokerOptions } from '../engine/broker-options.ts'
 import { ReadOnlyMode } from '../engine/read-only.ts'
 import { readOnlyOwner } from '../host/cluster-file.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -68,4 +70,23 @@ export async function openReadOnlyLog(
   } catch (error) {
     throw explainStorageError(error as Error)
   }
+}
+
+/** @throws LOG_LOST if no checkpoint connects to the log */
+export async function openReadOnlyBroker(options: BrokerOptions): Promise<Broker> {
+  const broker = await Broker.open(options).catch((cause: unknown) => {
+    if (!(cause instanceof LogloomError) || cause.code !== 'STATE_BEHIND') throw cause
+    throw new LogloomError(
+      'LOG_LOST',
+      `the log begins at position ${String(cause.details.start)}, and no usable checkpoint reaches it`,
+      cause.details,
+      {
+        cause,
+        hint: 'if the writing brokers trimmed the log during this start, try again; a copy is incomplete',
+      },
+    )
+  })
+  // In a fork, the sessions of the writing brokers would keep their jobs and groups forever.
+  await broker.endSessions(() => true)
+  return broker
 }

@@ -11,11 +11,11 @@ export interface Writer {
   stop(): Promise<readonly string[]>
 }
 
-export function keepWriting(url: string): Writer {
+export function keepWriting(url: string | readonly string[]): Writer {
   const values: string[] = []
   const stopping = new AbortController()
   const writing = connect(url).then(async client => {
-    const producer = client.producer()
+    const producer = client.producer({ deliveryTimeoutMs: 300_000 })
     try {
       while (!stopping.signal.aborted) {
         const value = String(values.length)

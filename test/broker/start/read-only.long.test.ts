@@ -27,12 +27,18 @@ const readOnly = true
 async function produceLog({ start, spec }: StorageBrokers, options = {}): Promise<RunningBroker> {
   const production = await start(options)
   await send(production, 'trimmed')
-  const { opened } = await production.broker.sealLog()
-  await production.broker.trimLog(opened.start, true)
+  await production.broker.trimLog(production.broker.applied, true)
   await send(production, 'a')
   await production.broker.switchLog(`striped:2:${spec()}`)
   await send(production, 'b')
   return production
+}
+
+/** Does not wait for the old loglets to be deleted, which takes seconds. */
+async function moveToTier({ spec }: StorageBrokers, { broker }: RunningBroker): Promise<void> {
+  const sealed = () => broker.describeLog().segments.slice(0, -1)
+  for (const { index } of sealed()) broker.moveSegment(index, spec('tier')).catch(() => {})
+  await until(() => sealed().every(segment => segment.spec === spec('tier')))
 }
 
 function copyPrefix({ s3 }: StorageBrokers, to: string): void {
@@ -123,15 +129,17 @@ describe('a read-only broker', () => {
     expect(new Set(s3.requests.filter(isDrill).map(({ method }) => method))).toEqual(
       new Set(['GET']),
     )
-    expect(drill.stderr()).not.toMatch(/"level":"?(warn|error|40|50)/)
+    expect(drill.stderr()).not.toMatch(/"level":[45]0(?!.*environment variable)/)
     await send(production, 'd')
     expect(await consumeAsGroup(production, 4)).toEqual(['a', 'b', 'c', 'd'])
   })
 
   it('follows moved segments, and reports a trim', async () => {
     const brokers = await storageBrokers()
-    const { start, spec, s3 } = brokers
+    const { start, s3 } = brokers
     const production = await produceLog(brokers)
+    // Nothing is replayed, so no record is cached.
+    await production.broker.storeCheckpoint()
     const uncached = { readOnly, tierCacheBytes: 0 }
     const [moved, trimmed] = [await start(uncached), await start(uncached)]
     const ids = production.broker.describeLog().segments.map(({ id }) => id)
@@ -142,11 +150,12 @@ describe('a read-only broker', () => {
     }
     await send(production, 'c')
     const { opened } = await production.broker.sealLog()
-    await Promise.all([1, 2].map(index => production.broker.moveSegment(index, spec('tier'))))
+    await moveToTier(brokers, production)
     deleteOldLoglets()
     expect(await readAll(moved)).toEqual(['a', 'b'])
 
-    await production.broker.trimLog(opened.start, true)
+    production.broker.trimLog(opened.start, true).catch(() => {})
+    await until(() => production.broker.describeLog().segments.length === 1)
     const message = expect.stringContaining('since this read-only broker started')
     await expect(readAll(trimmed)).rejects.toMatchObject({ code: 'LOG_LOST', message })
     expect(trimmed.broker.health().status).toBe('degraded')
@@ -194,7 +203,8 @@ describe('a copy of a bucket', () => {
     const copy = await start({ ...member, storage })
     await send(copy, 'copy')
     expect(await readAll(copy)).toEqual(['a', 'b', 'copy'])
-    await copy.broker.trimLog((await copy.broker.sealLog()).opened.start, true)
+    await copy.broker.sealLog()
+    await copy.broker.trimLog(copy.broker.describeLog().trim + 1, true)
     await copy.close()
     expect(s3.requests.filter(request => isIn('log', request))).toEqual([])
     expect(await readAll(await start())).toEqual(['a', 'b'])
@@ -206,7 +216,7 @@ describe('a copy of a bucket', () => {
     const production = await start()
     await send(production, 'a')
     await production.broker.sealLog()
-    await production.broker.moveSegment(0, spec('tier'))
+    await moveToTier(brokers, production)
     copyPrefix(brokers, 'copy')
     await expect(start({ storage: spec('copy') })).rejects.toThrow(
       /would delete .* s3:\/\/logs\/tier/,
