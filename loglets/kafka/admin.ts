@@ -1,37 +1,58 @@
 // Requests that create, inspect and delete topics. Each function makes one attempt.
 
+import type { RequestOf } from '../../wire/kafka/codec/api.ts'
 import { describeConfigs, resourceTypes } from '../../wire/kafka/messages/configs.ts'
 import { zeroUuid } from '../../wire/kafka/messages/records.ts'
 import { createTopics, deleteTopics } from '../../wire/kafka/messages/topics.ts'
 import type { KafkaCluster } from './cluster.ts'
-import { checked, codeOf, hasErrorName, isTransient, permanentError } from './errors.ts'
-import type { Received } from './port.ts'
+import { checked, codeOf, hasErrorName, permanentError } from './errors.ts'
+import type { Connection } from './port.ts'
 import { topicConfigsFor, unsafeSettings } from './topic-settings.ts'
-
-type CreateResult = Received<typeof createTopics>['topics'][number]
 
 const timeoutMs = 8000
 
-/** With `validateOnly`, changes nothing. @throws {KafkaError} also if Kafka overrides a setting with an unsafe value */
-export async function createTopic(
+/**
+ * A dry run of {@link createTopic}. Returns a connection to a node that reaches the controller.
+ * @throws {KafkaError} also if Kafka overrides a setting with an unsafe value
+ */
+export async function validateTopic(
   cluster: KafkaCluster,
   name: string,
-  partitions: number,
-  validateOnly = false,
-): Promise<void> {
-  const { configs, configErrorCode } = await sendCreate(cluster, name, partitions, validateOnly)
+  partitions = 1,
+): Promise<Connection> {
+  const { topics, via } = await cluster.sendToAny(
+    createTopics,
+    createRequest(cluster, name, partitions, true),
+  )
+  const { configs, configErrorCode } = checked(`creating the topic ${name}`, topics[0])
   checked(`the settings of the topic ${name}`, { errorCode: configErrorCode })
   const problems = unsafeSettings(name, configs ?? [], cluster.address.replicas)
   if (problems.length > 0)
     throw permanentError(
       `${cluster.name} overrides the settings of new topics, and must let Logloom ${problems.join('; ')}`,
     )
+  return via
+}
+
+/** Asks only one node, because a delayed duplicate could create the topic again after its removal. */
+export async function createTopic(
+  cluster: KafkaCluster,
+  name: string,
+  partitions: number,
+): Promise<void> {
+  const connection = await validateTopic(cluster, name, partitions)
+  const { topics } = await connection.send(
+    createTopics,
+    createRequest(cluster, name, partitions, false),
+  )
+  checked(`creating the topic ${name}`, topics[0])
 }
 
 /** Asks the controller, because the metadata of other nodes may lag. False if this user may not ask. */
 export async function topicExists(cluster: KafkaCluster, name: string): Promise<boolean> {
   try {
-    await sendCreate(cluster, name, 1, true)
+    const { topics } = await cluster.sendToAny(createTopics, createRequest(cluster, name, 1, true))
+    checked(`looking for the topic ${name}`, topics[0])
     return false
   } catch (error) {
     if (hasErrorName(error, 'TOPIC_ALREADY_EXISTS')) return true
@@ -41,7 +62,7 @@ export async function topicExists(cluster: KafkaCluster, name: string): Promise<
       'INVALID_REPLICATION_FACTOR',
       'POLICY_VIOLATION',
     )
-    if (isTransient(error) || !isVerdict) throw error
+    if (!isVerdict) throw error
     return false
   }
 }
@@ -92,18 +113,14 @@ export async function auditTopics(
   return problems
 }
 
-async function sendCreate(
-  cluster: KafkaCluster,
+function createRequest(
+  { address }: KafkaCluster,
   name: string,
   numPartitions: number,
   validateOnly: boolean,
-): Promise<CreateResult> {
-  const { replicas: replicationFactor } = cluster.address
+): RequestOf<typeof createTopics> {
+  const { replicas: replicationFactor } = address
   const configs = topicConfigsFor(replicationFactor)
-  const { topics } = await cluster.sendToAny(createTopics, {
-    topics: [{ name, numPartitions, replicationFactor, assignments: [], configs }],
-    timeoutMs,
-    validateOnly,
-  })
-  return checked(`creating the topic ${name}`, topics[0])
+  const topic = { name, numPartitions, replicationFactor, assignments: [], configs }
+  return { topics: [topic], timeoutMs, validateOnly }
 }

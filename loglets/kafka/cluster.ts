@@ -32,7 +32,7 @@ export interface RetryOptions {
 /** Kafka replaces a dead leader after `broker.session.timeout.ms`, which is 9 s by default. */
 export const retryTimeoutMs = 30_000
 const backoff = { baseMs: 10, maxMs: 500 }
-/** How long a Metadata request waits for one node before it also asks the next. */
+/** How long a request that any node can serve waits for one before it also asks the next. */
 const hedgeMs = 250
 const anyNodeTimeoutMs = 10_000
 /** Kafka measures quotas over about this long, and throttles in bursts. */
@@ -111,13 +111,15 @@ export class KafkaCluster {
     return this.fromFirstHost(host => this.metadataFrom(this.connectionAt(host, channel), names))
   }
 
-  /** Makes one attempt on a node that is responding. */
-  async sendToAny<Q, R>(api: ClientApi<Q, R>, request: Q): Promise<R> {
-    const host = await this.fromFirstHost(async each => {
-      await this.metadataFrom(this.connectionAt(each, 'metadata'), [])
-      return each
+  /**
+   * The first response to an idempotent request, and the connection that it came from. A node that is cut off from the
+   * controller accepts requests that it must forward, but never responds.
+   */
+  sendToAny<Q, R>(api: ClientApi<Q, R>, request: Q): Promise<R & { readonly via: Connection }> {
+    return this.fromFirstHost(async host => {
+      const via = this.connectionAt(host, 'admin')
+      return { ...(await via.send(api, request)), via }
     })
-    return this.orTimeOut(this.connectionAt(host, 'admin').send(api, request))
   }
 
   /** Repeats `work` after transient errors, for up to `retryTimeoutMs`. @throws the last error, or an abort reason */
@@ -183,16 +185,12 @@ export class KafkaCluster {
       if (isDone) break
     }
     try {
-      return await this.orTimeOut(Promise.any(attempts))
+      return await withTimeout(this.clock, anyNodeTimeoutMs, Promise.any(attempts), () => {
+        throw new KafkaError(`${this.name} did not respond within ${anyNodeTimeoutMs} ms`)
+      })
     } catch (error) {
       throw errors.find(each => !isTransient(each)) ?? errors[0] ?? error
     }
-  }
-
-  private orTimeOut<T>(response: Promise<T>): Promise<T> {
-    return withTimeout(this.clock, anyNodeTimeoutMs, response, () => {
-      throw new KafkaError(`${this.name} did not respond within ${anyNodeTimeoutMs} ms`)
-    })
   }
 }
 

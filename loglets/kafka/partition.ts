@@ -121,7 +121,7 @@ export class Partition {
   }
 
   deleteBefore(offset: number): Promise<void> {
-    return this.onLeader('admin', async (connection, { index }) => {
+    return this.onLeader('trim', async (connection, { index }) => {
       const { topics } = await connection.send(deleteRecords, {
         topics: [{ name: this.topic.name, partitions: [{ index, offset }] }],
         timeoutMs: deleteTimeoutMs,

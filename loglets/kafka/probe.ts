@@ -3,7 +3,7 @@
 import { abortable, withAbortTimeout } from '../../wire/async/abortable.ts'
 import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { majority } from '../majority.ts'
-import { createTopic } from './admin.ts'
+import { validateTopic } from './admin.ts'
 import type { KafkaCluster, Metadata } from './cluster.ts'
 import { aclRemedy, KafkaError, permanentError } from './errors.ts'
 
@@ -23,7 +23,7 @@ export function probe(cluster: KafkaCluster, topic: string): Promise<void> {
     const { brokers } = await abortable(cluster.metadata([]), signal)
     await abortable(checkListeners(cluster, brokers), signal)
     await cluster.retry(() => checkAcls(cluster, topic), { signal })
-    await cluster.retry(() => createTopic(cluster, topic, 1, true), { signal })
+    await cluster.retry(() => validateTopic(cluster, topic), { signal })
   })
 }
 

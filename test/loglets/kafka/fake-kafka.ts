@@ -119,6 +119,9 @@ export class FakeKafka {
   }
 
   private async handle(node: number, name: string, request: never): Promise<unknown> {
+    // An isolated node cannot forward these to the controller.
+    if (this.viewOf(node) !== this.topics && /Topics|InitProducerId/.test(name))
+      return this.clock.sleep(60_000)
     const handlers: Record<string, () => unknown> = {
       Metadata: () => this.metadata(node, request),
       Produce: () => this.produce(node, request),
@@ -235,8 +238,12 @@ export class FakeKafka {
     if (this.topics.has(name)) return { topics: [{ errorCode: codeOf('TOPIC_ALREADY_EXISTS') }] }
     const pairs = requested.map(each => [each.name, each.value] as const)
     const configs = new Map([...pairs, ...this.forcedConfigs])
+    // Like Kafka, it prefers nodes that are up.
     const replicasOf = (index: number) =>
-      nodeIds.map(id => (id + index) % nodeIds.length).slice(0, replicationFactor)
+      nodeIds
+        .map(id => (id + index) % nodeIds.length)
+        .sort((a, b) => Number(this.states.has(a)) - Number(this.states.has(b)))
+        .slice(0, replicationFactor)
     const partitions = Array.from(
       { length: numPartitions },
       (_, i) => new FakePartition(replicasOf(i)),

@@ -62,11 +62,23 @@ describe('a topic', () => {
   it('is found although a node does not know it yet', () =>
     simulate(async ({ kafka, provider, open }) => {
       kafka.fail(0, 'isolated')
-      const creating = provider().create('a', params)
-      kafka.fail(0, 'isolated', 100)
-      await appendMany(await creating, 3)
+      await appendMany(await provider().create('a', params), 3)
       await expectEntries(await open(), 0, [0, 1, 2])
     }))
+
+  it.each([0, 1, 2])(
+    'is created, written and removed without delay while node %i is isolated',
+    node =>
+      simulate(async ({ kafka, clock, provider }) => {
+        kafka.fail(node, 'isolated')
+        await clock.sleep(1)
+        const own = provider()
+        await own.prove(params)
+        await (await own.create('a', params)).append(entryOf(0))
+        await own.remove('a', params)
+        expect([kafka.topics.size, clock.now() < 3000]).toEqual([0, true])
+      }),
+  )
 
   it('is lost once it was deleted and created again', () =>
     simulate(async ({ kafka, create, open }) => {
