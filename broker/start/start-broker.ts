@@ -30,6 +30,7 @@ import { prepareStorage } from './move-to-storage.ts'
 import { withoutOldLog } from './old-deployment.ts'
 import { hasState, openCore } from './open-core.ts'
 import { resetReadOnlyDirectory } from './read-only-log.ts'
+import { startWithRestarts } from './restart.ts'
 import { toLogloomError } from './startup-errors.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
@@ -72,11 +73,21 @@ const fencedDrainMs = 1000
  * disk.
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST
  */
-export async function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+export function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+  return startWithRestarts(
+    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }),
+    options.onFatal ?? throwLater,
+    options.logger ?? silent,
+  )
+}
+
+async function startOnce(
+  options: StartBrokerOptions & Pick<Callbacks, 'onFatal'>,
+): Promise<RunningBroker> {
   const {
     logger = silent,
     engines: custom,
-    onFatal: report = throwLater,
+    onFatal: report,
     onCertificates = () => {},
     ...flags
   } = options
