@@ -9,6 +9,7 @@ import { isUnavailable } from '../../broker/engine/healer.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/keys.ts'
 import { MemoryStore } from '../../broker/state/memory-store.ts'
+import type { Chain } from '../../loglets/chain.ts'
 import { headLength } from '../../loglets/entry-head.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
@@ -22,7 +23,7 @@ import { KeyedClient } from './keyed-client.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { ShareClients } from './share-clients.ts'
-import { SimCluster, type SimNode, type Started } from './sim-cluster.ts'
+import { SimCluster, type SimClusterOptions, type SimNode, type Started } from './sim-cluster.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
 import { Process, StalledError, World } from './world.ts'
 
@@ -53,17 +54,24 @@ const intervalSpecs = [
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export function brokersScenario(seed: number): Promise<RunResult> {
-  return runBrokers(seed)
+  return runBrokers(new World(seed))
 }
 
 /** The same on loglets that sync at an interval, with clients that tolerate losses. */
 export function brokersIntervalScenario(seed: number): Promise<RunResult> {
-  return runBrokers(seed, intervalSpecs)
+  return runBrokers(new World(seed), { specs: intervalSpecs, isVolatile: true })
 }
 
-async function runBrokers(seed: number, specs?: readonly string[]): Promise<RunResult> {
-  const world = new World(seed)
-  const run = new BrokersRun(world, specs)
+export interface BrokersOptions
+  extends Pick<SimClusterOptions, 'specs' | 'providers' | 'isDiskless' | 'onHeal'> {
+  /** Acked entries may be lost. */
+  readonly isVolatile?: boolean
+  /** For a log on a storage backend: whether that holds loglets that the chain does not need. */
+  readonly hasGarbage?: (chain: Chain) => boolean
+}
+
+export async function runBrokers(world: World, options: BrokersOptions = {}): Promise<RunResult> {
+  const run = new BrokersRun(world, options)
   await world.run(() => run.main(), runMs + healMs)
   for (const [state, count] of run.states) world.trace(`${state} ${count}`)
   return { digest: world.digest(), events: world.events, states: run.states }
@@ -95,16 +103,19 @@ export class BrokersRun {
   private readonly checker: CheckpointChecker | undefined
   /** Consumer groups and share groups. */
   private readonly groups: readonly (GroupClients | ShareClients)[]
+  private readonly hasGarbage: BrokersOptions['hasGarbage']
   private chaotic = true
   private homesMade = 0
 
-  constructor(world: World, specs?: readonly string[]) {
+  constructor(world: World, options: BrokersOptions = {}) {
+    const { isVolatile = false } = options
+    this.hasGarbage = options.hasGarbage
     this.world = world
     this.driver = new Process(world)
     this.cluster = new SimCluster({
       world,
       driver: this.driver,
-      ...(specs === undefined ? {} : { specs }),
+      ...options,
       reached: state => this.reached(state),
       onEvent: event => this.reached(stateOfEvent(event)),
       onStarted: started => this.serve(started),
@@ -117,11 +128,11 @@ export class BrokersRun {
       reached: state => this.reached(state),
       submit: (client, command) => this.submit(client, command),
       end: topicId => this.anyBroker()?.topicById(topicId)?.partitions[0]?.next ?? 0,
-      volatile: specs !== undefined,
+      volatile: isVolatile,
       failover: true,
       clientCrash: world.rng.pick([0, 0.02]),
     })
-    if (specs === undefined && world.rng.chance(0.5))
+    if (!isVolatile && world.rng.chance(0.5))
       this.keyed = new KeyedClient({
         world,
         driver: this.driver,
@@ -129,13 +140,12 @@ export class BrokersRun {
         submit: command => this.submit(keyedClient, command),
       })
     const { rng } = world
-    this.groups =
-      specs !== undefined
-        ? []
-        : [
-            ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
-            ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
-          ]
+    this.groups = isVolatile
+      ? []
+      : [
+          ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
+          ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
+        ]
     this.checker = rng.chance(0.3) ? new CheckpointChecker() : undefined
   }
 
@@ -271,7 +281,9 @@ export class BrokersRun {
     const go = (task: Promise<void>): void => void task.catch(fail)
     go(this.operator(process, home.broker))
     go(this.observer(process, home.broker))
-    if (rng.chance(0.3)) go(this.trimmer(process, home.broker))
+    const isOnBackend = this.hasGarbage !== undefined
+    if (rng.chance(isOnBackend ? 0.8 : 0.3)) go(this.trimmer(process, home.broker))
+    if (isOnBackend) go(this.segmentMover(process, home.broker))
     if (this.checker !== undefined)
       go(this.checkpointer(this.checker, process, home, checkpoints, disk))
     if (this.keyed !== undefined) go(this.mover(this.keyed, process, home.broker))
@@ -331,6 +343,19 @@ export class BrokersRun {
         if (error instanceof InvariantError) throw error
         this.reached('move failed')
       }
+    }
+  }
+
+  private async segmentMover(process: Process, broker: Broker): Promise<void> {
+    const { rng } = this.world
+    for (;;) {
+      await process.sleep(rng.next() * 1000)
+      if (!this.chaotic) return
+      const { index } = rng.pick(broker.describeLog().segments)
+      await broker.moveSegment(index, rng.pick(this.cluster.specs)).then(
+        () => this.reached('segment moved'),
+        () => this.reached('segment not moved'),
+      )
     }
   }
 
@@ -461,6 +486,10 @@ export class BrokersRun {
       await this.driver.sleep(this.world.rng.next() * 50)
     }
     this.reached('same state everywhere')
+    if (this.hasGarbage === undefined) return
+    for (let log; log === undefined || this.hasGarbage(log.chain); log = this.cluster.newestLog())
+      await this.driver.sleep(100)
+    this.reached('no garbage')
   }
 
   /** Uses a node's broker, and retries on its successor if it stops. */

@@ -2,14 +2,15 @@
 //
 //   node run.js [--scenario NAME|all] [--from 1] [--seeds N | --seconds S]
 //
-// Scenarios: log, moves, broker, interval, brokers, brokers-interval, cluster, blocks, block-loglet, register (the
-// Paxos metastore), zookeeper.
+// Scenarios: log, moves, broker, interval, brokers, brokers-interval, bucket, cluster, blocks, block-loglet, register
+// (the Paxos metastore), zookeeper.
 
 import { pathToFileURL } from 'node:url'
 import { blockLogletScenario } from './block-loglet-scenario.ts'
 import { blocksScenario } from './blocks-scenario.ts'
 import { brokerScenario, intervalScenario } from './broker-scenario.ts'
 import { brokersIntervalScenario, brokersScenario } from './brokers-scenario.ts'
+import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
@@ -22,6 +23,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   interval: intervalScenario,
   brokers: brokersScenario,
   'brokers-interval': brokersIntervalScenario,
+  bucket: bucketScenario,
   cluster: clusterScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,

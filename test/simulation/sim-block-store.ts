@@ -3,6 +3,7 @@
 // store's: a list sees every write that completed before it began, but is not a snapshot.
 
 import { type BlockStore, StoreError } from '../../loglets/block/block-store.ts'
+import { removedKey } from '../../loglets/block/keys.ts'
 import type { Process, World } from './world.ts'
 
 export class SimBlockStore implements BlockStore {
@@ -60,6 +61,13 @@ export class SimBlockStore implements BlockStore {
     this.sorted = undefined
     return Promise.resolve()
   }
+}
+
+/** Ids of the loglets that exist in the store, sorted. */
+export function logletsIn({ objects }: SimBlockStore): readonly string[] {
+  const keys = [...objects.keys()].filter(key => !key.startsWith('removed/'))
+  const ids = new Set(keys.map(key => key.slice(0, key.indexOf('/'))))
+  return [...ids].filter(id => !objects.has(removedKey(id))).sort()
 }
 
 export interface StoreFaults {

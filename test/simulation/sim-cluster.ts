@@ -75,6 +75,8 @@ export interface SimClusterOptions {
   readonly specs?: readonly string[]
   /** Additional loglet providers for one process. */
   readonly providers?: (process: Process, net: Net, members: Members) => readonly LogletProvider[]
+  /** The specs and the metastore need no disks, so all disks may be lost at once. */
+  readonly isDiskless?: boolean
   /** Called when the faults end. */
   readonly onHeal?: () => void
   readonly reached: (state: string) => void
@@ -135,7 +137,8 @@ export class SimCluster {
       wallMs: 0,
       log: undefined,
     }))
-    this.metaStore = rng.chance(0.3) ? new MemoryMetaStore() : undefined
+    this.metaStore =
+      options.isDiskless === true || rng.chance(0.3) ? new MemoryMetaStore() : undefined
     const chosen =
       count === 3
         ? [
@@ -165,7 +168,8 @@ export class SimCluster {
     const { world, driver, reached } = this.options
     const { rng } = world
     const node = rng.pick(this.nodes)
-    const kind = rng.pick(faultKinds)
+    const kind =
+      this.options.isDiskless === true && rng.chance(0.4) ? 'all disks' : rng.pick(faultKinds)
     reached(`fault: ${kind}`)
     const forMs = rng.pick([5, 50, 500, 3000]) * rng.next()
     switch (kind) {
@@ -180,6 +184,8 @@ export class SimCluster {
         return this.cutOff(node, kind, forMs)
       case 'new disk':
         return this.replaceDisk(node, forMs)
+      case 'all disks':
+        return this.wipe(this.nodes, forMs)
       case 'fsync':
         return this.failSync(node, forMs)
       case 'full disk':
@@ -239,13 +245,19 @@ export class SimCluster {
   private async replaceDisk(node: SimNode, forMs: number): Promise<void> {
     if (this.wiped || !(await this.isReplicated())) return
     this.wiped = true
-    this.crash(node)
-    node.disk = new SimDisk()
-    node.store++
-    await node.disk.mkdir('loglets')
-    this.options.onWiped?.(node)
+    await this.wipe([node], forMs)
+  }
+
+  private async wipe(nodes: readonly SimNode[], forMs: number): Promise<void> {
+    for (const node of nodes) this.crash(node)
+    for (const node of nodes) {
+      node.disk = new SimDisk()
+      node.store++
+      await node.disk.mkdir('loglets')
+      this.options.onWiped?.(node)
+    }
     await this.options.driver.sleep(forMs)
-    this.start(node)
+    for (const node of nodes) this.start(node)
   }
 
   /** Fails syncs for a while, like a dying disk. A node that stops because of it is restarted. */

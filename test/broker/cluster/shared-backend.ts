@@ -22,14 +22,18 @@ export class SharedBackend {
   isDown = false
   readonly engines: Engines
   /** By address. */
-  readonly registers = new Map<string, MetaStore>()
+  readonly registers: Map<string, MetaStore>
+  private readonly memory: MemoryLogletProvider
 
-  constructor() {
+  /** With `other`, this is a second connection to the same data, which has its own outages. */
+  constructor(other?: SharedBackend) {
+    this.registers = other?.registers ?? new Map<string, MetaStore>()
+    this.memory = other?.memory ?? new MemoryLogletProvider()
     this.engines = { loglets: [this.loglets()], registers: [this.metaStores()] }
   }
 
   private loglets(): LogletProvider {
-    const memory = new MemoryLogletProvider()
+    const { memory } = this
     const plain = ({ kind }: LogletParams): LogletParams => ({ kind, options: {} })
     const reached = async <T>(work: () => Promise<T>): Promise<T> => {
       if (this.isDown) throw new LogletUnavailableError('shared:// does not respond')
