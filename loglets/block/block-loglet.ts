@@ -22,6 +22,7 @@ import {
   type SliceResult,
   type TailState,
 } from '../contract.ts'
+import { copyHead } from '../entry-head.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { NodeId } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
@@ -156,9 +157,7 @@ export class BlockLoglet implements Loglet {
       onConflict: () => {
         this.hasConflicted = true
       },
-      onCommitted: (at, entry) => {
-        if (this.isTailed) recent.add(at, entry)
-      },
+      onCommitted: (first, entries) => this.keepRecent(first, entries),
       flushMs,
       nodes: () => Math.max(1, sequencing?.members().length ?? 1),
       trailerOffset: () => (writesHeads?.() === true ? (this.headOffset ?? 0) : undefined),
@@ -301,6 +300,18 @@ export class BlockLoglet implements Loglet {
     const { blocks, reader, markers } = this
     const { id, store } = this.options
     return { id, blocks, reader, markers, concurrency: store.concurrency }
+  }
+
+  /** A broker caches its own records, so without other nodes only the heads are kept. */
+  private keepRecent(first: number, entries: readonly Entry[]): void {
+    if (!this.isTailed) return
+    const { recent, headOffset = 0 } = this
+    const isAlone = this.options.sequencing?.members().length === 1
+    entries.forEach((entry, i) => {
+      const head = isAlone ? copyHead(entry, headOffset, entryBytes(entry) / 2) : undefined
+      if (head === undefined) recent.add(first + i, entry)
+      else recent.add(first + i, [head], headOffset)
+    })
   }
 
   /** Whether the entries of a newly discovered block will probably be read from the store. */

@@ -1,5 +1,5 @@
-// The most recent committed entries of a loglet, in memory: whole if this process wrote them, and only their heads if
-// they came from the sequencer.
+// The most recent committed entries of a loglet, in memory: whole on a sequencer that serves other nodes, and otherwise
+// only their heads.
 //
 // The loglets of a provider copy them into one ring buffer, which overwrites the oldest. Reusing it costs far less than
 // a buffer per block (ADR 1).

@@ -42,8 +42,8 @@ export interface WriterOptions {
   readonly closing: AbortSignal
   /** Called after losing a key to another writer. */
   readonly onConflict: () => void
-  /** Called for each entry before its append resolves. */
-  readonly onCommitted: (at: number, entry: Entry) => void
+  /** Called with the entries of a block before their appends resolve. */
+  readonly onCommitted: (first: number, entries: readonly Entry[]) => void
   /** See `flush-interval.ts`; 0 for none. */
   readonly flushMs: number
   /** How many nodes append through this writer. Each may have a full backlog. */
@@ -103,8 +103,10 @@ export class Writer {
 
   append(entry: Entry, bytes: number): Promise<Position> {
     if (this.options.blocks.sealed) return Promise.reject(sealedError(this.options.id, 'refused'))
-    const backlogBytesMax = backlogBytesOf(this.options.store) * this.options.nodes()
-    if (this.queuedBytes + this.inFlightBytes + bytes > backlogBytesMax)
+    const backlogBytes = this.queuedBytes + this.inFlightBytes + bytes
+    let backlogBytesMax = backlogBytesOf(this.options.store)
+    if (backlogBytes > backlogBytesMax) backlogBytesMax *= this.options.nodes()
+    if (backlogBytes > backlogBytesMax)
       return Promise.reject(
         new LogletRefusedError(
           'backlog',
@@ -159,10 +161,9 @@ export class Writer {
     const { header, group } = head
     this.inFlight.shift()
     this.inFlightBytes -= header.entryBytes
-    group.forEach(({ entry, resolve }, i) => {
-      onCommitted(header.first + i, entry)
-      resolve(position(header.first + i))
-    })
+    const entries = group.map(({ entry }) => entry)
+    onCommitted(header.first, entries)
+    group.forEach(({ resolve }, i) => resolve(position(header.first + i)))
     if (clock.now() - this.conflictAt < conflictBackoffMs) this.resync()
     this.scheduleFlush()
   }

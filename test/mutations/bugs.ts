@@ -676,6 +676,27 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'block-loglet',
   },
   {
+    name: 'blocks: checkTail trusts the feed of the sequencer',
+    file: 'loglets/block/block-loglet.ts',
+    find: `      await this.blocks.catchUp()`,
+    replace: `      if (this.feed?.isConnected !== true) await this.blocks.catchUp()`,
+    scenario: 'block-loglet',
+  },
+  {
+    name: 'blocks: the feed serves a head as a whole entry',
+    file: 'loglets/block/recent-entries.ts',
+    find: ` && (slot.headOffset ?? headOffset) === headOffset`,
+    replace: ``,
+    scenario: 'block-loglet',
+  },
+  {
+    name: 'blocks: the feed serves overwritten entries',
+    file: 'loglets/block/recent-entries.ts',
+    find: `    this.evictBelow(this.end - bytesMax)`,
+    replace: `    this.evictBelow(start - bytesMax)`,
+    scenario: 'block-loglet',
+  },
+  {
     name: 'heads: a summary omits the sequence of its batch',
     file: 'broker/state/batch-summary.ts',
     find: `  writer.u32(summary.baseSequence)`,

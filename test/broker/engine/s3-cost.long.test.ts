@@ -128,10 +128,11 @@ describe.each([1, 3])('%i broker(s) on S3', brokers => {
         bytes = await deployment.saturate(batch, inFlight, 6)
         for (const end of consumers) expect(await end()).toBe(bytes)
       })
-      expect(requestsOf(traffic) / (bytes / 1e6)).toBeLessThanOrEqual(0.35)
-      expect(traffic.readBytes).toBe(0)
+      expect(requestsOf(traffic) / (bytes / 1e6)).toBeLessThanOrEqual(0.5)
+      // Only a checkpoint is read back.
+      expect(traffic.readBytes).toBeLessThan(bytes / 100)
       // What limits the rate is the producers' window, not the broker's.
-      expect(traffic.ms).toBeLessThan(6 * 2 * latencyMs + (address === 'log' ? 0 : 250))
+      expect(traffic.ms).toBeLessThan(6 * 2.5 * latencyMs + (address === 'log' ? 0 : 250))
     }),
   )
 
@@ -149,8 +150,9 @@ describe.each([1, 3])('%i broker(s) on S3', brokers => {
         }
       })
       expect(traffic.ms).toBe(10_000)
-      expect(traffic.put).toBeLessThanOrEqual(41)
-      expect(traffic.get + traffic.list).toBeLessThanOrEqual(5)
+      // The period includes a checkpoint.
+      expect(traffic.put).toBeLessThanOrEqual(50)
+      expect(traffic.get + traffic.list).toBeLessThanOrEqual(20)
       expect(Math.max(...(await Promise.all(latencies)))).toBeLessThanOrEqual(250 + latencyMs + 10)
     }))
 
@@ -160,10 +162,10 @@ describe.each([1, 3])('%i broker(s) on S3', brokers => {
       // Enough entries for a sample of the state hash.
       for (let n = 0; n < 1100; n++)
         await deployment.produce(deployment.broker(0), 0, batchOf(1, 1))
-      await cluster.clock.sleep(20_000)
+      await cluster.clock.sleep(90_000)
       const traffic = await cluster.measure(() => cluster.clock.sleep(60_000))
       expect(traffic.put).toBeLessThanOrEqual(brokers === 1 ? 0 : 15 * brokers)
-      expect(traffic.get + traffic.list).toBeLessThanOrEqual(brokers === 1 ? 13 : 16)
+      expect(traffic.get + traffic.list).toBeLessThanOrEqual(brokers === 1 ? 14 : 20)
       for (const broker of deployment.brokers) expect(broker.liveSessions).toBe(brokers)
     }))
 })

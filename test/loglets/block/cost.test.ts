@@ -1,83 +1,10 @@
 // The store requests of block loglets that several nodes share, on the simulator's clock.
 
 import { describe, expect, it } from 'vitest'
-import { type Loglet, type LogletParams, position } from '../../../loglets/contract.ts'
-import { writeHeadPrefix } from '../../../loglets/entry-head.ts'
-import { type Net, RemoteError } from '../../../loglets/ports/net.ts'
-import { readEntries } from '../../../loglets/read-entries.ts'
+import { type Loglet, position } from '../../../loglets/contract.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
-import { latencyMs, MeteredCluster, type NodeOptions, requestsOf } from './metered-cluster.ts'
-
-const id = '000000-abcdef'
-const headBytes = 40
-const paramsOf = (address = 'log'): LogletParams => ({
-  kind: 's3',
-  options: {},
-  address,
-  placement: 'n1',
-})
-
-function entryOf(n: number, bytes = 1000): Uint8Array {
-  const entry = new Uint8Array(bytes).fill(n)
-  writeHeadPrefix(entry.subarray(0, headBytes))
-  return entry
-}
-
-/** Reads the heads of `[from, to)`, waiting for them as a broker does. */
-async function headsOf(loglet: Loglet, from: number, to: number): Promise<Uint8Array[]> {
-  const heads: Uint8Array[] = []
-  for (let at = from; at < to; ) {
-    const { tail } = await loglet.waitTail(position(at))
-    for (const item of await readEntries(loglet, position(at), tail, 1 << 20, 0)) {
-      if (item.kind === 'gap') throw new Error(`${item.gap} at ${at}`)
-      heads.push(item.bytes.subarray(0, headBytes))
-      at++
-    }
-  }
-  return heads
-}
-
-/** The sequencer n1 and the follower n2. Both tail the loglet, which has one entry. */
-async function startPair(
-  cluster: MeteredCluster,
-  first: NodeOptions = {},
-  second: NodeOptions = {},
-) {
-  const [n1, n2] = [cluster.addNode('n1', first), cluster.addNode('n2', second)]
-  const sequencer = await n1.provider.create(id, paramsOf())
-  const follower = await n2.provider.open(id, paramsOf())
-  for (const loglet of [sequencer, follower]) void loglet.waitTail(position(1e9))
-  await Promise.all([follower.append([entryOf(0)]), headsOf(follower, 0, 1)])
-  // Until the polls have backed off.
-  await cluster.clock.sleep(20_000)
-  return { n1, sequencer, follower }
-}
-
-/** The sequencer appends ten blocks, and the follower reads each head and body. */
-async function follow(sequencer: Loglet, follower: Loglet): Promise<void> {
-  for (let n = 1; n <= 10; n++) {
-    const entry = entryOf(n)
-    const [at, heads] = await Promise.all([sequencer.append([entry]), headsOf(follower, n, n + 1)])
-    expect(heads).toEqual([entry.subarray(0, headBytes)])
-    for (const loglet of [sequencer, follower])
-      expect(await loglet.readSlices([{ position: at, start: 500, length: 100 }])).toEqual([
-        entry.subarray(500, 600),
-      ])
-  }
-}
-
-/** Speaks the protocol of 0.4.0, as a server and as a client. */
-const asOldRelease = (net: Net): Net => ({
-  self: net.self,
-  call: async (to, verb, request, options) => {
-    if (!/append|wait/.test(verb)) throw new RemoteError(to, 'UNKNOWN_OP', verb)
-    return net.call(to, verb, { ...request, block: undefined, headOffset: undefined }, options)
-  },
-  handle: (verb, handler) =>
-    /append|wait/.test(verb)
-      ? net.handle(verb, (from, request) => handler(from, { ...request, block: undefined }))
-      : () => {},
-})
+import { entryOf, follow, headBytes, headsOf, id, paramsOf, startPair } from './follower.ts'
+import { latencyMs, MeteredCluster, requestsOf } from './metered-cluster.ts'
 
 describe('a node that follows the tail', () => {
   it('gets heads and slices from the sequencer, and neither reads the store', () =>
@@ -88,18 +15,13 @@ describe('a node that follows the tail', () => {
       expect(requestsOf(traffic)).toBeLessThanOrEqual(11)
     }))
 
-  it.each([
-    ['the sequencer is older', { wrapNet: asOldRelease }, {}],
-    ['it is older itself', {}, { wrapNet: asOldRelease }],
-    ['the entries are no longer in memory', { cacheBytesMax: 100 }, {}],
-  ])('reads the store if %s', (_, first, second) =>
+  it('reads the store if the entries are no longer in memory', () =>
     MeteredCluster.run(async cluster => {
-      const { sequencer, follower } = await startPair(cluster, first, second)
+      const { sequencer, follower } = await startPair(cluster, { cacheBytesMax: 100 })
       const { readBytes, ms } = await cluster.measure(() => follow(sequencer, follower))
       expect(readBytes).toBeGreaterThan(10_000)
       expect(ms).toBeLessThan(10 * 8 * latencyMs)
-    }),
-  )
+    }))
 
   it.each(['pause', 'kill'] as const)('waits at most once for a sequencer after a %s', fault =>
     MeteredCluster.run(async cluster => {

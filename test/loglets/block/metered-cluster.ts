@@ -4,7 +4,6 @@
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
 import { parseFlushInterval } from '../../../loglets/block/flush-interval.ts'
-import type { Net } from '../../../loglets/ports/net.ts'
 import { SimBlockStore } from '../../simulation/sim-block-store.ts'
 import { SimNet } from '../../simulation/sim-net.ts'
 import { Process, World } from '../../simulation/world.ts'
@@ -28,7 +27,8 @@ export interface MeteredNode {
 export interface NodeOptions {
   /** False for a process that the others do not know, and that does not know them. */
   readonly isMember?: boolean
-  readonly wrapNet?: (net: Net) => Net
+  /** The class of another release. */
+  readonly Provider?: typeof BlockLogletProvider
   readonly cacheBytesMax?: number
 }
 
@@ -62,12 +62,12 @@ export class MeteredCluster {
   addNode(name: string, options: NodeOptions = {}): MeteredNode {
     const {
       isMember = true,
-      wrapNet = net => net,
+      Provider = BlockLogletProvider,
       cacheBytesMax = 8 * this.store.blockBytes,
     } = options
     const process = new Process(this.world)
     const sequencing = {
-      net: wrapNet(this.net.endpoint(name, process)),
+      net: this.net.endpoint(name, process),
       self: name,
       incarnation: '1',
       members: () =>
@@ -75,7 +75,7 @@ export class MeteredCluster {
           .filter(member => member.process.alive)
           .map(member => ({ node: member.name, incarnation: '1' })),
     }
-    const provider = new BlockLogletProvider<string>({
+    const provider = new Provider<string>({
       kind: 's3',
       scope: 'cluster',
       parse: address => address,
