@@ -63,7 +63,8 @@ it('a process that was paused in the middle of a trim deletes nothing once it is
   expect(old.stderr()).toContain('NODE_FENCED')
   const isChange = ({ method, key }: FakeRequest): boolean =>
     method === 'DELETE' || method === 'POST' || (method === 'PUT' && key === 'log/metastore')
-  expect(s3.requests.filter(request => isFrom('old', request) && isChange(request))).toEqual([])
+  const changes = s3.requests.filter(request => isFrom('old', request) && isChange(request))
+  expect(changes.map(({ method, key }) => `${method} ${key}`)).toEqual([])
   expect(await readAll(successor)).toEqual(['kept'])
 })
 
