@@ -82,6 +82,14 @@ export class Fence implements WriteFence {
     })
   }
 
+  /** Passes a fatal error on, unless this process is fenced. */
+  async report(error: Error, onFatal: (error: Error) => void): Promise<void> {
+    // The successor's trim may have overtaken this process. A restart would register again, and fence the successor.
+    if (error instanceof LogloomError && error.code === 'STATE_BEHIND')
+      await this.confirm().catch(() => {})
+    if (!this.signal.aborted) onFatal(error)
+  }
+
   private throwIfFenced(): void {
     if (this.signal.aborted)
       throw new NotOwnerError('unregistered', this.options.metaStore.name, this.signal.reason)

@@ -11,7 +11,6 @@ import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
 import type { ClusterConfig } from '../cluster/cluster-settings.ts'
 import { serveCordon } from '../cluster/cordon.ts'
-import type { Fence } from '../cluster/fence.ts'
 import {
   metaStoreKindOf,
   openDetachedMetaStore,
@@ -180,8 +179,8 @@ export async function openCore(
       ...(directory === undefined ? [] : diskFindings(directory.path)),
       ...(findings?.() ?? []),
     ],
-    onFatal:
-      fence === undefined ? onFatal : error => void reportUnlessFenced(error, fence, onFatal),
+    // start-broker.ts reports the fence, once the clients have been notified.
+    onFatal: error => (fence === undefined ? onFatal(error) : void fence.report(error, onFatal)),
     logger,
   }
   const broker = await (readOnly
@@ -198,21 +197,6 @@ export async function openCore(
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
   const logParts = { log, logDirs, logDirStatus, cordon, monitor }
   return { ...logParts, broker, cluster, nodeId, logStats, gatewayStats }
-}
-
-/** start-broker.ts reports a fence itself, once the clients have been notified. */
-async function reportUnlessFenced(
-  error: Error,
-  fence: Fence,
-  onFatal: (error: Error) => void,
-): Promise<void> {
-  // The successor's trim may have overtaken this process. A restart would register again, and fence the successor.
-  if (isStateBehind(error)) await fence.confirm().catch(() => {})
-  if (!fence.signal.aborted) onFatal(error)
-}
-
-function isStateBehind(error: unknown): error is LogloomError {
-  return error instanceof LogloomError && error.code === 'STATE_BEHIND'
 }
 
 /** The brokers that can act as sequencer on a backend where concurrent writers conflict. */
@@ -277,7 +261,7 @@ function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker>
     sleep: ms => nodeClock.sleep(ms),
     shouldRetry: error => {
       options.fence?.signal.throwIfAborted()
-      if (!isStateBehind(error)) return false
+      if (!(error instanceof LogloomError) || error.code !== 'STATE_BEHIND') return false
       const fields = { code: error.code, error: error.message }
       if (logThrottle.isDue) logger.warn(fields, 'waiting for a node with a recent checkpoint')
       return true

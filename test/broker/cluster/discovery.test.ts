@@ -5,6 +5,7 @@ import { Discovery, evictAfterMs } from '../../../broker/cluster/discovery.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
 import { Process, World } from '../../simulation/world.ts'
 
@@ -194,6 +195,18 @@ describe('a fenced process', () => {
       await cluster.sleep(1000)
       old.process.resume()
       expect(await checking).toMatchObject({ cause: { code: 'NODE_FENCED' } })
+    }),
+  )
+
+  it(
+    'is not restarted for a trim that overtook it, unlike its successor',
+    simulate(async cluster => {
+      const nodes = [await cluster.start('a'), await cluster.start('a')]
+      const restarted: number[] = []
+      const behind = new LogloomError('STATE_BEHIND', 'the log was trimmed')
+      for (const [i, { discovery }] of nodes.entries())
+        await discovery.fence.report(behind, () => restarted.push(i))
+      expect(restarted).toEqual([1])
     }),
   )
 

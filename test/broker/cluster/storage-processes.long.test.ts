@@ -68,28 +68,6 @@ it('a process that was paused in the middle of a trim deletes nothing once it is
   expect(await readAll(successor)).toEqual(['kept'])
 })
 
-it('a paused process that its successor has overtaken exits, and does not register again', async () => {
-  const brokers = await storageBrokers()
-  const old = await startProcess(brokers, 'old')
-  await send(old, 'trimmed')
-  old.child.kill('SIGSTOP')
-  const successor = await brokers.start()
-  await send(successor, 'trimmed too')
-  await successor.broker.trimLog(successor.broker.applied, true)
-  // The old process finds the trim first: its reads of the metastore fail until it has read the trim marker.
-  let hasSeenTrim = false
-  brokers.s3.before = request => {
-    if (!isFrom('old', request)) return undefined
-    hasSeenTrim ||= request.query.get('prefix')?.endsWith('/m/') === true
-    return request.key === 'log/metastore' && !hasSeenTrim ? 'drop' : undefined
-  }
-  old.child.kill('SIGCONT')
-
-  await until(() => old.child.exitCode !== null || successor.fatal.length > 0)
-  expect([old.child.exitCode, successor.fatal]).toEqual([1, []])
-  expect(old.stderr()).toContain('NODE_FENCED')
-})
-
 it('a broker with a new name takes over the jobs of killed ones, and can remove them', async () => {
   const brokers = await storageBrokers()
   const names = ['one', 'two']
