@@ -678,8 +678,10 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'blocks: checkTail trusts the feed of the sequencer',
     file: 'loglets/block/block-loglet.ts',
-    find: `      await this.blocks.catchUp()`,
-    replace: `      if (this.feed?.isConnected !== true) await this.blocks.catchUp()`,
+    find: `      await this.blocks.catchUp()
+      this.publishTail()`,
+    replace: `      if (this.feed?.isConnected !== true) await this.blocks.catchUp()
+      this.publishTail()`,
     scenario: 'block-loglet',
   },
   {
