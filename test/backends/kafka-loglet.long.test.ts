@@ -221,7 +221,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     await provider.remove(id, params)
   })
 
-  it('authenticates again before a SASL session expires', async () => {
+  it('keeps appending when its SASL sessions expire', async () => {
     let logins = 0
     const provider = providerWith({ auth: () => (logins++, auth()) })
     const params = paramsOf(addressOf('app', '&sasl=plain', 'SASL_PLAINTEXT'))
@@ -301,7 +301,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
       await client.admin().moveSegment(0, spec)
       await files.stop()
 
-      const [topic = ''] = await topics('app.moved')
+      const topic = (await topics('app.moved')).find(name => name.includes('.000001-')) ?? ''
       await setConfig(topic, 'unclean.leader.election.enable', 'true')
       client = await files.start({ kafkaAuthFile, kafkaTlsCaFile })
       const admin = client.admin()
