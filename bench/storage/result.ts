@@ -18,14 +18,16 @@ export interface Params {
   readonly brokers: readonly number[]
   /** SDK producers at full load, divided among the brokers. */
   readonly producers: number
+  /** Concurrent `sendBatch` calls of each. */
+  readonly inFlight: number
   /** Records per second and broker at light load. */
   readonly lightRate: number
   readonly flushIntervalMs: number
 }
 
 export const loads = {
-  large: { label: 'large batches', partitions: 64, inFlight: 128 },
-  keyed: { label: 'keyed records', partitions: 1000, inFlight: 200 },
+  large: { label: 'large batches', partitions: 64 },
+  keyed: { label: 'keyed records', partitions: 1000 },
 } as const
 export type LoadName = keyof typeof loads
 

@@ -38,6 +38,7 @@ const short: Params = {
   countSeconds: 6,
   brokers: [1, 3],
   producers: 6,
+  inFlight: 160,
   lightRate: 100,
   flushIntervalMs: 250,
 }
@@ -57,6 +58,7 @@ export const storage = scenario<Params, Result>({
       countSeconds: 0.1,
       brokers: [2],
       producers: 2,
+      inFlight: 1,
       flushIntervalMs: 20,
     },
     short,
@@ -176,8 +178,8 @@ function createTopics(server: Server): Promise<void> {
   })
 }
 
-function fullLoad({ servers }: Target, load: LoadName, { producers }: Params): Producers {
-  const { partitions, inFlight } = loads[load]
+function fullLoad({ servers }: Target, load: LoadName, { producers, inFlight }: Params): Producers {
+  const { partitions } = loads[load]
   const urls = Array.from({ length: producers }, (_, i) => servers[i % servers.length]?.url ?? '')
   return { urls, topic: load, partitions, shape: shapes[load], pace: { inFlight } }
 }
