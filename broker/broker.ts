@@ -124,6 +124,7 @@ export class Broker {
   private readonly proposer: Proposer
   private readonly persister: Persister
   private readonly reader: Reader
+  private readonly liveBatches: LiveBatches
   private readonly logOperations: LogOperations
   private readonly jobs: BackgroundJobs
   private readonly checkpointer: Checkpointer
@@ -256,9 +257,10 @@ export class Broker {
       },
       onUnavailable: (index, cause) => this.healer.heal(index, cause.message),
     })
+    this.liveBatches = new LiveBatches(machine, clock)
     const core = {
       machine,
-      liveBatches: new LiveBatches(machine, clock),
+      liveBatches: this.liveBatches,
       backlogBytes: () => this.proposer.backlogBytes,
       propose: (command: Command) => this.propose(command),
     }
@@ -725,8 +727,14 @@ export class Broker {
     return this.ifWritable(() => this.trimmer.trim(before, force))
   }
 
-  verifyLog(): Promise<VerifyResult> {
-    return verifyLog(this.options.log, this.machine, () => this.fresh())
+  /** @throws LOG_LOST on a read-only broker whose records were trimmed, and so could not be verified */
+  async verifyLog(): Promise<VerifyResult> {
+    const { log, readOnly } = this.options
+    const result = await verifyLog(log, this.machine, () => this.fresh())
+    if (readOnly === undefined) return result
+    await this.persister.flush()
+    await readOnly.checkNotTrimmed(log, await this.liveBatches.lowest(this.stopping.signal))
+    return result
   }
 
   /** Schedules a retention and compaction check, for example after a topic's configuration has changed. */

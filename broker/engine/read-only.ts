@@ -1,6 +1,8 @@
 // The rules of a read-only broker, which serves a private fork of a log (loglets/metastore/fork.ts). Commands that
 // consumers and snapshots need are applied to the fork, and are lost when the broker stops. All others are rejected.
 
+import { lsn } from '../../loglets/contract.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
 import type { Command } from '../state/commands.ts'
@@ -51,14 +53,21 @@ export class ReadOnlyMode {
   }
 
   /** Called for a batch that is live in this broker's state, but trimmed in the source. @throws LOG_LOST */
-  onTrimmed(lsn: number): never {
+  onTrimmed(position: number): never {
     this.trimError = new LogloomError(
       'LOG_LOST',
-      `the writing brokers have trimmed log position ${lsn} since this read-only broker started`,
-      { position: lsn },
+      `the writing brokers have trimmed log position ${position} since this read-only broker started`,
+      { position },
       { hint: trimRemedy },
     )
     throw this.trimError
+  }
+
+  /** `oldest` is the position of the first live batch. @throws LOG_LOST */
+  async checkNotTrimmed(log: VirtualLog, oldest: number): Promise<void> {
+    if (oldest >= this.position) return
+    const [item] = await log.readHeads(lsn(oldest), lsn(oldest + 1), 1)
+    if (item?.kind === 'gap' && item.gap === 'trimmed') this.onTrimmed(oldest)
   }
 
   /** For `health`. */

@@ -1,15 +1,36 @@
 // A cluster moves to `storage` one node at a time while a client writes. Afterwards all directories can be deleted.
 
+import { execFileSync } from 'node:child_process'
+import { readFileSync, rmSync } from 'node:fs'
+import { join } from 'node:path'
+import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { StartBrokerOptions } from '../../../broker/index.ts'
+import { DirectoryOrigin } from '../../../broker/host/directory-origin.ts'
+import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
+import { remoteStateLevel } from '../../../broker/state/feature-level.ts'
+import { startBrokerProcess } from '../../acceptance/broker-process.ts'
 import { FakeEtcd } from '../../loglets/etcd/fake-etcd.ts'
 import { errorResponse } from '../../loglets/s3/fake-s3.ts'
 import { until } from '../../until.ts'
+import { contentsOf } from '../../upgrade/contents.ts'
+import { logDirNames } from '../../upgrade/layouts.ts'
+import { withLastRelease } from '../../upgrade/releases.ts'
 import { freePort } from '../cluster/free-port.ts'
 import { storageBrokers } from '../cluster/storage-brokers.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../cluster/three-nodes.ts'
 import { read, write } from './bucket.ts'
 import { keepWriting } from './keep-writing.ts'
+
+/** `log switch` and `log move all`. */
+async function switchAndMove({ broker }: RunningBroker, storage: string): Promise<void> {
+  await broker.switchLog(storage)
+  const others = () => broker.describeLog().segments.filter(({ spec }) => spec !== storage)
+  // A move can lose against the re-replication of its segment.
+  await until(async () => {
+    await Promise.allSettled(others().map(({ index }) => broker.moveSegment(index, storage)))
+    return others().length === 0
+  })
+}
 
 async function startCluster(options: StartBrokerOptions = {}) {
   const brokers = await storageBrokers()
@@ -24,17 +45,10 @@ async function startCluster(options: StartBrokerOptions = {}) {
     await nodes.stop(node)
     await nodes.start(node, { ...optionsOf(node), ...more })
   }
-  /** `log switch` and `log move all`. */
   const moveLog = async (): Promise<void> => {
-    const { broker } = await running('n1')
-    await until(() => broker.levels.has(16))
-    await broker.switchLog(storage)
-    const others = () => broker.describeLog().segments.filter(({ spec }) => spec !== storage)
-    // A move can lose against the re-replication of its segment.
-    await until(async () => {
-      await Promise.allSettled(others().map(({ index }) => broker.moveSegment(index, storage)))
-      return others().length === 0
-    })
+    const first = await running('n1')
+    await until(() => first.broker.levels.has(remoteStateLevel))
+    await switchAndMove(first, storage)
   }
   const urls = ports.map(port => `ws://127.0.0.1:${port}`)
   return { ...brokers, nodes, storage, urls, running, restart, moveLog }
@@ -129,5 +143,52 @@ describe('a cluster', () => {
     await nodes.stopAll()
     await restart('n1')
     expect(await read(await running('n1'))).toEqual(['a', 'b'])
+  })
+
+  it('is left unchanged while a node runs the last release', async () => {
+    const { spec, s3 } = await storageBrokers()
+    const storage = spec()
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    const peers = nodes.peersOf('n1', 'n2')
+    const args = [
+      '--node=n2',
+      `--peers=${peers.join()}`,
+      '--cluster-secret=a secret that the tests share',
+    ]
+    const cli = await withLastRelease(async release => release.cli)
+    const [old] = await Promise.all([
+      startBrokerProcess({ data: nodes.data('n2'), args: [...args, '--loglet', storage], cli }),
+      nodes.start('n1', { peers, loglet: storage }),
+    ])
+    onTestFinished(() => old.kill('SIGKILL').then(() => {}))
+    await nodes.stop('n1')
+    const tooOld = { code: 'UNSUPPORTED_VERSION', details: { nodes: ['n2'] } }
+    await expect(nodes.start('n1', { peers, storage })).rejects.toMatchObject(tooOld)
+    expect(s3.objects.has('log/metastore')).toBe(false)
+  }, 240_000)
+
+  it('moves the data of an earlier release, and needs its log directories no more', async () => {
+    const { start, spec, root } = await storageBrokers()
+    const archive = fileURLToPath(
+      new URL('../../fixtures/format-5/cluster.tar.gz', import.meta.url),
+    )
+    execFileSync('tar', ['-xzf', archive, '-C', root])
+    const contents: unknown = JSON.parse(readFileSync(join(root, 'contents.json'), 'utf8'))
+    const data = join(root, 'data')
+    // An unpacked directory is a copy.
+    new DirectoryOrigin(data).claim(false)
+    const kept = { data, node: 'n1', clusterSecretFile: join(root, 'secret'), logRetentionMs: -1 }
+    const logDirs = logDirNames.map(name => join(root, name))
+    const flags = { ...kept, logDirs, peers: [`n1=ws://127.0.0.1:${await freePort()}`] }
+    const old = await start({ ...flags, storage: '' })
+    await switchAndMove(old, spec())
+    await old.close()
+    await (await start(flags)).close()
+    for (const dir of logDirs) rmSync(dir, { recursive: true })
+    const moved = await start(kept)
+    expect(moved.broker.health().status).toBe('ok')
+    await moved.close()
+    expect(await contentsOf((await start({ logRetentionMs: -1 })).url)).toEqual(contents)
   })
 })

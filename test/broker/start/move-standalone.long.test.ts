@@ -138,8 +138,10 @@ describe('a standalone broker', () => {
     expect(s3.requests).toEqual([])
 
     await (await start({ ...secure, adminTokenFile, tokenKeyFile, data })).close()
-    const empty = await start({ ...secure, adminTokenFile, tokenKeyFile })
-    for (const token of tokens) expect(await readAll(empty, token)).toEqual(['a'])
+    for (const readOnly of [true, false]) {
+      const empty = await start({ ...secure, adminTokenFile, tokenKeyFile, readOnly })
+      for (const token of tokens) expect(await readAll(empty, token)).toEqual(['a'])
+    }
   })
 
   it('is left unchanged if the prefix holds another log, or it has lost its metastore', async () => {

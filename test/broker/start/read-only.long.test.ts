@@ -96,12 +96,22 @@ describe('a read-only broker', () => {
     await expect(send(drill, 'no')).rejects.toMatchObject(rejected)
     const posted = await fetch(records, { method: 'POST', body: '{"value":"no"}' })
     expect([posted.status, await posted.json()]).toMatchObject([403, { error: rejected }])
-    const producer = kafka.producer()
+    const producer = kafka.producer({ idempotent: true })
     await producer.connect()
     const sent = producer.send({ topic: 't', messages: [{ value: 'no' }] })
     await expect(sent).rejects.toMatchObject({ type: 'POLICY_VIOLATION', retriable: false })
     await producer.disconnect()
     await withClient(drill, async client => {
+      const queued: unknown[] = []
+      for await (const job of client.queue({
+        group: 'q',
+        topics: 't',
+        autoOffsetReset: 'earliest',
+      })) {
+        await job.ack()
+        if (queued.push(job.value) === 2) break
+      }
+      expect(queued).toEqual(['a', 'b'])
       const admin = client.admin()
       const writes = [
         () => client.transaction(tx => tx.send('t', { value: 'no' })),
@@ -158,6 +168,7 @@ describe('a read-only broker', () => {
     await until(() => production.broker.describeLog().segments.length === 1)
     const message = expect.stringContaining('since this read-only broker started')
     await expect(readAll(trimmed)).rejects.toMatchObject({ code: 'LOG_LOST', message })
+    await expect(trimmed.broker.verifyLog()).rejects.toMatchObject({ code: 'LOG_LOST', message })
     expect(trimmed.broker.health().status).toBe('degraded')
   })
 
