@@ -6,7 +6,7 @@
 
 import { lastSegment } from '../../loglets/chain.ts'
 import { keptCheckpoints, trimLimitOf } from '../../loglets/checkpoint-record.ts'
-import { lsn } from '../../loglets/contract.ts'
+import { LogletLostError, lsn } from '../../loglets/contract.ts'
 import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
 import { abortable, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -17,6 +17,7 @@ import { remoteStateLevel } from '../state/feature-level.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { BrokerOptions, BrokerSettings } from './broker-options.ts'
 import type { Checkpointer } from './checkpointer.ts'
+import { operatorError } from './log-operations.ts'
 import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
 
 export interface CheckpointUploaderOptions
@@ -45,8 +46,8 @@ const intervalEntries = 1000
 const intervalMs = 60_000
 const checkIntervalMsMax = 1000
 const shutdownMsMax = 3000
-/** Uploads in a row that may lose a race against another broker. */
-const conflictsMax = 3
+/** For both checkpoints, including uploads that lose a race against another broker. */
+const uploadsMax = 6
 const logStart = { applied: 0, logBytes: 0 }
 
 export class CheckpointUploader {
@@ -86,21 +87,23 @@ export class CheckpointUploader {
   start(jobs: BackgroundJobs): Promise<void>[] {
     const retryMs = this.options.settings.retentionCheckIntervalMs
     const checkMs = Math.min(checkIntervalMsMax, retryMs)
+    if (this.options.machine.level >= remoteStateLevel) this.enableChainNotes()
     return [
       jobs.every('checkpoint-upload', checkMs, () => this.check(), 0, retryMs),
       jobs.every('checkpoint-cleanup', checkMs, () => this.cleanUp(), 0, retryMs),
     ]
   }
 
-  /** Resolves once both checkpoints on the backend are at or after `position`, or none is left if there is no backend. */
+  /** Resolves once both checkpoints are at or after `position`, or, without a backend for them, are dropped. */
   cover(position: number): Promise<void> {
     return this.exclusive(async () => {
-      for (let conflicts = 0; ; ) {
+      for (let uploads = 0; ; uploads++) {
         const { spec } = this
         if (spec === undefined) return this.withdraw()
         if (this.covers(spec, position)) return
-        if (!(await this.upload(spec)) && ++conflicts === conflictsMax)
-          throw new LogloomError('THROTTLED', 'other brokers are storing checkpoints')
+        if (uploads === uploadsMax)
+          throw new LogloomError('THROTTLED', 'other brokers keep replacing the checkpoints')
+        await this.upload(spec)
       }
     })
   }
@@ -239,7 +242,7 @@ export class CheckpointUploader {
     if ((isLeader || needsRepair) && !this.covers(spec, this.replayStart))
       await this.cover(this.replayStart)
     const isDue = (): boolean => this.isRetrying || (isLeader && this.isDue)
-    if (isDue()) await this.exclusive(async () => isDue() && this.upload(spec))
+    if (isDue()) await this.exclusive(async () => (isDue() ? this.upload(spec) : undefined))
   }
 
   private enableChainNotes(): void {
@@ -251,8 +254,8 @@ export class CheckpointUploader {
     })
   }
 
-  /** @returns false if it lost a race */
-  private async upload(spec: string, isSyncNeeded = true): Promise<boolean> {
+  /** Stores nothing if it loses a race. */
+  private async upload(spec: string, isSyncNeeded = true): Promise<void> {
     const { log, logger, machine, checkpointer, sync } = this.options
     const { sweepBytesMin } = this.options.checkpointSizes ?? defaultCheckpointSizes
     this.enableChainNotes()
@@ -274,7 +277,6 @@ export class CheckpointUploader {
       })
       this.isRetrying = false
       if (stored !== undefined) logger?.info({ applied: stored, spec }, 'checkpoint stored')
-      return stored !== undefined
     } catch (error) {
       this.isRetrying = true
       throw error
@@ -312,7 +314,7 @@ export class CheckpointUploader {
     const done = this.collections.then(() => this.options.log.collectGarbage())
     // The caller gets the error.
     this.collections = done.catch(() => {})
-    return abortable(done, this.stopping.signal)
+    return this.settle(done)
   }
 
   private exclusive<T>(work: () => Promise<T>): Promise<T> {
@@ -322,6 +324,14 @@ export class CheckpointUploader {
     })
     // The caller gets the error.
     this.uploads = done.catch(() => {})
-    return abortable(done, this.stopping.signal)
+    return this.settle(done)
+  }
+
+  /** Ends the wait at shutdown, and maps storage errors for operators. */
+  private settle<T>(work: Promise<T>): Promise<T> {
+    return abortable(work, this.stopping.signal).catch((error: unknown) => {
+      if (!(error instanceof LogletLostError)) throw operatorError(error)
+      throw new LogloomError('LOG_UNAVAILABLE', error.message, {}, { cause: error })
+    })
   }
 }

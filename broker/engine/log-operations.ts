@@ -347,7 +347,7 @@ async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
 }
 
 /** Maps a storage error to a protocol error, so that the operator sees the cause instead of INTERNAL. */
-function operatorError(error: unknown): unknown {
+export function operatorError(error: unknown): unknown {
   if (error instanceof NotOwnerError) return notOwner(error)
   if (error instanceof LogletRefusedError && error.reason === 'no-space')
     return new LogloomError('STORAGE_FULL', error.message, {}, { cause: error })

@@ -1,7 +1,6 @@
 // Trims the log, once enough checkpoints cover the new trim point (architecture.md 5.2).
 
 import type { Lsn } from '../../loglets/contract.ts'
-import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { Command, Decision } from '../state/commands.ts'
@@ -10,9 +9,7 @@ import type { BrokerOptions } from './broker-options.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
 import type { LiveBatches } from './live-batches.ts'
-import { notOwner } from './not-owner.ts'
 import type { Persister } from './persister.ts'
-import { asUnavailable } from './unavailable.ts'
 
 export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' | 'checkpoints'> {
   readonly machine: StateMachine
@@ -125,9 +122,7 @@ export class LogTrimmer {
   async ensureCheckpoint(position: number): Promise<void> {
     const { checkpointer, checkpoints, uploader } = this.options
     const isRemote = uploader.spec !== undefined
-    await uploader.cover(position).catch((error: unknown) => {
-      throw error instanceof NotOwnerError ? notOwner(error) : (asUnavailable(error) ?? error)
-    })
+    await uploader.cover(position)
     // The log may have been switched meanwhile.
     if (isRemote && uploader.spec !== undefined) return checkpoints?.spread(position, 1)
     await checkpointer.write()

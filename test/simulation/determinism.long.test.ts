@@ -86,6 +86,7 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
       'switch',
     ],
   },
+  bucket: { seeds: 11, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
   register: {
     seeds: 100,
     states: [

@@ -2,6 +2,7 @@
 
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
+import { remoteStateLevel } from '../../../broker/state/feature-level.ts'
 import type { Client } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { SharedBackend } from './shared-backend.ts'
@@ -127,6 +128,9 @@ it('a backend that is down at startup is reported and awaited, never mistaken fo
 
 it('a node that missed a trim gets the state from the backend, while the others are down', async () => {
   await nodes.startAll(() => options)
+  await until(() =>
+    [...nodes.running.values()].every(({ broker }) => broker.levels.has(remoteStateLevel)),
+  )
   await nodes.withClient(client => send(client, 'old'))
   await nodes.stop('n3')
   await nodes.withClient(async client => {

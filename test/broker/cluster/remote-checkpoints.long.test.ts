@@ -4,6 +4,7 @@ import { randomBytes } from 'node:crypto'
 import { rm } from 'node:fs/promises'
 import { expect, it, onTestFinished, vi } from 'vitest'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
+import { remoteStateLevel } from '../../../broker/state/feature-level.ts'
 import type { Client } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { SharedBackend } from './shared-backend.ts'
@@ -20,6 +21,13 @@ function onBackend({ engines }: SharedBackend): StartBrokerOptions {
   return { engines, metastore: 'shared://a/meta', loglet: 'shared://a/log', roles: ['broker'] }
 }
 
+async function startAll(nodes: ThreeNodes, options: StartBrokerOptions): Promise<void> {
+  await nodes.startAll(() => options)
+  await until(() =>
+    [...nodes.running.values()].every(({ broker }) => broker.levels.has(remoteStateLevel)),
+  )
+}
+
 async function trimAll(client: Client): Promise<void> {
   const admin = client.admin()
   await admin.trimLog((await admin.describeLog()).tail, { force: true })
@@ -33,7 +41,7 @@ async function produceMegabytes(client: Client, count: number): Promise<void> {
 it('a trimmed log on a backend survives the loss of all directories', async () => {
   const nodes = await prepare()
   const options = onBackend(new SharedBackend())
-  await nodes.startAll(() => options)
+  await startAll(nodes, options)
   await nodes.withClient(async client => {
     await client.producer().send('t', { value: 'trimmed' })
     await trimAll(client)
@@ -82,7 +90,7 @@ it('checkpoints leave the backend only once a majority of the brokers has one', 
   const nodes = await prepare()
   const { engines } = new SharedBackend()
   const options = { engines, metastore: 'shared://a/meta', loglet: 'shared://a/log' }
-  await nodes.startAll(() => options)
+  await startAll(nodes, options)
   await nodes.withClient(async client => {
     const admin = client.admin()
     await client.producer().send('t', { value: 'trimmed' })
@@ -108,10 +116,11 @@ it('a running broker that a trim overtakes restarts from a checkpoint, on the sa
   const options = onBackend(backend)
   const cutOff = new SharedBackend(backend)
   const onFatal = vi.fn()
-  await nodes.start('n1', options)
-  // It cannot reach the other nodes, so no trim waits for it.
-  const clusterSecret = 'a secret that the others reject'
-  await nodes.start('n2', { ...onBackend(cutOff), clusterSecret, onFatal })
+  await startAll(nodes, options)
+  for (const node of ['n2', 'n3'] as const) await nodes.stop(node)
+  // With other addresses it cannot reach the first node, so no trim waits for it.
+  const peers = (await prepare()).peersOf(...nodeNames)
+  await nodes.start('n2', { ...onBackend(cutOff), peers, onFatal })
   const [first, behind] = [...nodes.running.values()]
   if (first === undefined || behind === undefined) throw new Error('no brokers')
   const { broker } = behind

@@ -50,7 +50,7 @@ export class SimBucket {
 
   static run(main: (bucket: SimBucket) => Promise<void>): Promise<void> {
     const bucket = new SimBucket()
-    return bucket.world.run(() => main(bucket), 3_600_000)
+    return bucket.world.run(() => main(bucket), 300_000)
   }
 
   storeOf(spec = bucketSpec): SimBlockStore {
