@@ -474,8 +474,8 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'brokers: a state that ends before the log starts is used',
     file: 'broker/engine/load-state.ts',
-    find: `  if (machine.applied >= start) return machine`,
-    replace: `  if (start >= 0) return machine`,
+    find: `  const isBehind = (): boolean => machine.applied < start`,
+    replace: `  const isBehind = (): boolean => start < 0`,
     scenario: 'brokers',
   },
   {
