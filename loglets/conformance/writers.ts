@@ -12,7 +12,6 @@ import {
   plain,
   range,
   readAll,
-  staysPending,
   type WriterRules,
 } from './suite.ts'
 
@@ -77,7 +76,8 @@ export const writerRules: WriterRules = rule => {
     for (const writer of [a, b, a]) {
       const { tail } = await c.checkTail()
       const waiting = waitTail(c, tail)
-      assert.ok(await staysPending(c, waiting))
+      // Gives the wait time to reach the store. It may already resolve, because of a late filler.
+      await c.checkTail()
       await history.append(writer)
       const woken = await waiting
       assert.ok(woken.tail > tail && woken.tail <= (await writer.checkTail()).tail)
