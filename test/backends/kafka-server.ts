@@ -57,6 +57,8 @@ const defaults: KafkaProperties = {
   'broker.heartbeat.interval.ms': '500',
   'broker.session.timeout.ms': '4000',
   'controller.quorum.request.timeout.ms': '4000',
+  // A request that a node forwards to an unreachable controller blocks its later ones for this long.
+  'controller.socket.timeout.ms': '3000',
   'replica.lag.time.max.ms': '6000',
   'replica.fetch.backoff.ms': '100',
   // Allow for a slow start on a loaded machine.
