@@ -96,7 +96,7 @@ function skip(name: string, context: unknown): void {
   const reason = 'the fixture has no openAnother'
   const runner = context as { readonly skip?: (reason: string) => void } | undefined
   if (typeof runner?.skip === 'function') runner.skip(reason)
-  else process.emitWarning(`skipped "${name}": ${reason}`)
+  else console.warn(`skipped "${name}": ${reason}`)
 }
 
 /** `length` bytes (at least 8) that are unique to entry `n`. */

@@ -225,7 +225,7 @@ it('reports them as skipped if the fixture opens only one handle', async () => {
   expect(await failures(rules, { skip })).toEqual([])
   expect(skip.mock.calls).toEqual([...rules].map(() => ['the fixture has no openAnother']))
 
-  const warn = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+  const warn = vi.spyOn(console, 'warn').mockImplementation(() => {})
   onTestFinished(() => warn.mockRestore())
   await failures(rules)
   expect(warn).toHaveBeenCalledTimes(rules.size)
