@@ -63,7 +63,11 @@ export async function withClient<T>(
   token?: string,
 ): Promise<T> {
   const client = await connect(url, token === undefined ? {} : { token })
-  return use(client).finally(() => client.close())
+  try {
+    return await use(client)
+  } finally {
+    await client.close()
+  }
 }
 
 export function send(broker: Pick<RunningBroker, 'url'>, value: string): Promise<unknown> {

@@ -44,7 +44,8 @@ it.each([
     const sasl = { mechanism: 'scram-sha-256', username: key.tokenId, password: key.token } as const
     const brokers = [`127.0.0.1:${second.port}`]
     const kafka = new Kafka({ brokers, sasl, logLevel: logLevel.NOTHING }).admin()
-    expect(await kafka.listTopics().finally(() => kafka.disconnect())).toEqual(['t'])
+    expect(await kafka.listTopics()).toEqual(['t'])
+    await kafka.disconnect()
 
     const sent = Buffer.concat(s3.requests.map(({ body }) => body))
     expect(sent.includes('kept')).toBe(true)
