@@ -1,12 +1,12 @@
 // The first start with `storage` on the directory of a standalone broker or a cluster node. It opens the log as before,
 // but without clients, and hands the chain over to the bucket's metastore (loglets/metastore/handover.ts):
 //
-//   1 reserve the bucket's metastore    2 move the segments (a cluster must have done so)    3 store a checkpoint
-//   4 close the old metastore           5 write the chain to the bucket                      6 make the directory a cache
+//   1 reserve the bucket's metastore   2 move the segments (a cluster must have done so)   3 store a checkpoint
+//   4 close the old metastore          5 write the chain to the bucket                     6 make the directory a cache
 //
 // Until step 4 the old deployment can still run, and after a crash the next start resumes. The bucket's metastore
-// inherits the log's identity, by which the other nodes of a cluster recognize it. While they run, they follow the chain
-// (forwarding-metastore.ts), and when they are restarted, only step 6 is left.
+// inherits the log's identity, by which the other nodes of a cluster recognize it. While they run, they follow the
+// chain (forwarding-metastore.ts), and when they are restarted, only step 6 is left.
 
 import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import { backendOf, locationOf } from '../../loglets/durability.ts'
