@@ -96,6 +96,7 @@ function skip(name: string, context: unknown): void {
   const reason = 'the fixture has no openAnother'
   const runner = context as { readonly skip?: (reason: string) => void } | undefined
   if (typeof runner?.skip === 'function') runner.skip(reason)
+  // oxlint-disable-next-line no-console -- the runner shows it with its report
   else console.warn(`skipped "${name}": ${reason}`)
 }
 

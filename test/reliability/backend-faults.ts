@@ -28,7 +28,7 @@ interface Brokers {
   readonly urls: readonly string[]
   /** The first broker's process id. */
   readonly pid: number
-  close(): Promise<unknown>
+  readonly close: () => Promise<unknown>
 }
 
 interface FaultReport extends LoadReport {
