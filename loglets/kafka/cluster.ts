@@ -194,6 +194,6 @@ export class KafkaCluster {
   }
 }
 
-export function ignoreTransient(error: unknown): void {
+function ignoreTransient(error: unknown): void {
   if (!isTransient(error)) throw error
 }

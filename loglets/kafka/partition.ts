@@ -3,7 +3,7 @@
 import { withTimeout } from '../../wire/async/abortable.ts'
 import { fetch, listOffsets, produce } from '../../wire/kafka/messages/records.ts'
 import { deleteRecords } from '../../wire/kafka/messages/topics.ts'
-import { type Channel, ignoreTransient } from './cluster.ts'
+import type { Channel } from './cluster.ts'
 import { checked, codeOf, KafkaError } from './errors.ts'
 import type { Connection } from './port.ts'
 import { decodeBatches, type Records, sealTimestamp } from './record-batch.ts'
@@ -160,9 +160,14 @@ export class Partition {
     for (;;) {
       const result = await withTimeout(cluster.clock, leaderCheckMs, response, () => pending)
       if (result !== pending) return result as T
-      await Promise.race([response, this.topic.refresh(leaderCheckMs / 2).catch(ignoreTransient)])
+      await Promise.race([response, this.topic.refresh(leaderCheckMs / 2).catch(ignoreKafkaError)])
       if (partitions[this.index]?.leaderId !== leader.leaderId)
         throw new KafkaError(`the leader of ${this.name} changed during a request`)
     }
   }
+}
+
+/** A refused Metadata request says nothing about the request in flight, which may still take effect. */
+function ignoreKafkaError(error: unknown): void {
+  if (!(error instanceof KafkaError)) throw error
 }

@@ -1,7 +1,12 @@
 // Three Kafka nodes in memory, behind the loglet's port and in simulated time. Replication is instantaneous. An
 // isolated node keeps answering from its last state, as `test/reliability/kafka-leaders.ts` shows for real ones.
 
-import { codeOf, type ErrorName, KafkaError } from '../../../loglets/kafka/errors.ts'
+import {
+  codeOf,
+  type ErrorName,
+  KafkaError,
+  permanentError,
+} from '../../../loglets/kafka/errors.ts'
 import type { ClientApi, Connect, Connection } from '../../../loglets/kafka/port.ts'
 import type { Clock, Random } from '../../../loglets/ports/ports.ts'
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
@@ -47,6 +52,9 @@ export class FakeKafka {
   openConnections = 0
   /** Values that replace those of a new topic. */
   readonly forcedConfigs = new Map<string, string>()
+  /** Requests that fail without being sent, as on a new connection after a password was changed. */
+  readonly refused = new Set<string>()
+  canDeleteTopics = true
   onProduce: () => ProduceFault | undefined = () => undefined
   private readonly clock: Clock
   private readonly random: Random
@@ -95,6 +103,7 @@ export class FakeKafka {
         new Promise((resolve, reject) => {
           if (this.states.get(node) === 'killed' || !connection.isUsable)
             throw new KafkaError(`cannot connect to node ${node}`, { outcome: 'refused' })
+          if (this.refused.has(name)) throw permanentError('Kafka rejected the credentials')
           this.requests.push(name)
           rejects.add(reject)
           // Like Kafka, it may still execute a request whose connection has closed.
@@ -253,6 +262,7 @@ export class FakeKafka {
   }
 
   private deleteTopics({ names }: RequestOf<typeof deleteTopics>) {
+    if (!this.canDeleteTopics) return { topics: [{ errorCode: codeOf('TOPIC_DELETION_DISABLED') }] }
     return { topics: [{ errorCode: this.topics.delete(only(names)) ? 0 : unknownTopic }] }
   }
 

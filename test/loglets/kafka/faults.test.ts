@@ -84,6 +84,16 @@ describe('appends', () => {
       expect((await failureOf(loglet.append(entryOf(0)))).outcome).toBe('unknown')
     }))
 
+  it('are not refused while in flight because a Metadata request is', () =>
+    simulate(async ({ kafka, clock, create }) => {
+      const loglet = await create()
+      await loglet.append(entryOf(0))
+      kafka.fail(0, 'paused', 60_000)
+      kafka.refused.add('Metadata')
+      void clock.sleep(3000).then(() => kafka.heal())
+      expect(await loglet.append(entryOf(1))).toBe(1)
+    }))
+
   it('are refused beyond the backlog limit', () =>
     simulate(async ({ create }) => {
       const loglet = await create()
