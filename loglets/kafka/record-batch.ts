@@ -116,9 +116,10 @@ export async function decodeBatches(bytes: Uint8Array): Promise<Records> {
 }
 
 function readValues(body: Uint8Array, count: number, values: (Uint8Array | null)[]): void {
-  const input = new VarintReader(body, reason => {
+  const fail = (reason: string): never => {
     throw permanentError(`Kafka returned a malformed batch: ${reason}`)
-  })
+  }
+  const input = new VarintReader(body, fail)
   for (let i = 0; i < count; i++) {
     const end = input.varint() + input.at
     // Skips the attributes, the timestamp delta, the offset delta and the key.
@@ -128,6 +129,8 @@ function readValues(body: Uint8Array, count: number, values: (Uint8Array | null)
     const keyBytes = Math.max(0, input.varint())
     input.at += keyBytes
     const length = input.varint()
+    if (input.at + Math.max(0, length) > end || end > body.length)
+      fail(`record ${i} has an invalid length`)
     values.push(length < 0 ? null : input.bytes.subarray(input.at, input.at + length))
     input.at = end
   }
