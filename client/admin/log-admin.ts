@@ -19,7 +19,10 @@ export interface LogSegment {
   readonly placement?: readonly string[]
   /** Why the segment was opened: `operator` for a switch. Older brokers omit it. */
   readonly reason?: string
-  /** The number of leaf loglets; for `striped:auto`, the number that this segment got. Older brokers omit it. */
+  /**
+   * The number of leaf loglets; for `striped:auto`, the number that this segment got. Absent for `kafka://` without
+   * `partitions`, and on older brokers.
+   */
   readonly stripes?: number
   /** For `file`: the paths of the log directories that hold it, or the id of one that the broker does not have. */
   readonly directories?: readonly string[]
