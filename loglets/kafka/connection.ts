@@ -160,7 +160,7 @@ class SocketConnection implements Connection {
     const version = this.versionOf(api)
     if (version === undefined)
       return request.reject(
-        permanentError(`${this.name} has no usable version of ${api.name}: use Kafka 3.7 or later`),
+        permanentError(`${this.name} has no usable version of ${api.name}: upgrade Kafka`),
       )
     const correlationId = this.correlationId
     this.correlationId = (correlationId + 1) % 2 ** 31
@@ -199,11 +199,13 @@ class SocketConnection implements Connection {
   private restartTimer(): void {
     clearTimeout(this.timer)
     const isIdle = this.state === 'ready' && this.inFlight.length === 0
-    const throttledMs = Math.max(0, this.throttledUntil - nodeClock.now())
+    const now = nodeClock.now()
+    const throttledMs = Math.max(0, this.throttledUntil - now)
+    const sessionMs = Math.max(0, this.expiresAt - now)
     const timeOut = (): void =>
       this.fail(new KafkaError(`${this.name} did not respond within ${responseTimeoutMs} ms`))
     this.timer = isIdle
-      ? setTimeout(() => this.close(), idleTimeoutMs)
+      ? setTimeout(() => this.close(), Math.min(idleTimeoutMs, sessionMs))
       : setTimeout(timeOut, responseTimeoutMs + throttledMs)
   }
 

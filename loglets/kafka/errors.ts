@@ -71,7 +71,7 @@ const meanings = {
     remedy:
       'add Kafka nodes, or accept fewer copies of the log, as in ?replicas=1 for a single node',
   },
-  INVALID_CONFIG: { code: 40, remedy: 'use Kafka 3.7 or later, and allow this topic setting' },
+  INVALID_CONFIG: { code: 40, remedy: 'upgrade Kafka, or allow this topic setting' },
   POLICY_VIOLATION: { code: 44, remedy: "exempt the topic prefix from the cluster's topic policy" },
   OUT_OF_ORDER_SEQUENCE_NUMBER: { code: 45, isRefusal: true },
   KAFKA_STORAGE_ERROR: { code: 56 },

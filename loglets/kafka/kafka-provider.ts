@@ -44,8 +44,11 @@ export interface KafkaClient {
 
 /** Limits the default of one stripe per Kafka node: an append waits for every stripe. */
 const defaultStripesMax = 8
-/** Other loglets get one stripe: checkpoints, ownership markers, and the leaves of `striped:N:kafka://…`. */
+/** The leaves of `striped:N:kafka://…` have a suffix, and get one stripe by default. */
 const segmentId = /^\d+-[0-9a-f]+$/
+const leafId = /^\d+-[0-9a-f]+(\.\d+)*$/
+/** Checkpoints and ownership markers always get one stripe. */
+const metadataId = /^(checkpoint-\d+-[0-9a-f]+|owner-[^.]+-\d+)$/
 
 export class KafkaLogletProvider implements LogletProvider {
   readonly kind = 'kafka'
@@ -82,7 +85,7 @@ export class KafkaLogletProvider implements LogletProvider {
 
   async list(params: LogletParams): Promise<readonly string[]> {
     const { cluster } = this.clientOf(params)
-    return (await listTopics(cluster)).map(name => name.slice(topicOf(cluster, '').length))
+    return listIds(cluster)
   }
 
   async create(id: string, params: LogletParams): Promise<Loglet> {
@@ -136,7 +139,7 @@ export class KafkaLogletProvider implements LogletProvider {
     topic: Topic,
     control: ControlLog,
   ): Promise<Loglet> {
-    audit.check(topic.name, () => listTopics(cluster))
+    audit.check(topic.name, () => listLogTopics(cluster))
     const stripes = Array.from(
       { length: control.header.stripes },
       (_, index) => new PartitionLoglet(new Partition(topic, index), control, this.cache),
@@ -171,13 +174,21 @@ async function loadTopic(cluster: KafkaCluster, name: string): Promise<Topic> {
   return topic
 }
 
-async function listTopics(cluster: KafkaCluster): Promise<readonly string[]> {
+async function listIds(cluster: KafkaCluster): Promise<readonly string[]> {
+  const prefix = topicOf(cluster, '')
   const { topics } = await cluster.retry(() => cluster.metadata(null))
-  return topics.flatMap(({ name }) => (name?.startsWith(topicOf(cluster, '')) ? name : []))
+  return topics.flatMap(({ name }) => (name?.startsWith(prefix) ? name.slice(prefix.length) : []))
+}
+
+/** Omits the topics of other applications and logs whose names also start with the prefix. */
+async function listLogTopics(cluster: KafkaCluster): Promise<readonly string[]> {
+  const ids = (await listIds(cluster)).filter(id => leafId.test(id) || metadataId.test(id))
+  return ids.map(id => topicOf(cluster, id))
 }
 
 async function stripesFor(cluster: KafkaCluster, id: string): Promise<number> {
   const { partitions, replicas } = cluster.address
+  if (metadataId.test(id)) return 1
   if (partitions !== undefined) return partitions
   if (!segmentId.test(id)) return 1
   const { brokers } = await cluster.metadata([])

@@ -3,7 +3,7 @@
 import { abortable, withAbortTimeout } from '../../wire/async/abortable.ts'
 import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { majority } from '../majority.ts'
-import { validateTopic } from './admin.ts'
+import { deleteTopic, validateTopic } from './admin.ts'
 import type { KafkaCluster, Metadata } from './cluster.ts'
 import { aclRemedy, KafkaError, permanentError } from './errors.ts'
 
@@ -24,6 +24,8 @@ export function probe(cluster: KafkaCluster, topic: string): Promise<void> {
     await abortable(checkListeners(cluster, brokers), signal)
     await cluster.retry(() => checkAcls(cluster, topic), { signal })
     await cluster.retry(() => validateTopic(cluster, topic), { signal })
+    // The topic does not exist. If Kafka deletes no topics, old checkpoints and segments would fill its disks.
+    await cluster.retry(() => deleteTopic(cluster, topic), { signal })
   })
 }
 

@@ -32,7 +32,7 @@ export class SettingsAudit {
     return [...this.found.values(), this.failure ?? []].flat()
   }
 
-  /** Checks the topic now. The first call also starts periodic checks of all topics with the prefix. */
+  /** Checks the topic now. The first call also starts periodic checks of the topics that `list` returns. */
   check(topic: string, list: () => Promise<readonly string[]>): void {
     this.due.add(topic)
     void this.task.run()

@@ -17,8 +17,9 @@ import {
   readAll,
 } from '../../loglets/conformance/suite.ts'
 import { entryBytesMax, position } from '../../loglets/contract.ts'
+import { auditTopics } from '../../loglets/kafka/admin.ts'
 import { connectKafka, type KafkaCredentials } from '../../loglets/kafka/connection.ts'
-import { KafkaLogletProvider } from '../../loglets/kafka/kafka-provider.ts'
+import { type KafkaClient, KafkaLogletProvider } from '../../loglets/kafka/kafka-provider.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { incrementalAlterConfigs, resourceTypes } from '../../wire/kafka/messages/configs.ts'
 import {
@@ -28,6 +29,7 @@ import {
 } from '../../wire/kafka/messages/security.ts'
 import { deleteRecords } from '../../wire/kafka/messages/topics.ts'
 import { freePort } from '../broker/cluster/free-port.ts'
+import { storageBrokers, withClient } from '../broker/cluster/storage-brokers.ts'
 import { useFileBroker } from '../broker/file-broker.ts'
 import { TestCa, writeCertificate } from '../broker/security/certificates.ts'
 import { kafkaFixture, paramsOf } from '../loglets/kafka/fixture.ts'
@@ -43,7 +45,22 @@ const auth = () => `app:${password}`
 const security = 'org.apache.kafka.common.security'
 const oneLine = (pem: string): string => pem.replaceAll('\n', ' ')
 
+/** Each would break a loglet whose topic did not override it. */
+const unsafeDefaults = {
+  'min.insync.replicas': '2',
+  'unclean.leader.election.enable': 'true',
+  'log.retention.ms': '1',
+  'log.retention.bytes': '1',
+  'log.cleanup.policy': 'compact,delete',
+  'log.message.timestamp.type': 'LogAppendTime',
+  'compression.type': 'gzip',
+  'message.max.bytes': '100000',
+}
+
 const properties = {
+  ...unsafeDefaults,
+  'log.initial.task.delay.ms': '0',
+  'log.retention.check.interval.ms': '500',
   'authorizer.class.name': 'org.apache.kafka.metadata.authorizer.StandardAuthorizer',
   'super.users': 'User:ANONYMOUS;User:CN=127.0.0.1',
   'auto.create.topics.enable': 'true',
@@ -136,6 +153,13 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     const bytes = bytesOf(1, entryBytesMax)
     const [item] = await readAll(loglet, await loglet.append([bytes]), 1)
     expect(item?.kind === 'entry' && Buffer.compare(item.bytes, bytes)).toBe(0)
+  })
+
+  it("overrides the node's unsafe defaults", async () => {
+    const provider = providerWith()
+    await provider.create('a', paramsOf(addressOf('defaults')))
+    const { cluster } = provider.clients[0] as KafkaClient
+    expect([...(await auditTopics(cluster, ['defaults.a']))]).toEqual([['defaults.a', []]])
   })
 
   it('creates no topic by opening it', async () => {
@@ -311,6 +335,30 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
       for (const index of [0, 1]) await admin.moveSegment(index, 'file')
       expect(await valuesOf(client)).toEqual(range(0, 100))
       await until(async () => (await topics('app.moved')).length === 0)
+    })
+
+    it('with `storage` starts from an empty directory, and leaves no topic behind', async () => {
+      const { start, spec } = await storageBrokers()
+      const kafka = `kafka://${addressOf('storage', '&partitions=2')}`
+      const first = await start()
+      await withClient(first, async client => {
+        await send(client, 0, 50)
+        await client.admin().switchLog(kafka)
+        await client.admin().trimLog((await client.admin().describeLog()).tail, { force: true })
+        await send(client, 50, 100)
+        const { checkpoints = [] } = await client.admin().describeLog()
+        expect(checkpoints.at(-1)?.spec).toBe(kafka)
+      })
+      await first.close()
+      await withClient(await start(), async client => {
+        const admin = client.admin()
+        expect(await valuesOf(client)).toEqual(range(50, 100))
+        await admin.switchLog(spec())
+        for (const { index, spec: from } of (await admin.describeLog()).segments)
+          if (from === kafka) await admin.moveSegment(index, spec())
+        expect(await valuesOf(client)).toEqual(range(50, 100))
+        await until(async () => (await topics('storage')).length === 0)
+      })
     })
 
     it('moves sealed segments to Kafka with tierTo', async () => {

@@ -37,6 +37,20 @@ describe('a topic', () => {
         expect((await provider().create(id, params)).stripeCount).toBeUndefined()
     }))
 
+  it('has one stripe for a checkpoint or a marker, even with `partitions`', () =>
+    simulate(async ({ kafka, provider }) => {
+      for (const id of ['000001-ab', 'owner-log-1', 'checkpoint-1-ab'])
+        await provider().create(id, paramsOf(`${address}?partitions=8`))
+      expect([...kafka.topics.values()].map(each => each.partitions.length)).toEqual([9, 2, 2])
+    }))
+
+  it('is not created on a cluster that cannot delete it', () =>
+    simulate(async ({ kafka, provider }) => {
+      kafka.canDeleteTopics = false
+      const { message } = await failureOf(provider().prove(params))
+      expect(message).toContain('set delete.topic.enable=true')
+    }))
+
   it('is listed under its prefix until it is removed, and leaves no connection behind', () =>
     simulate(async ({ kafka, provider }) => {
       const own = provider()
@@ -120,19 +134,20 @@ describe('an unsafe setting', () => {
     }),
   )
 
-  it('is reported while it lasts, also on a topic that is not open', () =>
-    simulate(async ({ kafka, clock, provider, create }) => {
-      await (await create()).close()
+  it('is reported while it lasts, on closed topics too, but not on those of other applications', () =>
+    simulate(async ({ kafka, clock, provider }) => {
+      const ids = ['000001-ab', 'events', 'staging.000001-ab']
+      for (const id of ids) await (await provider().create(id, params)).close()
       const own = provider()
       await own.create('b', params)
       const problemsWith = async (value: string) => {
-        kafka.topics.get('log.a')?.configs.set('retention.ms', value)
+        for (const id of ids) kafka.topics.get(`log.${id}`)?.configs.set('retention.ms', value)
         await clock.sleep(31_000)
         return own.clients[0]?.audit.problems
       }
       expect(await problemsWith('-1')).toEqual([])
       expect(await problemsWith('1000')).toEqual([
-        'set retention.ms=-1 on the Kafka topic log.a: with 1000, Kafka deletes live records',
+        'set retention.ms=-1 on the Kafka topic log.000001-ab: with 1000, Kafka deletes live records',
       ])
       expect(await problemsWith('-1')).toEqual([])
     }))
