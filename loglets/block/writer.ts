@@ -3,8 +3,8 @@
 //   queued  e e e e │ in flight   block 7 → block 8 → block 9      each links to its predecessor
 //
 // Normally one block is in flight, and entries that arrive meanwhile form the next one. With a flush interval, that
-// block also waits until the interval since the previous one has passed. A large block waits for neither. This minimizes
-// requests to a store that charges for each, while a heavy load still uses the store's full concurrency.
+// block also waits until the interval since the previous one has passed. A large block waits for neither. This
+// minimizes requests to a store that charges for each, while a heavy load still uses its full concurrency.
 //
 // Only `blocks.ts` decides whether a block is valid, based on these results and on what other writers stored:
 //
