@@ -44,10 +44,11 @@ const errorBytes = 4096
 /** `keySource` says where the credentials came from. */
 export function classifyResponse(
   response: HttpResponse,
-  { bucket, storageClass }: S3Address,
+  address: S3Address,
   permission: S3Permission,
   keySource: string,
 ): S3Failure {
+  const { bucket, storageClass } = address
   const { status } = response
   const text = errorText(response)
   const code = textOf(text, 'Code') ?? `HTTP ${status}`
@@ -72,7 +73,7 @@ export function classifyResponse(
   if (code === 'RequestTimeTooSkewed')
     return failure('denied', "this machine's clock differs from the store's: correct it")
   if (code === 'AccessDenied') {
-    const remedy = deniedRemedy(text, `${permission} on ${bucket}`, keySource)
+    const remedy = deniedRemedy(text, address, permission, keySource)
     return failure('denied', remedy, { isCredentialError: true })
   }
   if (code === 'KMS.ThrottlingException' || code === 'ThrottlingException')
@@ -124,14 +125,28 @@ export function classifyResponse(
   return failure('failed', detail)
 }
 
-/** AWS names the missing action and the kind of policy in its message, unless the caller is in another account. */
-function deniedRemedy(text: string, needed: string, keySource: string): string {
-  const grantee = `the access key from ${keySource}`
-  if (text.includes('kms:'))
-    return `grant kms:GenerateDataKey and kms:Decrypt on the KMS key to ${grantee}`
+/** AWS names the missing action and the kind of policy, but only to a caller in its own account or organization. */
+function deniedRemedy(
+  text: string,
+  { bucket, encryption }: S3Address,
+  permission: S3Permission,
+  keySource: string,
+): string {
+  const needed = `${permission} on ${bucket} to the access key from ${keySource}`
+  const forKms = 'kms:GenerateDataKey and kms:Decrypt on the KMS key'
+  if (/perform: kms:/.test(text)) return `grant ${forKms} to the access key from ${keySource}`
   if (text.includes('explicit deny'))
-    return `a policy denies ${needed} to ${grantee}: change it, or add the sse or kms-key option that it requires`
-  return `grant ${needed} to ${grantee}`
+    return `a policy denies ${needed}: change it, or add the sse or kms-key option that it requires`
+  if (text.includes('perform: s3:ListBucket'))
+    return `grant s3:ListBucket on ${bucket} to the access key from ${keySource}`
+  const isOnObject = permission === 's3:GetObject' || permission === 's3:PutObject'
+  const usesKms = Object.values(encryption).some(value => value.startsWith('aws:kms'))
+  const others = [
+    // Without it, AWS denies a read of a missing object.
+    ...(permission === 's3:GetObject' ? ['s3:ListBucket'] : []),
+    ...(isOnObject && usesKms ? [forKms] : []),
+  ]
+  return `grant ${needed}${others.length === 0 ? '' : `; it also needs ${others.join(', and ')}`}`
 }
 
 const certificateCodes = /^(?:CERT_|ERR_TLS_CERT|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_)/

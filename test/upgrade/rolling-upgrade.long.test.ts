@@ -11,6 +11,7 @@ import * as thisClient from '../../client/index.ts'
 import { cliPath, runCli, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { connected, dump } from '../broker/snapshot/dump.ts'
+import { startBucket } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
 import type { Release } from './release.ts'
@@ -91,6 +92,12 @@ async function upgrade(
       connection.call('switchLog', { spec: 'striped:auto:native' }),
     )
   await expect(switchToAuto()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
+  const encrypted = `${(await startBucket()).spec}&sse=AES256`
+  await expect(
+    connected(cluster.urls[0] as string, connection =>
+      connection.call('switchLog', { spec: encrypted }),
+    ),
+  ).rejects.toThrow('needs feature level 16')
 
   // The last node: the new feature level is finalized under load. downgrade.long.test.ts covers what follows.
   await restart(2, cliPath, 'SIGTERM')

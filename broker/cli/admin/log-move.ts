@@ -119,9 +119,10 @@ async function moveAll(
   warnIfOpen(after, spec, o)
 }
 
-/** A lost segment has no data to copy, and a tiered one would just be tiered again. */
+/** A lost segment has no data to copy, and a tiered one would just be tiered again, unless only its options change. */
 function isMovable(segment: LogSegment, spec: string): boolean {
-  return segment.state === 'sealed' && segment.spec !== spec && segment.tiered !== true
+  if (segment.state !== 'sealed' || segment.spec === spec) return false
+  return segment.tiered !== true || segment.spec.split('?')[0] === spec.split('?')[0]
 }
 
 async function needsMove(admin: Admin, index: number, spec: string): Promise<boolean> {

@@ -84,6 +84,18 @@ describe('write options', () => {
     expect(await read(second)).toEqual(['a', 'b', 'c'])
     expect([...s3.objects.keys()].filter(key => key.startsWith('log/owner-'))).toHaveLength(1)
   })
+
+  it('of tiered segments change with log move all', async () => {
+    const s3 = await startBucket()
+    const encrypted = `${s3.spec}&sse=aws:kms`
+    const running = await scene.broker({ data: scene.directory, tierTo: encrypted })
+    await write(running, 'a')
+    await running.broker.sealLog()
+    await running.broker.moveSegment(0, s3.spec)
+    const { stdout } = await runCli(['log', 'move', 'all', encrypted, '--url', running.url])
+    expect(stdout).toBe(`moved segment 0 from ${s3.spec} to ${encrypted}\n`)
+    expect(await read(running)).toEqual(['a'])
+  })
 })
 
 it('the metrics count each request that the store receives, and its bytes', async () => {

@@ -299,6 +299,23 @@ describe('probing a store', () => {
     }
   })
 
+  it.each([
+    [403, 'AccessDenied', 'not authorized to perform: kms:Decrypt', 'grant kms:GenerateDataKey'],
+    [403, 'AccessDenied', 'not authorized to perform: s3:ListBucket', 'grant s3:ListBucket'],
+    [403, 'AccessDenied', 'with an explicit deny in a resource-based policy', 'add the sse or'],
+    [403, 'AccessDenied', 'Access Denied', 'it also needs kms:GenerateDataKey and kms:Decrypt'],
+    [400, 'KMS.DisabledException', 'the key is disabled', 'name an enabled key'],
+    [400, 'KMS.ThrottlingException', 'Rate exceeded', 'bucket-key=true'],
+    [501, 'NotImplemented', 'KMS is not configured', "set up the store's KMS"],
+    [403, 'InvalidObjectState', 'not valid for the storage class', 'an object is archived'],
+  ])('names the remedy for %i %s: %s', async (status, code, message, remedy) => {
+    const body = `<Error><Code>${code}</Code><Message>${message}</Message></Error>`
+    fake.before = () => ({ status, body })
+    await expect(
+      open({ clock: fastClock }, '&kms-key=alias/logs').create('k', bytes),
+    ).rejects.toThrow(remedy)
+  })
+
   it('times out on an unresponsive store', async () => {
     fake.before = () => 'silence'
     await expect(open({ clock: fastClock }).probe()).rejects.toThrow('no response within 5 s')
