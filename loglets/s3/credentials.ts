@@ -44,7 +44,10 @@ export async function readS3Credentials(
 ): Promise<S3Credentials> {
   const home = env.HOME || env.USERPROFILE || ''
   const name = env.AWS_PROFILE || 'default'
-  const skip = (error: StoreError): undefined => void onUnreadable(error)
+  const skip = (error: StoreError): undefined => {
+    onUnreadable(error)
+    return undefined
+  }
   const configPath = env.AWS_CONFIG_FILE || `${home}/.aws/config`
   const section = name === 'default' ? name : `profile ${name}`
   const config = await readProfile(configPath, section).catch(skip)

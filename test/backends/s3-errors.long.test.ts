@@ -72,8 +72,15 @@ describe.skipIf('skip' in program)('MinIO', () => {
       const form = new URLSearchParams({ Action: 'AssumeRole', Version: '2011-06-15', Policy })
       const { accessKeyId, secretAccessKey } = server.credentials
       const { stdout } = await promisify(execFile)('curl', [
-        ...['--noproxy', '*', '--fail', '--aws-sigv4', `aws:amz:${region}:sts`],
-        ...['--user', `${accessKeyId}:${secretAccessKey}`, '--data', String(form)],
+        '--noproxy',
+        '*',
+        '--fail',
+        '--aws-sigv4',
+        `aws:amz:${region}:sts`,
+        '--user',
+        `${accessKeyId}:${secretAccessKey}`,
+        '--data',
+        String(form),
         `${server.endpoint}/`,
       ])
       return {

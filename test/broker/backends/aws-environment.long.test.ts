@@ -65,7 +65,8 @@ async function keyInUse(): Promise<string | undefined> {
   const address = parseS3Address(`logs?endpoint=${s3.endpoint}`)
   const options = { ...environment.optionsFor(address), clock: nodeClock, random: nodeRandom }
   const store = openS3Store(options)
-  await store.get('key').finally(() => store.close())
+  onTestFinished(() => store.close())
+  await store.get('key')
   return /Credential=([^/]+)/.exec(s3.requests.at(-1)?.headers.authorization ?? '')?.[1]
 }
 

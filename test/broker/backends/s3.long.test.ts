@@ -98,6 +98,14 @@ describe('write options', () => {
   })
 })
 
+it('an existing log starts with a tier that denies access, and reports the remedy', async () => {
+  const s3 = await startBucket()
+  s3.before = () => errorResponse(403, 'AccessDenied')
+  await (await scene.broker({ data: scene.directory })).close()
+  const { broker } = await scene.broker({ data: scene.directory, tierTo: s3.spec })
+  await until(() => broker.health().problems.some(text => text.includes('grant s3:PutObject')))
+})
+
 it('the metrics count each request that the store receives, and its bytes', async () => {
   const s3 = await startBucket()
   s3.before = () => (s3.requests.length === 1 ? errorResponse(503, 'SlowDown') : undefined)
