@@ -73,9 +73,11 @@ async function loseVolumes(directory: string, { form, seed }: SuiteOptions): Ret
       const crashedAt = performance.now()
       const count = 1 + pick(brokersMax)
       await Promise.all([writing, brokers.start(count)])
-      recoveryMsMax = Math.max(recoveryMsMax, Math.round(performance.now() - crashedAt))
+      const recoveryMs = Math.round(performance.now() - crashedAt)
+      recoveryMsMax = Math.max(recoveryMsMax, recoveryMs)
       await proxy.deliverLate()
       for (const url of brokers.urls.slice(0, count)) await load.verify(url, brokers.adminToken)
+      console.error(`${step} (${timing}): ${count} brokers recovered in ${recoveryMs} ms`)
       if (load.violations.length > 0) {
         load.violations.unshift(`crash at "${step}" (${timing})`)
         break

@@ -15,7 +15,7 @@ const topics = {
 } as const
 type Topic = keyof typeof topics
 const topicNames = Object.keys(topics) as Topic[]
-const keys = 40
+const keyCount = 40
 const recordsPerBurst = 20
 
 interface Acked {
@@ -103,11 +103,16 @@ export class Workload {
       this.expect(`offsets of ${group}`, await committedBy(client, group), expected)
     const acls = (await client.admin().listAcls()).map(({ principal }) => principal)
     this.expect('ACLs', acls.sort(), this.users.map(({ principal }) => principal).sort())
+    const keys = (await client.admin().listTokens()).map(({ principal }) => principal)
+    const valid = this.users.filter(({ isRevoked }) => !isRevoked)
+    this.expect('API keys', keys.sort(), valid.map(({ principal }) => principal).sort())
     await client.close()
-    for (const { principal, apiKey, minted, isRevoked } of this.users) {
-      const expected = isRevoked ? 'AUTHENTICATION_FAILED' : 'kept only'
-      this.expect(`API key of ${principal}`, await accessOf(url, apiKey), expected)
-      this.expect(`minted token of ${principal}`, await accessOf(url, minted), expected)
+    // Repeated authentication failures are throttled, so only the latest revoked key is tried.
+    const revoked = this.users.findLast(({ isRevoked }) => isRevoked)
+    for (const user of this.users.filter(each => !each.isRevoked || each === revoked)) {
+      const expected = user.isRevoked ? 'AUTHENTICATION_FAILED' : 'kept only'
+      this.expect(`API key of ${user.principal}`, await accessOf(url, user.apiKey), expected)
+      this.expect(`minted token of ${user.principal}`, await accessOf(url, user.minted), expected)
     }
   }
 
@@ -140,7 +145,7 @@ export class Workload {
 
   private nextRecord(topic: Topic): Acked & { readonly topic: Topic; readonly value: string } {
     const id = this.records++
-    return { topic, id, key: `key-${id % keys}`, value: valueOf(topic, id) }
+    return { topic, id, key: `key-${id % keyCount}`, value: valueOf(topic, id) }
   }
 
   private onAck(
