@@ -51,7 +51,8 @@ export async function forkLog(options: ForkOptions): Promise<Fork> {
 }
 
 /** The part of `source` that precedes `own`, followed by `own`. */
-function forkChain({ notes: _, checkpoints = [], ...source }: Chain, own: Segment): Chain {
+function forkChain(chain: Chain, own: Segment): Chain {
+  const { notes: _, checkpoints = [], ...source } = chain
   const shared = source.segments
     .filter(({ index, start }) => index < own.index && start <= own.start)
     .map(segment => (segment.index === own.index - 1 ? endAt(segment, own.start) : segment))
@@ -81,8 +82,11 @@ async function findTail(
     const { index, id, spec, placement, start } = lastSegment(chain)
     try {
       const loglet = await registry.open(id, spec, ports, placement)
-      const { tail } = await loglet.checkTail().finally(() => loglet.close())
-      return { index, tail: lsn(start + tail) }
+      try {
+        return { index, tail: lsn(start + (await loglet.checkTail()).tail) }
+      } finally {
+        await loglet.close()
+      }
     } catch (error) {
       if (!(error instanceof LogletLostError)) throw error
       // The source may have sealed and replaced the segment since its chain was read.

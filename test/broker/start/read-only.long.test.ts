@@ -42,7 +42,8 @@ async function moveToTier({ spec }: StorageBrokers, { broker }: RunningBroker): 
 }
 
 function copyPrefix({ s3 }: StorageBrokers, to: string): void {
-  for (const [key, value] of [...s3.objects]) s3.objects.set(key.replace(/^log\//, `${to}/`), value)
+  for (const [key, value] of new Map(s3.objects))
+    s3.objects.set(key.replace(/^log\//, `${to}/`), value)
 }
 
 const isIn = (prefix: string, { key, query }: FakeRequest): boolean =>
@@ -86,7 +87,7 @@ describe('a read-only broker', () => {
     const consumed: string[] = []
     await consumer.subscribe({ topic: 't', fromBeginning: true })
     await consumer.run({
-      eachMessage: async ({ message }) => void consumed.push(`${message.value}`),
+      eachMessage: async ({ message }) => void consumed.push(String(message.value)),
     })
     await until(() => consumed.length === 2)
     await consumer.disconnect()
@@ -123,7 +124,8 @@ describe('a read-only broker', () => {
         () => admin.moveSegment(1, spec('other')),
         () => admin.trimLog(1),
       ]
-      for (const write of writes) await expect(write(), `${write}`).rejects.toMatchObject(rejected)
+      for (const write of writes)
+        await expect(write(), String(write)).rejects.toMatchObject(rejected)
       expect(await admin.verifyLog()).toMatchObject({ ok: true })
       const problems = [expect.stringMatching(/^read-only: serves s3:/)]
       expect(await admin.health()).toMatchObject({ status: 'ok', problems })
