@@ -56,6 +56,7 @@ import {
 } from './engine/reader.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
+import { waitForLogTime } from './engine/stale-log-time.ts'
 import { nearTailMs, TailCache } from './engine/tail-cache.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
@@ -345,6 +346,14 @@ export class Broker {
         () => broker.machine.applied,
         () => broker.machine.meter.total,
       )
+      if (broker.settings.shared && broker.isMetered && options.readOnly === undefined)
+        await waitForLogTime({
+          machine: broker.machine,
+          clock: options.clock,
+          now: broker.wall.now(),
+          sessionTimeoutMs: broker.settings.sessionTimeoutMs,
+          hasFailed: () => broker.failure !== undefined,
+        })
       return broker
     }
   }
@@ -781,6 +790,11 @@ export class Broker {
     return this.closing
   }
 
+  /** Whether the log's storage charges for each write. */
+  private get isMetered(): boolean {
+    return backendOf(lastSegment(this.options.log.chain).spec) === 's3'
+  }
+
   /** @throws READ_ONLY */
   private ifWritable<T>(change: () => Promise<T>): Promise<T> {
     const { readOnly } = this.options
@@ -822,7 +836,7 @@ export class Broker {
       stampEveryMs,
       sessionTimeoutMs,
       isGone: this.options.isGone ?? (() => false),
-      isMetered: () => backendOf(lastSegment(log.chain).spec) === 's3',
+      isMetered: () => this.isMetered,
     })
     this.loops.push(
       followTail(log, applier, clock, signal),
