@@ -1,3 +1,4 @@
+import { devNull } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
 
@@ -20,8 +21,19 @@ export default defineConfig({
     // Test files share processes to avoid reloading the broker for each. Helper modules are therefore loaded only once
     // and must not register hooks at import time.
     isolate: false,
-    // Without a key, the AWS SDK would ask the machine's metadata service for one. Child processes inherit this.
-    env: { AWS_EC2_METADATA_DISABLED: 'true' },
+    // Hides the machine's AWS identity, so that a test without a key cannot reach a metadata service, STS or SSO. Child
+    // processes inherit this.
+    env: {
+      AWS_EC2_METADATA_DISABLED: 'true',
+      AWS_CONTAINER_CREDENTIALS_FULL_URI: '',
+      AWS_CONTAINER_CREDENTIALS_RELATIVE_URI: '',
+      AWS_WEB_IDENTITY_TOKEN_FILE: '',
+      AWS_PROFILE: '',
+      AWS_CONFIG_FILE: devNull,
+      AWS_SHARED_CREDENTIALS_FILE: devNull,
+      AWS_ACCESS_KEY_ID: '',
+      AWS_SESSION_TOKEN: '',
+    },
     setupFiles: ['test/after-each-file.ts'],
   },
 })
