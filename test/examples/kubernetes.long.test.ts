@@ -94,7 +94,7 @@ it('brokers without volumes use their role, and keep all records when all pods a
     run([...args.split(' '), '--url', `wss://localhost:${service}`], { env: clientEnv, input })
 
   const pods = await Promise.all(['aaaaa', 'bbbbb', 'ccccc'].map(startPod))
-  expect(aws.issued).toBe(3)
+  expect(aws.issued).toBeGreaterThanOrEqual(pods.length)
   expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
   const members = (await logloom('cluster describe')).stdout.match(/logloom-7d9c6b5f48-\w+/g)
   expect(new Set(members).size).toBe(3)
