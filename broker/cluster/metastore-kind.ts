@@ -60,16 +60,20 @@ const paxosKind: MetaStoreKind = {
 }
 
 /** @throws INVALID_CONFIG */
-function providerOf(metastore: string, { registers }: Pick<Engines, 'registers'>): () => MetaStore {
+function providerOf(
+  metastore: string,
+  { registers }: Pick<Engines, 'registers'>,
+  key = 'metastore',
+): () => MetaStore {
   const [kind = '', address] = metastore.split(/:\/\/(.*)/s)
   const provider = registers.find(each => each.kind === kind)
   const known = ['paxos', ...registers.map(each => `${each.kind}://…`)].join(', ')
   if (provider === undefined || address === undefined)
-    throw invalid(`metastore=${metastore} is not supported`, `use ${known}`)
+    throw invalid(`${key}=${metastore} is not supported`, `use ${known}`, key)
   try {
     provider.validate(address)
   } catch (error) {
-    throw invalid(`metastore: ${(error as Error).message}`, 'correct the address')
+    throw invalid(`${key}: ${(error as Error).message}`, 'correct the address', key)
   }
   return () => provider.open(address)
 }
@@ -100,14 +104,14 @@ export function metaStoreKindOf(
   }
 }
 
-/** A metastore on a storage backend, not compared with any data directory. Does no I/O. @throws INVALID_CONFIG */
+/** The metastore of `storage`, not compared with any data directory. Does no I/O. @throws INVALID_CONFIG */
 export function openDetachedMetaStore(
   name: string,
   backends: Pick<Engines, 'registers'>,
   birth?: string,
 ): BackendMetaStore {
   const ports = { disk: ephemeralDisk(), dir: backendDir, clock: nodeClock, random: nodeRandom }
-  const store = providerOf(name, backends)()
+  const store = providerOf(name, backends, 'storage')()
   return new BackendMetaStore({ ...ports, store, name, birth, initialMembers: [] })
 }
 
@@ -145,6 +149,6 @@ export function rejectCopyWithMetaStore(
     throw notOwner(new NotOwnerError('copy', `the metastore ${metastore}`))
 }
 
-function invalid(message: string, hint: string): LogloomError {
-  return new LogloomError('INVALID_CONFIG', message, { key: 'metastore' }, { hint })
+function invalid(message: string, hint: string, key = 'metastore'): LogloomError {
+  return new LogloomError('INVALID_CONFIG', message, { key }, { hint })
 }

@@ -13,6 +13,7 @@ import {
   newClusterFile,
   noCluster,
   parseClusterFile,
+  readOnlyOwner,
 } from './cluster-file.ts'
 import { lockDirectory } from './directory-lock.ts'
 import { DirectoryOrigin } from './directory-origin.ts'
@@ -125,14 +126,17 @@ function loadClusterFile(
   allowStandalone: boolean,
 ): ClusterFile {
   const text = readOptional(join(path, 'cluster.json'))
-  if (text !== undefined) {
-    const found = parseClusterFile(path, text)
+  const found = text === undefined ? undefined : parseClusterFile(path, text)
+  const content = ['metastore', 'loglets', 'state'].filter(name => existsSync(join(path, name)))
+  // A start that never reached its bucket leaves an empty cache, which the next broker may use in any mode.
+  const isCache = found?.storage !== undefined || found?.clusterId === readOnlyOwner.clusterId
+  const isReusable = isCache && content.length === 0 && initialOwner !== undefined
+  if (found !== undefined && !isReusable) {
     const isStandalone = found.clusterId === undefined
     if (membership !== undefined && !(allowStandalone && isStandalone))
       checkMembership(path, found, membership)
     return found
   }
-  const content = ['metastore', 'loglets', 'state'].filter(name => existsSync(join(path, name)))
   if (content.length > 0)
     throw new LogloomError(
       'DATA_DIR_FOREIGN',

@@ -158,12 +158,17 @@ export function classifyTransportError({
   wasSent,
 }: HttpError): S3Failure {
   const isCertificate = certificateCodes.test(code)
+  const isPlaintext =
+    code === 'EPROTO' && /wrong version number|packet length too long/.test(message)
+  const problem = isPlaintext
+    ? 'the endpoint does not use TLS: correct its scheme or port'
+    : message
   return {
     reason: 'unreachable',
     code,
     description: isCertificate
       ? `${message}: add the issuing CA to NODE_EXTRA_CA_CERTS or AWS_CA_BUNDLE`
-      : message,
+      : problem,
     isTransient: !isCertificate,
     isAmbiguous: wasSent,
     isCredentialError: false,

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { verifyOffline } from '../../../broker/cli/admin/verify-offline.ts'
-import { type Membership, noCluster } from '../../../broker/host/cluster-file.ts'
+import { type Membership, noCluster, readOnlyOwner } from '../../../broker/host/cluster-file.ts'
 import { openDataDirectory } from '../../../broker/host/data-directory.ts'
 import { startBroker } from '../../../broker/index.ts'
 import { failureOf } from './rpc/net-contract.ts'
@@ -121,6 +121,26 @@ describe('a data directory', () => {
       details: { key },
     })
     expect(readdirSync(path)).not.toContain('cluster.json')
+  })
+
+  it.each([
+    ['a cache', { ...memberA, storage: 's3://bucket/prefix' }],
+    ['a read-only broker', readOnlyOwner],
+  ])('of %s is reusable only while it has no data', async (_, owner) => {
+    await open(owner)
+    expect(await open()).toMatchObject({ clusterId: owner.clusterId })
+    mkdirSync(join(path, 'state'))
+    expect(await openError(noCluster)).toMatchObject({ code: 'DATA_DIR_FOREIGN' })
+    rmSync(join(path, 'state'), { recursive: true })
+    expect(await open(noCluster)).toMatchObject({ clusterId: undefined })
+  })
+
+  it('is not tied to a bucket whose address is invalid', async () => {
+    const error = await failureOf(
+      startBroker({ data: path, port: 0, storage: 's3://bucket/log?x=1' }),
+    )
+    expect(error).toMatchObject({ code: 'INVALID_CONFIG', details: { key: 'storage' } })
+    expect(await open(noCluster)).toMatchObject({ clusterId: undefined })
   })
 
   it('of a cluster is not opened by a standalone broker', async () => {
