@@ -1,5 +1,6 @@
 // A release's stored data in test/fixtures, and the content that the release reported. Written by write-fixture.ts.
 
+import type { BackendDump } from './backend-dump.ts'
 import type { Contents } from './contents.ts'
 
 export interface Expected {
@@ -22,6 +23,12 @@ export interface Expected {
     readonly groupInstanceId: string
     readonly assignor: string
   }
+}
+
+/** Written by write-bucket-fixture.ts. */
+export interface BucketFixture {
+  readonly objects: BackendDump
+  readonly contents: Contents
 }
 
 /** Offset and delivery count of the records that the queue `workers` delivers next. */
