@@ -61,6 +61,21 @@ describe('a broker without its directory', () => {
     expect(await readAll(await start())).toEqual(['kept'])
   })
 
+  it('does not start an empty log on a prefix whose log is fully trimmed', async () => {
+    const { start, spec, s3 } = await storageBrokers()
+    const first = await start()
+    await send(first, 'trimmed')
+    await first.broker.sealLog()
+    await first.broker.trimLog(first.broker.applied, true)
+    expect(first.broker.describeLog().segments).toHaveLength(1)
+    await first.close()
+    s3.objects.delete('log/metastore')
+    s3.requests.length = 0
+    await expect(start()).rejects.toThrow('but not its metastore')
+    await expect(start({ storage: '', loglet: spec() })).rejects.toThrow('holds another log')
+    expect(s3.requests.filter(({ method }) => method !== 'GET')).toEqual([])
+  })
+
   it('does not take over the metastore of a cluster with fixed peers', async () => {
     const { start, spec } = await storageBrokers()
     await start({ ...node, storage: '', metastore: spec(), roles: ['broker'] })
