@@ -59,6 +59,8 @@ export interface ClusterNodeOptions extends ReplicaDirsOptions {
   readonly openStorage: (storage: string) => BackendMetaStore
   /** This node runs only to move the log to a bucket, so it does not follow if another node is first. */
   readonly isMoving?: boolean | undefined
+  /** See the same option of `DiscoveryOptions`. */
+  readonly previousIncarnation?: string | undefined
   readonly directory: Pick<DataDirectory, 'store' | 'level' | 'raiseLevel'>
   /** The log of a standalone broker, to be imported into the cluster. */
   readonly standaloneLog?: StandaloneLog | undefined
@@ -76,6 +78,8 @@ const chainVerb = 'chain.changed'
 const notifyTimeoutMs = 1000
 
 export class ClusterNode {
+  /** Identifies this run of the node. */
+  readonly incarnation: string
   readonly net: PeerNet
   readonly metaStore: ClusterMetaStore
   readonly provider: NativeLogletProvider
@@ -119,6 +123,7 @@ export class ClusterNode {
     certificate: Certificate | undefined,
     dirs: ReplicaDirs,
   ) {
+    this.incarnation = incarnation
     this.checkDirectory = checkDirectory
     this.certificate = certificate
     const { adminToken, config, disk, directory, version, onFatal } = options
@@ -141,7 +146,7 @@ export class ClusterNode {
       initialMembers: config.isDiscovered ? [] : [...config.peers.keys()].sort(),
       notes: new FileMetaStore({ disk, dir: 'metastore' }).notes,
     })
-    const { standaloneLog, logger } = options
+    const { standaloneLog, previousIncarnation, logger } = options
     const peerUrl = config.listen && peers.all.get(config.self)
     const self = {
       node: config.self,
@@ -149,7 +154,7 @@ export class ClusterNode {
       level: featureLevel,
       ...(peerUrl && { peerUrl }),
     }
-    const discovering = { self, net, clock, logger }
+    const discovering = { self, previousIncarnation, net, clock, logger }
     if (config.isDiscovered && origin instanceof BackendMetaStore) {
       this.metaStore = origin
       this.discovery = new Discovery({ ...discovering, metaStore: origin, peers })
@@ -320,6 +325,7 @@ export class ClusterNode {
     if (this.closing !== undefined) return discovery.close()
     this.leavingFixedPeers.abort()
     this.discovery = discovery
+    discovery.markStarted()
     this.notMemberError = undefined
     const { signal } = discovery.fence
     signal.addEventListener('abort', () => onFatal(signal.reason as Error))
@@ -550,6 +556,7 @@ export class ClusterNode {
   /** Announces to the other nodes where clients reach this node's broker. */
   announce(url: string): void {
     this.url = url
+    this.discovery?.markStarted()
     void this.roster.broadcast()
   }
 

@@ -21,15 +21,17 @@ import { LogloomError } from '../../wire/errors.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import type { NodeLevel } from '../state/feature-level.ts'
+import { type NodeLevel, remoteStateLevel } from '../state/feature-level.ts'
 import { isPeerUrl } from './cluster-settings.ts'
-import { Fence } from './fence.ts'
+import { Fence, fencedError } from './fence.ts'
 import type { Peer } from './rpc/handshake.ts'
 import type { PeerList } from './rpc/peer-list.ts'
 import type { PeerNet } from './rpc/peer-net.ts'
 
 export interface DiscoveryOptions {
   readonly self: Omit<Registration, 'renewals'>
+  /** Set if this is a restart within the process: the incarnation that it had before. */
+  readonly previousIncarnation?: string | undefined
   readonly metaStore: BackendMetaStore
   readonly peers: Pick<PeerList, 'track'>
   readonly net: Pick<PeerNet, 'peers' | 'rejections' | 'onPeer'>
@@ -61,6 +63,7 @@ export class Discovery {
   private wakeUp = new AbortController()
   private polling: Promise<void> | undefined
   private renewedAt = -Infinity
+  private hasStarted = false
 
   constructor(options: DiscoveryOptions) {
     this.options = options
@@ -69,22 +72,29 @@ export class Discovery {
   }
 
   /**
-   * Registers this process, which fences an earlier one with its name. Retry it after an error.
-   * @throws UNSUPPORTED_VERSION, {MetaStoreUnavailableError}
+   * Registers this process, which fences an earlier one with its name. Retry it after an error. Until
+   * {@link markStarted}, it claims only the current feature level, so that a failed upgrade can be rolled back.
+   * @throws UNSUPPORTED_VERSION, NODE_FENCED, {MetaStoreUnavailableError}
    */
   async register(): Promise<void> {
-    const { self, metaStore, net } = this.options
+    const { self, previousIncarnation, metaStore, net } = this.options
     await metaStore.changeRegistry(registry => {
-      if (registry !== undefined && registry.level > self.level)
+      const { brokers = [], level = 0 } = registry ?? {}
+      const { incarnation = self.incarnation } = brokers.find(b => b.node === self.node) ?? {}
+      const isOwn = incarnation === self.incarnation || incarnation === previousIncarnation
+      // A process that registered during the restart is the successor, and must not be fenced.
+      if (previousIncarnation !== undefined && !isOwn) throw fencedError(self.node, 'replaced')
+      if (level > self.level)
         throw new LogloomError(
           'UNSUPPORTED_VERSION',
-          `${metaStore.name} has feature level ${registry.level}, but this version supports up to ${self.level}; ` +
+          `${metaStore.name} has feature level ${level}, but this version supports up to ${self.level}; ` +
             'nothing was changed',
-          { limit: self.level, actual: registry.level },
+          { limit: self.level, actual: level },
           { hint: 'upgrade logloom' },
         )
-      const others = (registry?.brokers ?? []).filter(({ node }) => node !== self.node)
-      return withBrokers(registry, [...others, { ...self, renewals: 0 }])
+      const others = brokers.filter(({ node }) => node !== self.node)
+      const own = { ...self, level: Math.max(level, remoteStateLevel), renewals: 0 }
+      return withBrokers(registry, [...others, own])
     })
     this.fence.arm()
     metaStore.onChange(() => this.follow())
@@ -96,6 +106,12 @@ export class Discovery {
     this.polling = this.poll()
   }
 
+  /** Call it once the broker serves clients. The next poll then registers the feature level that it supports. */
+  markStarted(): void {
+    this.hasStarted = true
+    if (this.isLevelPending) this.wakeUp.abort()
+  }
+
   /** Whether an authenticated peer is registered. If it is not, it may be new, so the metastore is polled. */
   admits({ node, incarnation }: Pick<Peer, 'node' | 'incarnation'>): boolean {
     const isKnown = this.others.get(node)?.registration.incarnation === incarnation
@@ -103,9 +119,12 @@ export class Discovery {
     return isKnown
   }
 
-  /** The other registered brokers, up or not. */
+  /** The registered brokers, up or not. It includes this one while its registration limits the level. */
   levels(): readonly NodeLevel[] {
-    return [...this.others].map(([node, { registration }]) => ({ node, level: registration.level }))
+    const { self, metaStore } = this.options
+    return (metaStore.registry?.brokers ?? [])
+      .filter(({ node, level }) => node !== self.node || level < self.level)
+      .map(({ node, level }) => ({ node, level }))
   }
 
   /** Whether the node is unreachable from here, but shows that it is alive. */
@@ -207,11 +226,23 @@ export class Discovery {
         const elapsedMs = Math.min(clock.now() - polledAt, pollMs)
         polledAt = clock.now()
         await this.detectFailures(elapsedMs)
+        if (this.isLevelPending) await this.registerLevel()
       } catch (error) {
         if (!this.closing.signal.aborted && !this.fence.signal.aborted && logThrottle.isDue)
           logger.warn({ error: (error as Error).message }, 'cannot update the cluster membership')
       }
     }
+  }
+
+  private get isLevelPending(): boolean {
+    return this.hasStarted && this.levels().some(({ node }) => node === this.options.self.node)
+  }
+
+  private registerLevel(): Promise<void> {
+    const { incarnation, level } = this.options.self
+    return this.change(brokers =>
+      brokers.map(broker => (broker.incarnation === incarnation ? { ...broker, level } : broker)),
+    )
   }
 
   private async detectFailures(elapsedMs: number): Promise<void> {

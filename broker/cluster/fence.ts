@@ -99,10 +99,14 @@ export class Fence implements WriteFence {
     const { node, incarnation } = this.options.self
     const current = registry?.brokers.find(broker => broker.node === node)
     if (!this.isArmed || current?.incarnation === incarnation) return
-    const why =
-      current === undefined
-        ? `node ${node} is no longer registered (it was replaced, removed, or unresponsive for too long)`
-        : `another process has started as node ${node}`
-    this.fenced.abort(new LogloomError('NODE_FENCED', `${why}, so this process stops`, { node }))
+    this.fenced.abort(fencedError(node, current === undefined ? 'unregistered' : 'replaced'))
   }
+}
+
+export function fencedError(node: string, reason: 'unregistered' | 'replaced'): LogloomError {
+  const why =
+    reason === 'unregistered'
+      ? `node ${node} is no longer registered (it was replaced, removed, or unresponsive for too long)`
+      : `another process has started as node ${node}`
+  return new LogloomError('NODE_FENCED', `${why}, so this process stops`, { node })
 }

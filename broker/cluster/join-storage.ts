@@ -29,7 +29,7 @@ export interface JoinStorageOptions {
 /**
  * Registers this process. It waits out an outage only if the bucket has responded before, since the address may be
  * wrong.
- * @throws LOG_UNAVAILABLE, LOG_LOST, DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION
+ * @throws LOG_UNAVAILABLE, LOG_LOST, DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION, NODE_FENCED
  */
 export async function joinStorage(options: JoinStorageOptions): Promise<void> {
   const { discovery, clock, logger } = options

@@ -5,7 +5,7 @@ export interface Registration {
   readonly node: string
   /** Identifies the process. A node name has one registration at a time. */
   readonly incarnation: string
-  /** The highest feature level that it supports. */
+  /** The highest feature level that it supports; while it is starting, the registry's level. */
   readonly level: number
   /** Its peer listener; absent if it has none. */
   readonly peerUrl?: string

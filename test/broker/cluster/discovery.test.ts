@@ -11,6 +11,7 @@ import { Process, World } from '../../simulation/world.ts'
 
 interface Node {
   readonly discovery: Discovery
+  readonly incarnation: string
   readonly process: Process
   /** The names in its peer list. */
   readonly peers: ReadonlySet<string>
@@ -32,7 +33,7 @@ class Cluster {
     return new Process(this.world).sleep(ms)
   }
 
-  async start(node: string, level = 16): Promise<Node> {
+  async start(node: string, level = 16, previous?: Node): Promise<Node> {
     const { world, store, reachable } = this
     const process = new Process(world)
     const request = async <T>(kind: 'reads' | 'writes', work: () => Promise<T>): Promise<T> => {
@@ -44,8 +45,10 @@ class Cluster {
       return response
     }
     const peers = new Set<string>()
+    const incarnation = world.rng.hex(8)
     const discovery = new Discovery({
-      self: { node, incarnation: world.rng.hex(8), level, peerUrl: `ws://${node}:1` },
+      self: { node, incarnation, level, peerUrl: `ws://${node}:1` },
+      previousIncarnation: previous?.incarnation,
       metaStore: new BackendMetaStore({
         store: {
           read: () => request('reads', () => store.read()),
@@ -73,7 +76,7 @@ class Cluster {
     })
     await discovery.register()
     reachable.add(node)
-    return { discovery, process, peers }
+    return { discovery, incarnation, process, peers }
   }
 }
 
@@ -159,12 +162,44 @@ describe('discovery', () => {
     'rejects an older version once all brokers have supported a newer level',
     simulate(async cluster => {
       await cluster.start('a', 16)
-      await cluster.start('b', 17)
+      const upgraded = await cluster.start('b', 17)
+      upgraded.discovery.markStarted()
+      await cluster.sleep(1000)
       const old = await cluster.start('a', 16)
       await old.discovery.close()
       cluster.requests.writes = 0
       await expect(cluster.start('b', 16)).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
       expect(cluster.requests.writes).toBe(0)
+    }),
+  )
+
+  it(
+    'accepts a rollback after a newer version has failed to start',
+    simulate(async cluster => {
+      await cluster.start('a', 16)
+      const failing = await cluster.start('a', 17)
+      await cluster.sleep(evictAfterMs)
+      expect(failing.discovery.levels()).toEqual([{ node: 'a', level: 16 }])
+      failing.process.kill()
+      await cluster.start('a', 16)
+      const { discovery } = await cluster.start('a', 17)
+      discovery.markStarted()
+      await cluster.sleep(1000)
+      expect([discovery.levels(), discovery.metaStore.registry?.level]).toEqual([[], 17])
+    }),
+  )
+
+  it(
+    'lets a broker restart within its process, unless a successor has registered meanwhile',
+    simulate(async cluster => {
+      // The first run fails to deregister.
+      const second = await cluster.start('a', 16, await cluster.start('a'))
+      await second.discovery.close()
+      const third = await cluster.start('a', 16, second)
+      await third.discovery.close()
+      const successor = await cluster.start('a')
+      await expect(cluster.start('a', 16, third)).rejects.toMatchObject({ code: 'NODE_FENCED' })
+      await successor.discovery.fence.check()
     }),
   )
 })
