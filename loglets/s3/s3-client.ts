@@ -97,7 +97,7 @@ export class S3Client {
   private region: string | undefined
   /** How far the store's clock is ahead of ours. Set after a RequestTimeTooSkewed error. */
   private clockOffsetMs = 0
-  /** False once the store has rejected a request with a CRC-32. */
+  /** False once the store has rejected a request with a CRC-32, and accepted it without. */
   private acceptsCrc = true
 
   constructor(options: S3Options) {
@@ -138,14 +138,17 @@ export class S3Client {
         const credentials = await abortable(this.options.credentials(), stop.signal)
         const signer = { credentials, region: this.region ?? credentials.region ?? 'us-east-1' }
         const result = await this.attempt(checked, bodyHash, signer, stop.signal)
-        if (result.failure === undefined) return { ...result.response, isAmbiguous }
+        if (result.failure === undefined) {
+          if (isLarge && !hasCrc) this.acceptsCrc = false
+          return { ...result.response, isAmbiguous }
+        }
         // Limit the corrections, in case the store keeps rejecting them.
         if (corrections++ < 3 && (await abortable(this.correct(result, signer), stop.signal)))
           continue
-        const { failure, cause, response } = result
+        const { failure, cause } = result
         isAmbiguous ||= failure.isAmbiguous
-        if (hasCrc && !failure.isTransient && [400, 501].includes(response?.status ?? 0)) {
-          this.acceptsCrc = hasCrc = false
+        if (hasCrc && mayRejectCrc(result)) {
+          hasCrc = false
           checked = await this.withBodyHeaders(request, hasCrc)
           continue
         }
@@ -259,6 +262,12 @@ export class S3Client {
     if (body === undefined) return emptyBodyHash
     return this.http.isSecure ? unsignedBody : hashOf(body)
   }
+}
+
+/** Stores that lack `x-amz-checksum-crc32` report an invalid header, a wrong signature or a wrong digest. */
+function mayRejectCrc({ failure, response }: FailedAttempt): boolean {
+  if (failure.isTransient) return ['BadDigest', 'XAmzContentSHA256Mismatch'].includes(failure.code)
+  return [400, 403, 501].includes(response?.status ?? 0)
 }
 
 function outcomeOf(status: number, failure: S3Failure | undefined): S3Outcome {

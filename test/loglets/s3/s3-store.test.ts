@@ -386,8 +386,10 @@ describe('responses that the documentation allows', () => {
 
   it.each([
     [400, 'InvalidArgument'],
+    [400, 'BadDigest'],
+    [403, 'SignatureDoesNotMatch'],
     [501, 'NotImplemented'],
-  ])('include %i for the CRC-32 of a large object', async (status, code) => {
+  ])('include %i %s for the CRC-32 of a large object', async (status, code) => {
     const large = new Uint8Array(1 << 20).fill(7)
     const store = open()
     await store.create('a', [large.subarray(0, 100), large.subarray(100)])
@@ -399,6 +401,16 @@ describe('responses that the documentation allows', () => {
     const md5 = createHash('md5').update(large).digest('base64')
     const digests = fake.requests.map(({ headers }) => headers['content-md5'])
     expect(digests).toEqual([undefined, undefined, md5, md5])
+  })
+
+  it('include a rejection of a large object that its CRC-32 did not cause', async () => {
+    const large = [new Uint8Array(1 << 20)]
+    const store = open()
+    fake.before = () => errorResponse(400, 'ExpiredToken')
+    await expect(store.create('a', large)).rejects.toMatchObject({ reason: 'denied' })
+    fake.before = () => undefined
+    await store.create('a', large)
+    expect(fake.requests.at(-1)?.headers).toHaveProperty('x-amz-checksum-crc32')
   })
 
   it('include 429 for the second write to a key within a second, even during a probe', async () => {
