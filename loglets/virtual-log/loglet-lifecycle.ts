@@ -159,7 +159,8 @@ export class LogletLifecycle {
   async collectOrphans(): Promise<Error | undefined> {
     const { notes } = this.view.options.metaStore
     if (notes === undefined) return undefined
-    const listed = await notes.list()
+    // A running call may still change its note and install its loglet, after the chain has been read here.
+    const listed = (await notes.list()).filter(({ id }) => !this.busy.has(id))
     if (listed.length === 0) return undefined
     const chain = await this.view.refresh()
     const orphans: Note[] = []

@@ -735,6 +735,30 @@ describe('orphaned loglets', () => {
       await expect(w.registry.open(id, 'memory')).rejects.toMatchObject({ code: 'LOGLET_LOST' })
   })
 
+  it('do not include a copy that is installed during the collection', async () => {
+    const w = world()
+    const log = await logIn(w)
+    await append(log, 'a')
+    await log.reconfigure(0, 'memory', 'x')
+    const { notes } = w.metaStore
+    const { id, spec } = lastSegment(log.chain)
+    await notes.put({ id, spec, expectedIndex: 0 })
+    // The copy waits until the collection deletes this leftover note, which in turn waits for the copy.
+    let isDeleting = false
+    const pace = async (): Promise<void> => void (await until(() => isDeleting))
+    const moved = log.modify(0, 'memory', { pace })
+    await until(async () => (await notes.list()).length === 2)
+    const deleteNote = notes.delete.bind(notes)
+    notes.delete = async deleted => {
+      isDeleting = true
+      if (deleted === id) await moved
+      await deleteNote(deleted)
+    }
+    await log.collectOrphans()
+    expect(await moved).toEqual({ installed: true })
+    await (await w.registry.open(log.chain.segments[0]?.id ?? '', 'memory')).close()
+  })
+
   it('keep their store if the chain refers to them, whatever the note says', async () => {
     const w = world()
     const log = await logIn(w)
