@@ -66,6 +66,26 @@ it('falls back to the older checkpoint if the newest is corrupt, and replaces bo
     expect(await second.broker.verifyLog()).toMatchObject({ ok: true })
   }))
 
+it('starts from a checkpoint that was stored after it read the chain', () =>
+  SimBucket.run(async bucket => {
+    const first = await bucket.start()
+    await produce(first, 'a')
+    let paused: SimBroker['process'] | undefined
+    bucket.onRequest = ({ key, process }) => {
+      if (process === first.process || key === 'metastore' || paused !== undefined) return
+      paused = process
+      process.pause()
+    }
+    const starting = bucket.start({ nodeId: 'n2' })
+    await bucket.until(() => paused !== undefined)
+    const { applied } = first.broker
+    await produce(first, 'b')
+    await first.broker.trimLog(applied, true)
+    first.process.kill()
+    paused?.resume()
+    expect(await readAll(await starting)).toEqual(['1:b'])
+  }))
+
 it('names the backend if no checkpoint is readable', () =>
   SimBucket.run(async bucket => {
     const first = await startTrimmed(bucket)
