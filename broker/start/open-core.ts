@@ -55,6 +55,8 @@ export interface CoreOptions {
   readonly sharedToken?: AdminToken | undefined
   /** See the same option of `ClusterNodeOptions`. */
   readonly isMoving?: boolean
+  /** See the same option of `ClusterNodeOptions`. */
+  readonly previousIncarnation?: string | undefined
   /** Additional findings for `health`. */
   readonly findings?: () => readonly Finding[]
   /** Called before the node waits for its log. */
@@ -91,7 +93,7 @@ export async function openCore(
   { settings, config, directory, backends, logger, onFatal, ...more }: CoreOptions,
   cleanups: (() => Promise<void>)[],
 ): Promise<Core> {
-  const { sharedToken, isMoving, findings, onCluster } = more
+  const { sharedToken, isMoving, previousIncarnation, findings, onCluster } = more
   const logStats = new LogStats()
   const gatewayStats = new GatewayStats(settings.metricsTopicsMax)
   const observer = createLogObserver(logStats, gatewayStats)
@@ -108,6 +110,7 @@ export async function openCore(
       adminToken: sharedToken,
       version: packageVersion(),
       isMoving,
+      previousIncarnation,
       logger,
       onFatal,
       onSync: report => observer.synced('native', report.ms),

@@ -24,20 +24,23 @@ export async function startWithRestarts<T extends Restartable>(
 ): Promise<T> {
   let changed: Partial<Settings> = {}
   let isStopped = false
+  let restarts: Promise<void> | undefined
   const restart = async (): Promise<void> => {
     await current.close()
     if (isStopped) return
     current = await start({ ...changed, port: current.port }, handleFatal)
     if (isStopped) await current.close()
   }
+  const stop = (error: Error): void => {
+    isStopped = true
+    onFatal(error)
+  }
   const handleFatal = (error: Error): void => {
     if (error instanceof LogloomError && error.code === 'STATE_BEHIND') {
       logger.warn({ code: error.code, error: error.message }, 'restarting from a checkpoint')
-      started.then(restart).catch(onFatal)
-    } else {
-      isStopped = true
-      onFatal(error)
-    }
+      // A broker can fall behind again before its start has returned.
+      restarts = Promise.all([started, restarts]).then(restart).catch(stop)
+    } else stop(error)
   }
   const started = start(changed, handleFatal)
   let current = await started

@@ -74,15 +74,22 @@ const fencedDrainMs = 1000
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST
  */
 export function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+  const lastRun: LastRun = {}
   return startWithRestarts(
-    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }),
+    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }, lastRun),
     options.onFatal ?? throwLater,
     options.logger ?? silent,
   )
 }
 
+/** What a restart within the process knows about the run before it. */
+interface LastRun {
+  incarnation?: string
+}
+
 async function startOnce(
   options: StartBrokerOptions & Pick<Callbacks, 'onFatal'>,
+  lastRun: LastRun,
 ): Promise<RunningBroker> {
   const {
     logger = silent,
@@ -116,7 +123,7 @@ async function startOnce(
       if (settings.readOnly) await resetReadOnlyDirectory(directory)
       else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
     }
-    const callbacks = { logger, onFatal, onCertificates, prepare }
+    const callbacks = { logger, onFatal, onCertificates, prepare, lastRun }
     return await start(settings, config, directory, backends, callbacks, cleanups)
   } catch (error) {
     // Release the data directory last, because another process may lock it immediately.
@@ -136,6 +143,7 @@ interface Callbacks
   extends Required<Pick<StartBrokerOptions, 'logger' | 'onFatal' | 'onCertificates'>> {
   /** Prepares the data directory and the bucket, once the secrets and certificates are known to be valid. */
   readonly prepare: () => Promise<void>
+  readonly lastRun: LastRun
 }
 
 async function start(
@@ -143,7 +151,7 @@ async function start(
   config: ClusterConfig | undefined,
   directory: DataDirectory | undefined,
   backends: OpenBackends,
-  { logger, onFatal, onCertificates, prepare }: Callbacks,
+  { logger, onFatal, onCertificates, prepare, lastRun }: Callbacks,
   /** Cleanup functions to run if startup fails. */
   cleanups: (() => Promise<void>)[],
 ): Promise<RunningBroker> {
@@ -173,9 +181,11 @@ async function start(
       directory,
       backends,
       sharedToken,
+      previousIncarnation: lastRun.incarnation,
       findings: () => certificate?.findings(Date.now()) ?? [],
       onCluster: async node => {
         peerCertificate = node.certificate
+        lastRun.incarnation = node.incarnation
       },
       logger,
       onFatal,
