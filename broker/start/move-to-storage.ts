@@ -8,7 +8,7 @@
 // inherits the log's identity, by which the other nodes of a cluster recognize it. While they run, they follow the
 // chain (forwarding-metastore.ts), and when they are restarted, only step 6 is left.
 
-import { type Chain, decodeChain } from '../../loglets/chain.ts'
+import { type Chain, decodeChain, logletsOf } from '../../loglets/chain.ts'
 import { backendOf, locationOf } from '../../loglets/durability.ts'
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
@@ -136,7 +136,8 @@ class Move {
     // The old metastore is closed already.
     if (chain === undefined) return this.handOver(from)
     await this.requireUnusedMetaStore()
-    const specs = [...chain.segments, ...(await from.notes.list())].map(({ spec }) => spec)
+    const loglets = [...logletsOf(chain), ...(chain.notes ?? []), ...(await from.notes.list())]
+    const specs = loglets.map(({ spec }) => spec)
     if (!specs.some(spec => locationOf(spec) === locationOf(this.storage)))
       await this.requireNoLoglets()
     // A copy that shares nothing with its original may write to the bucket.

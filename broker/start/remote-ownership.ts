@@ -1,6 +1,7 @@
 // Ties the log's ownership of remote storage to the data directory's origin, and completes a pending takeover.
 
 import { createHash } from 'node:crypto'
+import { logletsOf } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import type { OwnershipOptions } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -31,7 +32,7 @@ export async function establishOwnership(
   logger: BrokerLogger,
 ): Promise<void> {
   const { origin } = directory
-  const specs = [...log.chain.segments.map(({ spec }) => spec), ...(await log.pendingSpecs())]
+  const specs = [...logletsOf(log.chain).map(({ spec }) => spec), ...(await log.pendingSpecs())]
   if (tierTo !== '') specs.push(tierTo)
   origin.updateRecord(specs.some(spec => backendOf(spec) !== undefined))
   if (!origin.isTakeoverPending) return
