@@ -938,6 +938,9 @@ export class Broker {
       throw new LogloomError(
         'LOG_LOST',
         `the state has applied ${machine.applied} positions, but the log ends at ${tail}`,
+        {},
+        // Only a broker with `storage` has a fence, and its state is a cache.
+        this.options.fence && { hint: 'if the bucket was restored, use an empty --data' },
       )
     this.levels.reportLevel()
     this.persister.start()

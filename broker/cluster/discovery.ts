@@ -53,6 +53,7 @@ const pollMs = 5000
 const pollMsMin = 100
 export const evictAfterMs = 30_000
 const deregisterTimeoutMs = 2000
+const secretHint = 'give all brokers the same --cluster-secret-file, or run only one'
 
 export class Discovery {
   readonly fence: Fence
@@ -77,7 +78,7 @@ export class Discovery {
    * @throws UNSUPPORTED_VERSION, NODE_FENCED, {MetaStoreUnavailableError}
    */
   async register(): Promise<void> {
-    const { self, previousIncarnation, metaStore, net } = this.options
+    const { self, previousIncarnation, metaStore, net, logger } = this.options
     await metaStore.changeRegistry(registry => {
       const { brokers = [], level = 0 } = registry ?? {}
       const { incarnation = self.incarnation } = brokers.find(b => b.node === self.node) ?? {}
@@ -99,6 +100,11 @@ export class Discovery {
     this.fence.arm()
     metaStore.onChange(() => this.follow())
     this.follow()
+    if (self.peerUrl === undefined && this.others.size > 0)
+      logger.warn(
+        { nodes: [...this.others.keys()], hint: secretHint },
+        'other brokers are registered, but this one has no cluster secret to connect to them',
+      )
     // A broker deregisters before it disconnects, and the others disconnect from a fenced one.
     net.onPeer(({ up }) => {
       if (!up) this.wakeUp.abort()
@@ -165,7 +171,7 @@ export class Discovery {
       const rejection = net.rejections().get(node)
       const remedy =
         self.peerUrl === undefined || peerUrl === undefined
-          ? 'give all brokers the same --cluster-secret-file, or run only one'
+          ? secretHint
           : (rejection?.hint ?? `make ${peerUrl} reachable, or set --peer-url on that node`)
       const reason = rejection === undefined ? '' : ` (${rejection.message})`
       return degraded(`${remedy}: node ${node} is running, but not connected${reason}`)

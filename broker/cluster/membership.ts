@@ -32,8 +32,11 @@ export async function addNode(cluster: Membership, node: NodeId, url: string): P
   const { config, peers, logger } = cluster
   const invalid = (message: string): LogloomError => new LogloomError('INVALID_CONFIG', message)
   if (config.isDiscovered)
-    throw invalid(
-      `start node ${node} with the same --storage and cluster secret: it joins by itself`,
+    throw new LogloomError(
+      'INVALID_CONFIG',
+      'brokers with storage join by themselves',
+      {},
+      { hint: `start node ${node} with the same --storage and cluster secret` },
     )
   if (!nodeIdPattern.test(node))
     throw invalid(`${node} is not a valid node id: use 1 to 32 characters from a-z 0-9 -`)

@@ -24,6 +24,21 @@ describe('the data directory', () => {
     }
   })
 
+  it('is rejected if the bucket was restored to an earlier state', async () => {
+    const { start, root, s3 } = await storageBrokers()
+    const data = join(root, 'cache')
+    const first = await start({ data })
+    await send(first, 'kept')
+    const backup = new Set(s3.objects.keys())
+    await send(first, 'lost')
+    await first.close()
+    // The metastore is not rolled back, so only the log shows that the directory is ahead.
+    for (const key of s3.objects.keys()) if (!backup.has(key)) s3.objects.delete(key)
+    const hint = expect.stringContaining('empty --data')
+    await expect(start({ data })).rejects.toMatchObject({ code: 'LOG_LOST', hint })
+    expect(await readAll(await start())).toEqual(['kept'])
+  })
+
   it('is rejected if it belongs to another log, and the bucket is not changed', async () => {
     const { start, root, spec, s3 } = await storageBrokers()
     const data = join(root, 'cache')
