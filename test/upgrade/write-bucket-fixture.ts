@@ -71,7 +71,8 @@ const contents = await withDirectory(async data => {
   } finally {
     await broker.kill('SIGKILL')
   }
-}).finally(() => s3.close())
+})
+await s3.close()
 const fixture: BucketFixture = { objects: dumpOf(s3.objects), contents }
 // An existing fixture is never overwritten.
 await writeFile(target, gzipSync(JSON.stringify(fixture)), { flag: 'wx' })
