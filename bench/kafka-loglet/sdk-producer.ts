@@ -7,8 +7,9 @@ import { connect } from '../../client/index.ts'
 import { valueOf } from '../peers/peer-client.ts'
 import type { JavaCommands } from '../workloads/java-client.ts'
 
-/** Records between two checks for backpressure, which also let the event loop run. */
+/** Records between two yields to the event loop. */
 const burstRecords = 100
+const maxInflightBytes = 32 << 20
 
 const client = await connect(process.argv[2] ?? '')
 for await (const line of createInterface({ input: process.stdin }))
@@ -21,6 +22,7 @@ async function saturate(
   const { topic, bytes, seconds, step, batchBytes } = command
   let failure: Error | undefined
   const producer = client.producer({
+    maxInflightBytes,
     ...(batchBytes === undefined ? {} : { batchSize: batchBytes }),
     onRejected: error => {
       failure ??= error
@@ -33,9 +35,11 @@ async function saturate(
   const elapsed = (): number => (performance.now() - startedAt) / 1000
   let records = 0
   while (elapsed() < seconds) {
-    for (let i = 0; i < (step ?? burstRecords); i++, records++)
+    for (let i = 0; i < (step ?? burstRecords); i++, records++) {
+      if (producer.inflightBytes >= maxInflightBytes) await producer.ready()
       producer.enqueue(topic, { key: `acct-${Math.floor(Math.random() * 1e6)}`, value })
-    if (step === undefined) await Promise.all([producer.ready(), setImmediate()])
+    }
+    if (step === undefined) await setImmediate()
     else await producer.flush()
   }
   await producer.flush()
