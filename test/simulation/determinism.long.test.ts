@@ -171,10 +171,10 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
 const keptSeeds = [
   // A join whose client was gone created a phantom member, which held its partition forever. The seed that failed no
   // longer reaches this state; this one does, and never failed.
-  { scenario: 'brokers', seed: 5030, state: 'joined when gone' },
+  { scenario: 'brokers', seed: 5019, state: 'joined when gone' },
   // A member failed over to a broker that had more partitions, and read as far as its former broker had allowed, so a
   // key's later record came first. As above; the seed that failed was 1559.
-  { scenario: 'brokers', seed: 5342, state: 'more partitions than were told' },
+  { scenario: 'brokers', seed: 5099, state: 'more partitions than were told' },
   // A record was trimmed while a member held it, so others continued with later records in an added partition. As
   // above.
   { scenario: 'brokers', seed: 5015, state: 'order not judged' },
