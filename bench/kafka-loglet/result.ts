@@ -7,6 +7,8 @@ export const sideNames = ['direct', 'java', 'sdk'] as const
 export type SideName = (typeof sideNames)[number]
 
 export interface KafkaLogletParams {
+  /** Sizes of the Kafka cluster, which are also the replication factors. */
+  readonly nodes: readonly number[]
   readonly rounds: number
   /** Discarded rounds before each load. */
   readonly warmUps: number
@@ -37,6 +39,7 @@ export interface Round {
 }
 
 export interface LoadResult {
+  readonly nodes: number
   readonly load: Load
   readonly rounds: Readonly<Record<SideName, readonly Round[]>>
 }

@@ -1,9 +1,14 @@
-// Compares producing to a Kafka node with producing to a Logloom broker whose log is on that same node.
+// Compares producing to a Kafka cluster with producing to a Logloom broker whose log is on that cluster.
 
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
-import { jarsOf, kafkaVersionOf, requireKafkaHome, startKafka } from '../kafka/kafka-server.ts'
+import {
+  jarsOf,
+  kafkaVersionOf,
+  requireKafkaHome,
+  startKafkaCluster,
+} from '../kafka/kafka-server.ts'
 import { cpuMsOf } from '../process-usage.ts'
 import { scriptOf, startProcess } from '../processes.ts'
 import { blocks } from '../report/text.ts'
@@ -24,12 +29,13 @@ export const kafkaLoglet = scenario<KafkaLogletParams, KafkaLogletResult>({
   group: 'backends',
   title: 'The log on Kafka',
   params: {
-    tiny: { rounds: 1, warmUps: 0, seconds: 0.05, partitions: 4 },
-    short: { rounds: 5, warmUps: 3, seconds: 1, partitions: 1000 },
-    full: { rounds: 9, warmUps: 4, seconds: 1.5, partitions: 1000 },
+    tiny: { nodes: [1], rounds: 1, warmUps: 0, seconds: 0.05, partitions: 4 },
+    short: { nodes: [1, 3], rounds: 5, warmUps: 3, seconds: 1, partitions: 1000 },
+    full: { nodes: [1, 3], rounds: 9, warmUps: 4, seconds: 1.5, partitions: 1000 },
   },
   seconds: p =>
-    30 + loadsOf(p).length * sideNames.length * (p.rounds + p.warmUps) * (p.seconds + 0.8),
+    p.nodes.length *
+    (30 + loadsOf(p).length * sideNames.length * (p.rounds + p.warmUps) * (p.seconds + 0.4)),
   run,
   section: kafkaLogletSection,
   printout: (result, p) => blocks(kafkaLogletSection(result, p).body, goalsTable(result)),
@@ -44,12 +50,26 @@ interface Producer {
 
 async function run(p: KafkaLogletParams, context: BenchContext): Promise<KafkaLogletResult> {
   const home = requireKafkaHome()
-  const client = startJavaClient(context, jarsOf(home))
-  const kafka = await startKafka(jarsOf(home), context.directory('kafka'))
-  context.defer(() => kafka.stop())
-  const loglet = `kafka://${kafka.bootstrap}/logloom?replicas=1`
+  const loads: LoadResult[] = []
+  for (const nodes of p.nodes)
+    loads.push(...(await measureCluster(jarsOf(home), nodes, p, context)))
+  return { versions: `Kafka ${kafkaVersionOf(home)}, Logloom ${packageVersion()}`, loads }
+}
+
+async function measureCluster(
+  jars: string,
+  nodes: number,
+  p: KafkaLogletParams,
+  context: BenchContext,
+): Promise<readonly LoadResult[]> {
+  const client = startJavaClient(context, jars)
+  const folders = Array.from({ length: nodes }, (_, i) => context.directory(`kafka-${nodes}-${i}`))
+  const kafka = await startKafkaCluster(jars, folders)
+  for (const node of kafka) context.defer(() => node.stop())
+  const bootstrap = kafka.map(node => node.bootstrap).join()
+  const loglet = `kafka://${bootstrap}/logloom?replicas=${nodes}`
   const broker = await startBroker(context, { loglet, gauges: false })
-  const targets = [kafka.bootstrap, new URL(broker.url).host].map(host => client.callsTo(host))
+  const targets = [bootstrap, new URL(broker.url).host].map(host => client.callsTo(host))
   const producers = [
     ...targets.map(
       (java): Producer => ({ pid: client.pid, saturate: command => java('saturate', command) }),
@@ -67,7 +87,12 @@ async function run(p: KafkaLogletParams, context: BenchContext): Promise<KafkaLo
     )
       for (const java of targets) await java('create', { topic, partitions, flush: false })
     const measure = (producer: Producer): Promise<Round> =>
-      measureRound(producer, { ...shape, topic, seconds: p.seconds }, broker.process.pid, kafka.pid)
+      measureRound(
+        producer,
+        { ...shape, topic, seconds: p.seconds },
+        broker.process.pid,
+        kafka.map(({ pid }) => pid),
+      )
     await alternate(context, p.warmUps, producers, measure)
     const [direct = [], java = [], sdk = []] = await alternate(
       context,
@@ -75,9 +100,11 @@ async function run(p: KafkaLogletParams, context: BenchContext): Promise<KafkaLo
       producers,
       measure,
     )
-    loads.push({ load, rounds: { direct, java, sdk } })
+    loads.push({ nodes, load, rounds: { direct, java, sdk } })
   }
-  return { versions: `Kafka ${kafkaVersionOf(home)}, Logloom ${packageVersion()}`, loads }
+  await broker.stop('SIGKILL')
+  await Promise.all(kafka.map(node => node.stop()))
+  return loads
 }
 
 function startSdk(url: string, context: BenchContext): Producer {
@@ -96,15 +123,16 @@ async function measureRound(
   producer: Producer,
   command: JavaCommands['saturate'],
   logloomPid: number,
-  kafkaPid: number,
+  kafkaPids: readonly number[],
 ): Promise<Round> {
   flushPageCache()
-  const pids = [producer.pid, logloomPid, kafkaPid]
+  const pids = [producer.pid, logloomPid, ...kafkaPids]
   const before = pids.map(cpuMsOf)
   const { records, recordsPerSecond } = await producer.saturate(command)
   const gb = (records * command.bytes) / 1e9
-  const [clientCpu = 0, logloomCpu = 0, kafkaCpu = 0] = pids.map(
+  const [clientCpu = 0, logloomCpu = 0, ...nodeCpus] = pids.map(
     (pid, i) => (cpuMsOf(pid) - (before[i] as number)) / 1000 / gb,
   )
+  const kafkaCpu = nodeCpus.reduce((sum, cpu) => sum + cpu, 0)
   return { mbPerSecond: (recordsPerSecond * command.bytes) / 1e6, clientCpu, logloomCpu, kafkaCpu }
 }

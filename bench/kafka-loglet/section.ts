@@ -32,15 +32,17 @@ export function kafkaLogletSection(
   }
   return {
     body: blocks(
-      `${versions}. One producer with \`acks=all\` writes for ${p.seconds} s a round, to one Kafka node or to a Logloom
-      broker whose log is on that node. Kafka neither syncs nor replicates. *Bulk* sends ${shapeOf('bulk')}, and *keyed*
-      ${shapeOf('keyed')}. The number after the colon counts partitions; with a *step*, the producer waits for its acks
+      `${versions}. One producer with \`acks=all\` writes for ${p.seconds} s a round, to a Kafka cluster or to a
+      Logloom broker whose log is on that cluster. Each Kafka node has a replica, and none syncs. *Bulk* sends
+      ${shapeOf('bulk')}, and *keyed* ${shapeOf('keyed')}.
+      The number after the colon counts partitions; with a *step*, the producer waits for its acks
       after that many records. All processes share the machine's cores, so the last column lists the CPU seconds per GB
       of the client, Logloom and Kafka.`,
       table(
-        ['load', 'path', 'MB/s', 'ratio', 'CPU'],
+        ['nodes', 'load', 'path', 'MB/s', 'ratio', 'CPU'],
         loads.flatMap(result =>
           sideNames.map(side => [
+            result.nodes,
             labelOf(result.load),
             paths[side],
             spread(spreadOf(throughputOf(result.rounds[side]))),
@@ -56,7 +58,7 @@ export function kafkaLogletSection(
 export function goalsTable({ loads }: KafkaLogletResult): string {
   return goalsText(
     loads.map(result => ({
-      label: `${labelOf(result.load)}: throughput relative to Kafka's`,
+      label: `${result.nodes}-node Kafka, ${labelOf(result.load)}: throughput relative to Kafka's`,
       value: ratioTo(result, 'java').median,
       min: ratioMin[result.load.kind],
     })),

@@ -5,6 +5,7 @@ import { randomBytes } from 'node:crypto'
 import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { majority } from '../../loglets/majority.ts'
 import { freePorts } from '../brokers.ts'
 import { type BenchProcess, startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
@@ -75,18 +76,40 @@ export async function startKafka(
   folder: string,
   settings: KafkaProperties = {},
 ): Promise<KafkaServer> {
-  const [port, controller] = await freePorts(2)
-  const bootstrap = `127.0.0.1:${port}`
-  await formatKafka(jars, folder, newClusterId(), {
-    'node.id': '1',
-    listeners: `PLAINTEXT://${bootstrap},CONTROLLER://127.0.0.1:${controller}`,
-    'advertised.listeners': `PLAINTEXT://${bootstrap}`,
-    'controller.quorum.voters': `1@127.0.0.1:${controller}`,
-    ...settings,
-  })
-  const server = launchKafka(jars, folder, serverOptions)
-  await server.ready
-  return { bootstrap, pid: server.pid, stop: () => server.stop('SIGKILL') }
+  return (await startKafkaCluster(jars, [folder], settings))[0] as KafkaServer
+}
+
+/** Starts a node in each folder. By default, topics have a replica on each node. See {@link startKafka}. */
+export async function startKafkaCluster(
+  jars: string,
+  folders: readonly string[],
+  settings: KafkaProperties = {},
+): Promise<readonly KafkaServer[]> {
+  const ports = await freePorts(2 * folders.length)
+  const nodes = folders.map((folder, i) => ({
+    folder,
+    id: i + 1,
+    bootstrap: `127.0.0.1:${ports[2 * i]}`,
+    controller: `127.0.0.1:${ports[2 * i + 1]}`,
+  }))
+  const clusterId = newClusterId()
+  for (const { folder, id, bootstrap, controller } of nodes)
+    await formatKafka(jars, folder, clusterId, {
+      'node.id': String(id),
+      listeners: `PLAINTEXT://${bootstrap},CONTROLLER://${controller}`,
+      'advertised.listeners': `PLAINTEXT://${bootstrap}`,
+      'controller.quorum.voters': nodes.map(node => `${node.id}@${node.controller}`).join(),
+      'default.replication.factor': String(nodes.length),
+      'min.insync.replicas': String(majority(nodes.length)),
+      ...settings,
+    })
+  return Promise.all(
+    nodes.map(async ({ folder, bootstrap }) => {
+      const server = launchKafka(jars, folder, serverOptions)
+      await server.ready
+      return { bootstrap, pid: server.pid, stop: () => server.stop('SIGKILL') }
+    }),
+  )
 }
 
 export function newClusterId(): string {

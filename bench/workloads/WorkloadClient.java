@@ -12,6 +12,7 @@ import java.util.Arrays;
 import java.util.HashMap;
 import java.util.List;
 import java.util.Map;
+import java.util.Optional;
 import java.util.Random;
 import java.util.concurrent.Future;
 import java.util.concurrent.locks.LockSupport;
@@ -92,7 +93,7 @@ public class WorkloadClient {
 
   private void create(String topic) throws Exception {
     try (var admin = Admin.create(config())) {
-      var definition = new NewTopic(topic, integer("partitions"), (short) 1);
+      var definition = new NewTopic(topic, Optional.of(integer("partitions")), Optional.empty());
       if (command.path("flush").asBoolean()) definition.configs(Map.of("flush.messages", "1"));
       admin.createTopics(List.of(definition)).all().get();
     }

@@ -240,6 +240,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(27 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(59 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(62 * 60)
   })
 })
