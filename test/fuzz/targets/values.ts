@@ -13,7 +13,14 @@ import {
 import { packCall, packError, packReply, readError } from '../../../broker/cluster/rpc/messages.ts'
 import { peerGuardLimits } from '../../../broker/cluster/rpc/peer-limits.ts'
 import { loadPeers } from '../../../broker/cluster/rpc/peer-list.ts'
-import { decodeChain, encodeChain, extend, firstChain, modify } from '../../../loglets/chain.ts'
+import {
+  type Chain,
+  decodeChain,
+  encodeChain,
+  extend,
+  firstChain,
+  modify,
+} from '../../../loglets/chain.ts'
 import { lsn, type Position } from '../../../loglets/contract.ts'
 import { FileMetaStore } from '../../../loglets/metastore/file.ts'
 import {
@@ -53,11 +60,33 @@ const holed = modify(chain, 0, 'a', {
   holes: [{ gap: 'filler', from: lsn(2), to: lsn(4) }],
 })
 
+const remote: Chain = {
+  ...chain,
+  checkpoints: [
+    {
+      applied: lsn(20),
+      logBytes: 900,
+      bytes: 80,
+      createdAt: 5,
+      spec: 's3://logs/a',
+      loglets: [{ id: 'checkpoint-20' }],
+      index: { position: 1, bytes: 40, crc: 7 },
+    },
+  ],
+  notes: [{ id: 'e', spec: 's3://logs/a', owner: 3 }],
+  location: 's3://logs/a',
+}
+
+/** Encoding may reorder the top-level fields. */
+const fieldsOf = (value: Chain): string =>
+  JSON.stringify(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1)))
+
 export const chains: Target = {
   name: 'chains',
   seeds: () => [
     encodeChain(chain),
     encodeChain(holed),
+    encodeChain(remote),
     text.encode('{"format":1}'),
     text.encode('{"format":1,"version":1,"segments":[{"__proto__":{"index":0}}]}'),
   ],
@@ -65,7 +94,7 @@ export const chains: Target = {
     try {
       const found = decodeChain(input)
       const again = decodeChain(encodeChain(found))
-      must(JSON.stringify(again) === JSON.stringify(found), 'a round trip changes the chain')
+      must(fieldsOf(again) === fieldsOf(found), 'a round trip changes the chain')
       return true
     } catch (error) {
       return rejectedWith(error, chainInvalid)
