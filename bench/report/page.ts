@@ -44,7 +44,7 @@ const method = [
 ].join('\n')
 
 /** Keeps the rows of the runs table within the line limit. */
-const namesPerRow = 4
+const namesPerRow = 3
 
 export function benchmarksPage(
   scenarios: readonly Scenario[],
