@@ -106,7 +106,8 @@ export const writerRules: WriterRules = rule => {
     let sealedTail = Number.POSITIVE_INFINITY
     const sealsDone = new AbortController()
     const write = async (handle: Loglet): Promise<void> => {
-      while (!sealsDone.signal.aborted) await history.append(handle)
+      // Bounded, because appends that never yield to the event loop would starve a seal that does.
+      for (let n = 0; n < 200 && !sealsDone.signal.aborted; n++) await history.append(handle)
     }
     const seal = async (handle: Loglet): Promise<void> => {
       for (const _ of range(0, 3)) await history.append(handle).catch(ignoreSeal)
