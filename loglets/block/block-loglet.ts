@@ -97,6 +97,8 @@ export class BlockLoglet implements Loglet {
   private readonly store: BlockStore
   /** A reader is tailing the log, so new entries are worth keeping in memory. */
   private isTailed = false
+  /** The lowest position that a reader has waited for. */
+  private tailedFrom = Number.POSITIVE_INFINITY
   /** The offset of the last `readHeads`. */
   private headOffset: number | undefined
   private hasConflicted = false
@@ -269,6 +271,7 @@ export class BlockLoglet implements Loglet {
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {
     this.isTailed = true
+    this.tailedFrom = Math.min(this.tailedFrom, beyond)
     const waiting = this.watch.wait(beyond, signal)
     this.poller.start()
     return waiting
@@ -316,7 +319,9 @@ export class BlockLoglet implements Loglet {
 
   /** Whether the entries of a newly discovered block will probably be read from the store. */
   private shouldPrefetch(): boolean {
-    return this.isTailed && !this.writer.isWriting && this.feed?.isConnected !== true
+    // A reader that starts from a checkpoint does not need the earlier blocks.
+    const isAwaited = this.blocks.tail >= this.tailedFrom
+    return isAwaited && !this.writer.isWriting && this.feed?.isConnected !== true
   }
 
   private publishTail(): void {

@@ -249,3 +249,16 @@ it('acks nothing in a removed loglet, even if an old marker arrives late', async
   await expect(sleeper.append([Uint8Array.of(2)])).rejects.toMatchObject({ outcome: 'unknown' })
   await expect(provider().open(id, params)).rejects.toMatchObject({ code: 'LOGLET_LOST' })
 })
+
+it('does not download the blocks before the position that a new reader waits for', async () => {
+  const writer = await create()
+  const [entries, bytes] = [20, 10_000]
+  for (let i = 0; i < entries; i++) await writer.append([Buffer.alloc(bytes, i)])
+  const reader = await open()
+  store.bytesRead = 0
+  const waiting = reader.waitTail(position(entries))
+  expect((await reader.checkTail()).tail).toBe(entries)
+  expect(store.bytesRead).toBeLessThan(bytes)
+  await writer.append([Buffer.alloc(1)])
+  await waiting
+})
