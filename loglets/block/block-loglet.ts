@@ -95,8 +95,6 @@ export class BlockLoglet implements Loglet {
   private readonly router: AppendRouter | undefined
   private readonly feed: FeedClient | undefined
   private readonly store: BlockStore
-  /** A reader is tailing the log, so new entries are worth keeping in memory. */
-  private isTailed = false
   /** The lowest position that a reader has waited for. */
   private tailedFrom = Number.POSITIVE_INFINITY
   /** The offset of the last `readHeads`. */
@@ -270,7 +268,6 @@ export class BlockLoglet implements Loglet {
   }
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {
-    this.isTailed = true
     this.tailedFrom = Math.min(this.tailedFrom, beyond)
     const waiting = this.watch.wait(beyond, signal)
     this.poller.start()
@@ -315,6 +312,11 @@ export class BlockLoglet implements Loglet {
       if (head === undefined) recent.add(first + i, entry)
       else recent.add(first + i, [head], headOffset)
     })
+  }
+
+  /** A reader is tailing the log, so new entries are worth keeping in memory. */
+  private get isTailed(): boolean {
+    return Number.isFinite(this.tailedFrom)
   }
 
   /** Whether the entries of a newly discovered block will probably be read from the store. */
