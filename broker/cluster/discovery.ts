@@ -16,7 +16,7 @@ import {
 } from '../../loglets/metastore/broker-registry.ts'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import { withTimeout } from '../../wire/async/abortable.ts'
+import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
@@ -222,8 +222,8 @@ export class Discovery {
     const { metaStore, clock, logger } = this.options
     const logThrottle = new LogThrottle(clock)
     for (let polledAt = clock.now(); ; ) {
-      await clock.sleep(pollMsMin, this.closing.signal).catch(() => {})
-      await clock.sleep(pollMs - pollMsMin, this.wakeUp.signal).catch(() => {})
+      await sleepUnless(clock, pollMsMin, this.closing.signal)
+      await sleepUnless(clock, pollMs - pollMsMin, this.wakeUp.signal)
       if (this.closing.signal.aborted || this.fence.signal.aborted) return
       this.wakeUp = new AbortController()
       try {
