@@ -1,13 +1,13 @@
 // Starts brokers, clusters and the bare loop for a scenario, and stops them when it ends.
 
 import { existsSync, readFileSync, rmSync } from 'node:fs'
-import { createServer } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { nodeEnv, nodeFlags } from '../broker/cli/start/node-flags.ts'
 import { type Admin, connect } from '../client/index.ts'
 import type { BenchContext } from './context.ts'
+import { freePorts } from './free-port.ts'
 import { type BenchProcess, scriptOf, startProcess } from './processes.ts'
 
 /** Tests substitute a bundle that starts faster. */
@@ -199,19 +199,4 @@ export async function urlOfSequencer({ urls }: Cluster): Promise<string> {
   const last = segments.at(-1) as { placement?: readonly string[] } | undefined
   const node = last?.placement?.[0]?.split('@')[0] ?? ''
   return urls[Number(node.slice(1)) - 1] ?? (urls[0] as string)
-}
-
-export async function freePorts(count: number): Promise<readonly number[]> {
-  const servers = Array.from({ length: count }, () => createServer())
-  const ports = await Promise.all(
-    servers.map(
-      server =>
-        new Promise<number>((resolve, reject) => {
-          server.once('error', reject)
-          server.listen(0, '127.0.0.1', () => resolve((server.address() as { port: number }).port))
-        }),
-    ),
-  )
-  await Promise.all(servers.map(server => new Promise(done => server.close(done))))
-  return ports
 }

@@ -3,8 +3,8 @@
 import { existsSync, mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { freePorts } from '../free-port.ts'
 import { startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
 

@@ -4,8 +4,8 @@ import { mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { freePorts } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { freePorts } from '../free-port.ts'
 import { startProgram } from '../processes.ts'
 
 const servers = 3

@@ -6,7 +6,7 @@ import { existsSync, readdirSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { majority } from '../../loglets/majority.ts'
-import { freePorts } from '../brokers.ts'
+import { freePorts } from '../free-port.ts'
 import { type BenchProcess, startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
 

@@ -6,8 +6,9 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { packageVersion } from '../../broker/host/package-version.ts'
-import { freePorts, startBroker } from '../brokers.ts'
+import { startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { freePort } from '../free-port.ts'
 import { jarsOf, kafkaVersionOf, startKafka } from '../kafka/kafka-server.ts'
 import { startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
@@ -44,7 +45,7 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
 
   redis: async (context, durability) => {
     const version = versionOf(REDIS_SERVER, /v=([\d.]+)/)
-    const [port = 0] = await freePorts(1)
+    const port = await freePort()
     const fsync = durability === 'sync' ? 'always' : 'everysec'
     const options: Readonly<Record<string, string>> = {
       port: String(port),
@@ -72,7 +73,7 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
       throw new NotRunError(
         `nats-server ${version} cannot sync before an ack: \`sync_interval\` requires 2.10 (set NATS_SERVER)`,
       )
-    const [port = 0] = await freePorts(1)
+    const port = await freePort()
     const directory = context.directory('nats')
     const file = join(directory, 'nats.conf')
     writeFileSync(

@@ -6,6 +6,7 @@ import { mkdir, writeFile } from 'node:fs/promises'
 import type { AddressInfo } from 'node:net'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
 import { join } from 'node:path'
+import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
 
@@ -70,15 +71,12 @@ export class ClusterOfProcesses {
   ): Promise<ClusterOfProcesses> {
     await mkdir(directory, { recursive: true })
     await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
-    // Reserved until the proxies are listening, so that no proxy gets one of these ports.
-    const reserved = await reservePorts(2 * nodes)
-    const ports = reserved.ports.slice(0, nodes)
-    const peerPorts = reserved.ports.slice(nodes)
+    const ports = await freePorts(nodes)
+    const peerPorts = await freePorts(nodes)
     const links = new Map<string, Link>()
     for (let from = 0; from < nodes; from++)
       for (let to = 0; to < nodes; to++)
         if (from !== to) links.set(`${from}>${to}`, await Link.to(peerPorts[to] as number))
-    await reserved.release()
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
@@ -192,25 +190,6 @@ export class ClusterOfProcesses {
     await Promise.all(this.processes.map((_, i) => this.kill(i, 'SIGTERM')))
     for (const link of this.links.values()) link.close()
     if (this.smallDisk !== undefined) execFileSync('umount', ['-l', this.smallDisk])
-  }
-}
-
-/** Reserves distinct free ports until they are released. */
-async function reservePorts(
-  count: number,
-): Promise<{ readonly ports: readonly number[]; release(): Promise<void> }> {
-  const servers = await Promise.all(
-    Array.from({ length: count }, async () => {
-      const server = createServer()
-      await new Promise<void>(done => server.listen(0, '127.0.0.1', done))
-      return server
-    }),
-  )
-  return {
-    ports: servers.map(server => (server.address() as AddressInfo).port),
-    release: async () => {
-      await Promise.all(servers.map(server => new Promise(done => server.close(done))))
-    },
   }
 }
 

@@ -2,8 +2,8 @@
 // repeatedly.
 
 import { expect, it } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { connect } from '../../client/index.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { startBrokerProcess, withDirectory } from './broker-process.ts'
 
 const writers = 4

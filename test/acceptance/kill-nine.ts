@@ -5,8 +5,8 @@
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { pathToFileURL } from 'node:url'
+import { freePort } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { type BrokerProcess, startBrokerProcess, withDirectory } from './broker-process.ts'
 
 export interface KillReport {

@@ -6,7 +6,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { get } from 'node:http'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { freePort } from '../broker/cluster/free-port.ts'
+import { freePort } from '../../bench/free-port.ts'
 import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'
 

@@ -6,6 +6,7 @@ import { once } from 'node:events'
 import { existsSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { connect } from '../../client/index.ts'
 import {
   type BrokerProcess,
@@ -13,7 +14,6 @@ import {
   startBrokerProcess,
   withDirectory,
 } from '../acceptance/broker-process.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { backendProgram } from './installed.ts'
 import { startZooKeeper, type ZooKeeperServers } from './zookeeper-server.ts'
 

@@ -5,6 +5,7 @@ import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
+import { freePort, freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
 import {
   type BrokerProcess,
@@ -12,7 +13,6 @@ import {
   startBrokerProcess,
   withDirectory,
 } from '../acceptance/broker-process.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { until } from '../until.ts'
 import { backendProgram } from './installed.ts'
 import { startMinio } from './minio-server.ts'
@@ -75,7 +75,7 @@ it.skipIf('skip' in minio || 'skip' in backendProgram('zookeeper'))(
       AWS_EC2_METADATA_DISABLED: 'true',
     }
     const nodes = [0, 1, 2]
-    const ports = await Promise.all(nodes.map(() => freePort()))
+    const ports = await freePorts(nodes.length)
     const peers = await Promise.all(
       nodes.map(async i => `n${i}=ws://127.0.0.1:${await freePort()}`),
     )

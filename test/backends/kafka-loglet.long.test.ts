@@ -5,6 +5,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import type { Client } from '../../client/index.ts'
 import { runLogletConformance } from '../../loglets/conformance/index.ts'
 import {
@@ -28,7 +29,6 @@ import {
   createAcls,
 } from '../../wire/kafka/messages/security.ts'
 import { deleteRecords } from '../../wire/kafka/messages/topics.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { storageBrokers, withClient } from '../broker/cluster/storage-brokers.ts'
 import { useFileBroker } from '../broker/file-broker.ts'
 import { TestCa, writeCertificate } from '../broker/security/certificates.ts'

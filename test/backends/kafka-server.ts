@@ -4,6 +4,7 @@
 import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePort } from '../../bench/free-port.ts'
 import {
   formatKafka,
   jarsOf,
@@ -15,7 +16,6 @@ import {
 import type { BenchProcess } from '../../bench/processes.ts'
 import type { Api, RequestOf, ResponseOf } from '../../wire/kafka/codec/api.ts'
 import { metadata } from '../../wire/kafka/messages/cluster.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { RawClient } from '../kafka/compare/raw-client.ts'
 import { pauseProcess } from '../pause-process.ts'
 import { until } from '../until.ts'

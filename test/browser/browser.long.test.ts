@@ -4,6 +4,7 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 import { type PageServer, servePage } from './page-server.ts'
@@ -27,7 +28,7 @@ describe('a page in Chromium', () => {
     expect(hasChromium, `${chromiumPath} is missing: apt-get install chromium`).toBe(true)
     data = await mkdtemp(join(tmpdir(), 'logloom-browser-'))
     cleanUps.push(() => rm(data, { recursive: true, force: true }))
-    broker = await startBroker({ data, port: 0, loglet: 'file' })
+    broker = await startBroker({ data, port: await freePort(), loglet: 'file' })
     cleanUps.push(() => broker.close())
     server = await servePage()
     cleanUps.push(() => server.close())

@@ -5,6 +5,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import axe from 'axe-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { until } from '../until.ts'
@@ -24,7 +25,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     expect(hasChromium, `${chromiumPath} is missing: apt-get install chromium`).toBe(true)
     const data = await mkdtemp(join(tmpdir(), 'logloom-console-'))
     cleanUps.push(() => rm(data, { recursive: true, force: true }))
-    broker = await startBroker({ data, port: 0, loglet: 'file' })
+    broker = await startBroker({ data, port: await freePort(), loglet: 'file' })
     cleanUps.push(() => broker.close())
     client = await connect(broker.url)
     cleanUps.push(() => client.close())

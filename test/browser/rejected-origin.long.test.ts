@@ -3,6 +3,7 @@
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 import { bundleClient } from './page-server.ts'
@@ -31,7 +32,7 @@ describe('a page of another origin', () => {
       server.listen(0, '127.0.0.1', resolve)
     })
     port = (server.address() as AddressInfo).port
-    broker = await startBroker({ loglet: 'memory', port: 0 })
+    broker = await startBroker({ loglet: 'memory', port: await freePort() })
     browser = await openBrowser([
       '--host-resolver-rules=MAP *.example 127.0.0.1',
       '--disable-features=LocalNetworkAccessChecks,BlockInsecurePrivateNetworkRequests',

@@ -4,6 +4,7 @@
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import { freePort } from '../../bench/free-port.ts'
 import { type Frame, LogloomError, packFrame, unpackFrame, wireLimits } from '../../wire/index.ts'
 import { createSocketServer, type ServerSocket } from '../../wire/transport/server.ts'
 import { FakeLog, type Identity } from './fake-log.ts'
@@ -90,9 +91,9 @@ export class FakeBroker {
   }
 
   /** Pass another broker's log to get a second broker of the same cluster. */
-  static async start(port = 0, log = new FakeLog()): Promise<FakeBroker> {
+  static async start(port?: number, log = new FakeLog()): Promise<FakeBroker> {
     const broker = new FakeBroker(log)
-    await broker.listen(port)
+    await broker.listen(port ?? (await freePort()))
     return broker
   }
 

@@ -18,9 +18,9 @@ import {
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, type TestContext, vi } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import { startBroker } from '../../broker/index.ts'
 import { cliPath, rootDirectory } from '../broker/cli/cli-process.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 
 interface Block {
   readonly language: string

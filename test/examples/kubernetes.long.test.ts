@@ -7,9 +7,9 @@ import { type AddressInfo, connect, createServer } from 'node:net'
 import { join } from 'node:path'
 import { pipeline } from 'node:stream'
 import { expect, it, onTestFinished } from 'vitest'
+import { freePort, freePorts } from '../../bench/free-port.ts'
 import { roleArn, startFakeAws } from '../broker/backends/fake-aws.ts'
 import { type RunningCommand, run, start, temporaryDirectory } from '../broker/cli/cli-process.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { TestCa } from '../broker/security/certificates.ts'
 import { startFakeS3 } from '../loglets/s3/fake-s3.ts'
 import { type Manifest, manifestArguments, manifestEnv, manifestProbes } from './manifest.ts'
@@ -19,8 +19,8 @@ const nodes = [0, 1, 2]
 it('a cluster started from the manifest passes its probes and survives the loss of a node', async () => {
   const directory = temporaryDirectory()
   const env = writeSecrets(directory)
-  const ports = await Promise.all(nodes.map(() => freePort()))
-  const peerPorts = await Promise.all(nodes.map(() => freePort()))
+  const ports = await freePorts(nodes.length)
+  const peerPorts = await freePorts(nodes.length)
   const argumentsOf = (node: number): readonly string[] => [
     ...manifestArguments('logloom.yaml').map(each =>
       each

@@ -3,10 +3,10 @@
 
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { freePort } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { type Suite, suiteMain } from './suite.ts'
 
 const partitions = 4

@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { rm, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
+import { freePort } from '../../bench/free-port.ts'
 import { connect } from '../../client/index.ts'
 import {
   type BrokerProcess,
@@ -14,7 +15,6 @@ import {
 } from '../acceptance/broker-process.ts'
 import { backendProgram } from '../backends/installed.ts'
 import { startMinio } from '../backends/minio-server.ts'
-import { freePort } from '../broker/cluster/free-port.ts'
 import { Rng } from '../simulation/world.ts'
 import { type Suite, type SuiteOptions, suiteMain } from './suite.ts'
 import { CrashProxy, type Step, steps, type Timing, timings } from './volume-loss/crash-proxy.ts'

@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { onTestFinished } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 
 export const rootDirectory = fileURLToPath(new URL('../../../', import.meta.url))
 /** The launcher that users run. */
@@ -130,7 +131,7 @@ export interface BrokerOptions extends CommandOptions {
 /** Starts `logloom start` and waits until it is ready. */
 export async function startBroker(o: BrokerOptions = {}): Promise<BrokerUnderTest> {
   const data = o.data ?? join(temporaryDirectory(), 'data')
-  const port = String(o.port ?? 0)
+  const port = String(o.port ?? (await freePort()))
   const args = ['start', '--data', data, '--port', port, '--format', 'json', ...(o.args ?? [])]
   const command = start(args, { input: '', ...o })
   await command.until(stdout => stdout.includes('\n'))

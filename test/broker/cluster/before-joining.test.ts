@@ -6,8 +6,8 @@ import { type AddressInfo, createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
-import { freePort } from './free-port.ts'
 
 const token = `lla_${'a'.repeat(43)}\n`
 const clusterSecret = 'a secret that the tests share'

@@ -4,11 +4,11 @@ import { chmodSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
 import { PeerListener } from '../../../broker/cluster/rpc/peer-listener.ts'
 import { resolveSettings } from '../../../broker/config/settings.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
-import { freePort } from './free-port.ts'
 
 const secret = 'a secret that the tests share'
 const cluster = { node: 'n1', peers: ['n1=ws://127.0.0.1:5740'], clusterSecret: secret }

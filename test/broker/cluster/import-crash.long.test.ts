@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, type TestContext } from 'vitest'
+import { freePorts } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
 import {
   type BrokerProcess,
@@ -17,7 +18,6 @@ import {
 } from '../../acceptance/broker-process.ts'
 import { until } from '../../until.ts'
 import { withLastRelease } from '../../upgrade/releases.ts'
-import { freePort } from './free-port.ts'
 import { type NodeName, nodeNames, ThreeNodes } from './three-nodes.ts'
 
 const textOf = (...path: string[]): string =>
@@ -51,7 +51,7 @@ async function prepare({ onTestFinished }: TestContext) {
       if (each.status === 'fulfilled') await each.value.kill('SIGKILL')
     await nodes.close()
   })
-  const ports = await Promise.all(nodeNames.map(() => freePort()))
+  const ports = await freePorts(nodeNames.length)
   const portOf = (node: NodeName): number => ports[nodeNames.indexOf(node)] as number
   const start = (node: NodeName, args: readonly string[], cli = cliPath) => {
     const starting = startBrokerProcess({ data: nodes.data(node), port: portOf(node), args, cli })

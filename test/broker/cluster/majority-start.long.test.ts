@@ -5,11 +5,11 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { type RunningCommand, start as startCommand } from '../cli/cli-process.ts'
-import { freePort } from './free-port.ts'
 
 const names = ['n1', 'n2', 'n3']
 let directory: string

@@ -1,14 +1,14 @@
 // Membership changes on complete in-process nodes: a node joins, one leaves, and one comes back with a new disk.
 
 import { mkdtemp, rm } from 'node:fs/promises'
-import { type AddressInfo, createServer } from 'node:net'
+import { createServer } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { type BrokerHealth, type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
-import { freePort } from './free-port.ts'
 
 const names = ['n1', 'n2', 'n3', 'n4'] as const
 type Name = (typeof names)[number]
@@ -227,8 +227,8 @@ it('leaves nothing behind when its start fails', async () => {
     data: join(directory, 'alone'),
   }
   const taken = createServer()
-  await new Promise<void>(resolve => taken.listen(0, '127.0.0.1', resolve))
-  const { port } = taken.address() as AddressInfo
+  const port = await freePort()
+  await new Promise<void>(resolve => taken.listen(port, '127.0.0.1', resolve))
   await expect(startBroker({ ...options, port })).rejects.toMatchObject({ code: 'PORT_IN_USE' })
   await new Promise(resolve => taken.close(resolve))
   // The peer listener, the lock and the store are released.

@@ -3,9 +3,9 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { freePort } from '../../../bench/free-port.ts'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
-import { freePort } from './free-port.ts'
 
 export const nodeNames = ['n1', 'n2', 'n3'] as const
 export type NodeName = (typeof nodeNames)[number]

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { startBroker } from '../../../broker/start/start-broker.ts'
-import { freePort } from '../cluster/free-port.ts'
 
 const dir = mkdtempSync(join(tmpdir(), 'logloom-engine-'))
 afterAll(() => rmSync(dir, { recursive: true, force: true }))

@@ -5,6 +5,7 @@ import { readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { freePort, freePorts } from '../../../bench/free-port.ts'
 import { DirectoryOrigin } from '../../../broker/host/directory-origin.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import { remoteStateLevel } from '../../../broker/state/feature-level.ts'
@@ -15,7 +16,6 @@ import { until } from '../../until.ts'
 import { contentsOf } from '../../upgrade/contents.ts'
 import { logDirNames } from '../../upgrade/layouts.ts'
 import { withLastRelease } from '../../upgrade/releases.ts'
-import { freePort } from '../cluster/free-port.ts'
 import { storageBrokers } from '../cluster/storage-brokers.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../cluster/three-nodes.ts'
 import { read, write } from './bucket.ts'
@@ -37,7 +37,7 @@ async function startCluster(options: StartBrokerOptions = {}) {
   const nodes = await ThreeNodes.prepare()
   onTestFinished(() => nodes.close())
   const storage = brokers.spec()
-  const ports = await Promise.all(nodeNames.map(() => freePort()))
+  const ports = await freePorts(nodeNames.length)
   const optionsOf = (node: NodeName) => ({ ...options, port: ports[nodeNames.indexOf(node)] ?? 0 })
   await nodes.startAll(optionsOf)
   const running = (node: NodeName) => until(() => nodes.running.get(node))

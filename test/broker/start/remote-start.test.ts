@@ -2,13 +2,13 @@
 
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import type { RunningBroker, StartBrokerOptions } from '../../../broker/index.ts'
 import { runCli } from '../../acceptance/broker-process.ts'
 import { FakeEtcd } from '../../loglets/etcd/fake-etcd.ts'
 import { errorResponse, type FakeRequest } from '../../loglets/s3/fake-s3.ts'
 import { providerOn, realTime } from '../../loglets/zookeeper/sim-loglets.ts'
 import { SimZooKeeper } from '../../simulation/sim-zookeeper.ts'
-import { freePort } from '../cluster/free-port.ts'
 import { useSnapshotFixture } from '../snapshot/fixture.ts'
 import { read, startBucket, write } from './bucket.ts'
 

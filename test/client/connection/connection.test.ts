@@ -1,6 +1,7 @@
 // Connecting, reconnecting and closing.
 
 import { afterEach, describe, expect, it, vi } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { brokerUrls } from '../../../client/connection/broker-url.ts'
 import {
   type Client,
@@ -9,7 +10,6 @@ import {
   formatResumeToken,
   parseResumeToken,
 } from '../../../client/index.ts'
-import { freePort } from '../../broker/cluster/free-port.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 const open: { close(): Promise<void> }[] = []

@@ -51,7 +51,7 @@ describe('failover', () => {
         array(integer({ min: 1, max: 20 }), { minLength: 1, maxLength: 8 }),
         async steps => {
           const first = await FakeBroker.start()
-          const second = await FakeBroker.start(0, first.log)
+          const second = await FakeBroker.start(undefined, first.log)
           first.log.create('t', 1)
           const urls = [first.url, second.url]
           const client = await connect(urls, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })

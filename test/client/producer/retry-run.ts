@@ -43,7 +43,7 @@ export async function run(plan: readonly (FaultName | 'away')[], records: number
   const broker = await FakeBroker.start()
   const { log } = broker
   const brokers = [broker]
-  while (brokers.length < count) brokers.push(await FakeBroker.start(0, log))
+  while (brokers.length < count) brokers.push(await FakeBroker.start(undefined, log))
   const ports = brokers.map(one => one.port)
   let stopped: { readonly of: FakeBroker; readonly gone: Promise<void> } | undefined
   /** Only one broker is down at a time, so restart the previous one first. */

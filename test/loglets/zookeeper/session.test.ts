@@ -1,6 +1,7 @@
 // The client session against fake servers that simulate rare behavior.
 
 import { afterEach, describe, expect, it } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import {
@@ -9,7 +10,6 @@ import {
   type ZooKeeperOptions,
   type ZooKeeperSession,
 } from '../../../loglets/zookeeper/session.ts'
-import { freePort } from '../../broker/cluster/free-port.ts'
 import { until } from '../../until.ts'
 import {
   acceptSession,

@@ -4,7 +4,7 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { freePort } from '../../cluster/free-port.ts'
+import { freePort } from '../../../../bench/free-port.ts'
 import { linesOf, run, start, startBroker, temporaryDirectory } from '../cli-process.ts'
 
 const servers: ReturnType<typeof createServer>[] = []

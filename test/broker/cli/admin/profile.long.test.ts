@@ -3,7 +3,7 @@
 import { chmodSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
-import { freePort } from '../../cluster/free-port.ts'
+import { freePort } from '../../../../bench/free-port.ts'
 import { type CommandResult, run, startBroker, temporaryDirectory } from '../cli-process.ts'
 
 function home(): {

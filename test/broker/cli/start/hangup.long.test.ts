@@ -5,8 +5,8 @@ import { once } from 'node:events'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import { until } from '../../../until.ts'
-import { freePort } from '../../cluster/free-port.ts'
 import { TestCa, writeCertificate } from '../../security/certificates.ts'
 import {
   launcherPath,

@@ -2,6 +2,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, describe, expect, it } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import type { PeerEvent, PeerNet } from '../../../../broker/cluster/rpc/peer-net.ts'
 import { NetError } from '../../../../loglets/ports/net.ts'
 import { until } from '../../../until.ts'
@@ -109,9 +110,9 @@ describe('calls between nodes', () => {
 describe('when a node goes down', () => {
   it('calls in flight and later calls fail immediately, and succeed again once it is back', async () => {
     const a = await node('a')
-    const first = await node('b')
+    const port = await freePort()
+    const first = await node('b', { port })
     introduce(a, first)
-    const { port } = first
     const events: PeerEvent[] = []
     a.onPeer(event => events.push(event))
     let requested = 0
@@ -145,8 +146,8 @@ describe('when a node goes down', () => {
   })
 
   it('it is redialed as soon as it connects to us', async () => {
-    const [a, b] = [await node('a'), await node('b')]
-    const { port } = a
+    const port = await freePort()
+    const [a, b] = [await node('a', { port }), await node('b')]
     await a.close()
     b.addPeer('a', `ws://127.0.0.1:${port}`)
     b.handle('test.echo', echo)
