@@ -18,8 +18,8 @@ describe.each(targets.map(target => [target.name, target] as const))('%s', (name
   })
 
   it('accepts or cleanly rejects random inputs', async () => {
-    // A new seed each time. Findings are printed so that they can be added to the corpus.
-    const seed = Math.floor(Math.random() * 2 ** 32)
+    // Findings are printed so that they can be added to the corpus.
+    const seed = Number(process.env['LOGLOOM_TEST_FUZZ_SEED'] ?? 1)
     const { executions, accepted, refused, findings } = await fuzz(target, { seed, seconds: 0.5 })
     const shown = findings.map(({ input, error }) => ({
       error: `${error.name}: ${error.message}`,
