@@ -9,6 +9,7 @@ import { keptCheckpoints, trimLimitOf } from '../../loglets/checkpoint-record.ts
 import { LogletLostError, lsn } from '../../loglets/contract.ts'
 import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
 import { abortable, withTimeout } from '../../wire/async/abortable.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { BackgroundJobs } from '../host/background-jobs.ts'
 import { defaultCheckpointSizes, uploadBytesMin } from '../state/checkpoints/incremental.ts'
@@ -53,8 +54,8 @@ const logStart = { applied: 0, logBytes: 0 }
 export class CheckpointUploader {
   private readonly options: CheckpointUploaderOptions
   private readonly stopping = new AbortController()
-  private uploads: Promise<unknown> = Promise.resolve()
-  private collections: Promise<unknown> = Promise.resolve()
+  private readonly uploads = new SerialQueue()
+  private readonly collections = new SerialQueue()
   /** The last upload failed. The job retries it, and reports the error. */
   private isRetrying = false
   private isTrimPointKnown = false
@@ -311,20 +312,16 @@ export class CheckpointUploader {
   }
 
   private collect(): Promise<void> {
-    const done = this.collections.then(() => this.options.log.collectGarbage())
-    // The caller gets the error.
-    this.collections = done.catch(() => {})
-    return this.settle(done)
+    return this.settle(this.collections.run(() => this.options.log.collectGarbage()))
   }
 
   private exclusive<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.uploads.then(() => {
-      this.stopping.signal.throwIfAborted()
-      return work()
-    })
-    // The caller gets the error.
-    this.uploads = done.catch(() => {})
-    return this.settle(done)
+    return this.settle(
+      this.uploads.run(() => {
+        this.stopping.signal.throwIfAborted()
+        return work()
+      }),
+    )
   }
 
   /** Ends the wait at shutdown, and maps storage errors for operators. */

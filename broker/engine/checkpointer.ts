@@ -4,6 +4,7 @@
 // back when it is written, each checkpoint checks the sizes of the files that it inherits, and a periodic scrub
 // verifies their content. After a failed check, a full checkpoint is written from the state store.
 
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../state/checkpoint.ts'
 import { readContent } from '../state/checkpoints/data-file.ts'
@@ -45,7 +46,7 @@ export class Checkpointer {
   lastChangedBytes = 0
   private readonly options: CheckpointerOptions
   private readonly stopping = new AbortController()
-  private queue: Promise<unknown> = Promise.resolve()
+  private readonly queue = new SerialQueue()
   private readonly pinned = new Set<Manifest>()
   /** A data file is corrupt, so the next checkpoint must not inherit any. */
   private needsFull = false
@@ -108,7 +109,7 @@ export class Checkpointer {
   /** Aborts the checkpoint in progress, and waits until the store and the files are no longer in use. */
   async close(): Promise<void> {
     this.stopping.abort(new LogloomError('SHUTTING_DOWN', 'the broker is shutting down'))
-    await this.queue
+    await this.queue.settled()
   }
 
   private async isUsable(trimPoint: number): Promise<boolean> {
@@ -146,7 +147,7 @@ export class Checkpointer {
   /** Runs `work` after all earlier work. Then removes obsolete files, including those of a failure or a crash. */
   private exclusive<T>(work: () => Promise<T>): Promise<T> {
     const { disk, checkpointsDir } = this.options
-    const done = this.queue.then(async () => {
+    return this.queue.run(async () => {
       this.stopping.signal.throwIfAborted()
       try {
         return await work()
@@ -155,8 +156,5 @@ export class Checkpointer {
         await removeObsoleteFiles(disk, checkpointsDir, keep)
       }
     })
-    // The caller gets the error.
-    this.queue = done.catch(() => {})
-    return done
   }
 }

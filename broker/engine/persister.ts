@@ -10,6 +10,7 @@
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { compactStateLevel } from '../state/feature-level.ts'
 import { isIndexMigrated, migrateIndex } from '../state/index-migration.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -70,8 +71,8 @@ export class Persister {
   private running: Promise<void> | undefined
   private loop: Promise<void> = Promise.resolve()
   private paused = false
-  /** The most recent `whilePaused` call. */
-  private pausedWork: Promise<void> = Promise.resolve()
+  /** Serializes `whilePaused`. */
+  private readonly pausedWork = new SerialQueue()
   private uncommitted: Changes | undefined
   private failed = false
   private fatalError: Error | undefined
@@ -121,7 +122,7 @@ export class Persister {
     const target = this.options.machine.applied
     while (this.persistedLsn < target) {
       // Wait for the work that paused the store.
-      if (this.paused) await this.pausedWork
+      if (this.paused) await this.pausedWork.settled()
       else await this.commit()
     }
   }
@@ -144,7 +145,7 @@ export class Persister {
    * Runs `work` with the store held at one position. Apply continues. Calls are serialized.
    */
   whilePaused<T>(work: (applied: number) => Promise<T>): Promise<T> {
-    const done = this.pausedWork.then(async () => {
+    return this.pausedWork.run(async () => {
       await this.flush()
       // A migration commit that failed may be partly stored.
       while (this.running !== undefined || this.uncommitted !== undefined) await this.commit()
@@ -155,11 +156,6 @@ export class Persister {
         this.paused = false
       }
     })
-    this.pausedWork = done.then(
-      () => {},
-      () => {},
-    )
-    return done
   }
 
   /** Attempts a final commit. If it fails, the next start replays the changes from the log. */

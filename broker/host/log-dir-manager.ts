@@ -10,6 +10,7 @@ import { isNoSpace } from '../../loglets/file/segment-create.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
@@ -58,7 +59,7 @@ export class LogDirManager {
   private readonly measured = new WeakSet<LogDir>()
   private readonly closing = new AbortController()
   /** Serializes changes and refreshes. */
-  private queue: Promise<unknown> = Promise.resolve()
+  private readonly queue = new SerialQueue()
 
   private constructor(options: LogDirManagerOptions) {
     this.options = options
@@ -122,7 +123,7 @@ export class LogDirManager {
   /** Releases the locks. Close the log first. Idempotent. */
   async close(): Promise<void> {
     this.closing.abort()
-    await this.queue
+    await this.queue.settled()
     for (const release of this.locks.values()) release()
     this.locks.clear()
   }
@@ -274,13 +275,11 @@ export class LogDirManager {
   }
 
   private serialize<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.queue.then(() => {
+    return this.queue.run(() => {
       if (this.closing.signal.aborted)
         throw new LogloomError('SHUTTING_DOWN', 'the node is stopping')
       return work()
     })
-    this.queue = done.catch(() => {})
-    return done
   }
 }
 

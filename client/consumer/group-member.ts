@@ -6,6 +6,7 @@
 // ID.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import type { CloseDeadline } from '../base/close-deadline.ts'
@@ -74,7 +75,7 @@ export class GroupMember {
   #id = randomId()
   #stopPushes: () => void = () => {}
   #sequence = 0
-  #committing: Promise<unknown> = Promise.resolve()
+  readonly #committing = new SerialQueue()
   /** Commits queued for the next request, to which more can still be added. */
   #nextCommits: QueuedCommit[] | undefined
   /** True once a join has been sent. It may take effect even if its response is no longer awaited. */
@@ -160,9 +161,7 @@ export class GroupMember {
 
   #serialize<R>(work: () => Promise<R>): Promise<R> {
     this.#nextCommits = undefined
-    const run = this.#committing.then(work)
-    this.#committing = run.catch(() => {})
-    return run
+    return this.#committing.run(work)
   }
 
   async #send<R>(
@@ -205,7 +204,7 @@ export class GroupMember {
     this.#stop.abort()
     this.#stopListening()
     this.#stopPushes()
-    await deadline.wait(this.#committing)
+    await deadline.wait(this.#committing.settled())
     const { groupId: group, groupInstanceId } = this.#settings
     if (!this.#isJoinSent || this.#connection.closedBy) return
     const link = this.#connection.link

@@ -1,6 +1,7 @@
 // The file loglet: append-only segment files in one directory, one writer, many readers (architecture.md 4.4).
 // contract.ts has the contract, format.ts the byte layout, and recovery.ts the rules for what is trusted after a crash.
 
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import {
   type Entry,
   type LogItem,
@@ -59,7 +60,7 @@ export class FileLoglet implements Loglet {
   private trimmed: number
   private sealing: Promise<void> | undefined
   private closing: Promise<void> | undefined
-  private trimming: Promise<unknown> = Promise.resolve()
+  private readonly trimming = new SerialQueue()
   private readonly foundByReads = new Map<number, CorruptRange>()
 
   constructor(parts: FileLogletParts) {
@@ -187,9 +188,7 @@ export class FileLoglet implements Loglet {
 
   prefixTrim(before: Position): Promise<Position> {
     if (this.closing !== undefined) return Promise.reject(this.closedError())
-    const done = this.trimming.then(() => this.trimTo(Math.min(before, this.parts.watch.tail)))
-    this.trimming = done.catch(() => {})
-    return done
+    return this.trimming.run(() => this.trimTo(Math.min(before, this.parts.watch.tail)))
   }
 
   seal(): Promise<void> {
@@ -215,7 +214,7 @@ export class FileLoglet implements Loglet {
   }
 
   private async shutDown(): Promise<void> {
-    await this.trimming
+    await this.trimming.settled()
     await this.parts.appender.close()
     this.parts.watch.end(this.closedError())
     for (const segment of this.parts.segments) {

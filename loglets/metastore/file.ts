@@ -7,6 +7,7 @@
 // A write that resolved survives a power failure, and a crash leaves either the old or the new value. Writers in one
 // process are serialized; the data directory's LOCK file excludes other processes.
 
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import type { Disk } from '../ports/ports.ts'
@@ -41,7 +42,7 @@ export class FileMetaStore implements MetaStore {
   readonly notes: NoteStore
   private readonly disk: Disk
   private readonly dir: string
-  private queue: Promise<unknown> = Promise.resolve()
+  private readonly queue = new SerialQueue()
   /** False while the directory may hold a rename that is not durable yet; it must be synced before it is trusted. */
   private isSynced = false
 
@@ -49,20 +50,20 @@ export class FileMetaStore implements MetaStore {
     this.disk = disk
     this.dir = dir
     this.notes = {
-      list: () => this.serialize(() => this.listNotes()),
-      put: note => this.serialize(() => this.putNote(note)),
-      delete: id => this.serialize(() => this.deleteNote(id)),
+      list: () => this.queue.run(() => this.listNotes()),
+      put: note => this.queue.run(() => this.putNote(note)),
+      delete: id => this.queue.run(() => this.deleteNote(id)),
     }
   }
 
   /** @throws {MetaStoreCorruptError} */
   read(): Promise<VersionedValue> {
-    return this.serialize(() => this.load())
+    return this.queue.run(() => this.load())
   }
 
   /** @throws {MetaStoreCorruptError} */
   write(value: Uint8Array, expectedVersion: number): Promise<WriteResult> {
-    return this.serialize(async () => {
+    return this.queue.run(async () => {
       const { version, value: found } = await this.load()
       if (version !== expectedVersion) return { ok: false, version, value: found }
       this.isSynced = false
@@ -70,13 +71,6 @@ export class FileMetaStore implements MetaStore {
       this.isSynced = true
       return { ok: true, version: version + 1 }
     })
-  }
-
-  /** Runs operations one at a time; a failure does not stop the next one. */
-  private serialize<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.queue.then(work)
-    this.queue = done.catch(() => {})
-    return done
   }
 
   private async load(): Promise<VersionedValue> {

@@ -7,6 +7,7 @@
 import { setMaxListeners } from 'node:events'
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import {
   type Chain,
   ChainConflictError,
@@ -60,7 +61,7 @@ export class ChainView {
   /** Loglets that left the chain and are being closed. */
   private readonly leaving = new Map<string, Promise<void>>()
   private readonly listeners = new Set<(chain: Chain) => void>()
-  private adoption: Promise<void> = Promise.resolve()
+  private readonly adoption = new SerialQueue()
   private readonly openSealed = new SealedLogletCache()
 
   constructor(options: ChainViewOptions) {
@@ -113,9 +114,7 @@ export class ChainView {
 
   /** Adopts a chain unless it is older: opens new segments, closes removed ones, and wakes all waiters. */
   adopt(chain: Chain): Promise<void> {
-    const adopted = this.adoption.then(() => this.adoptNow(chain))
-    this.adoption = adopted.catch(() => {})
-    return adopted
+    return this.adoption.run(() => this.adoptNow(chain))
   }
 
   /** Registers a loglet that this process created, before the write that may add it to the chain. */
@@ -125,7 +124,7 @@ export class ChainView {
 
   /** Removes and closes a loglet that was not added to the chain. */
   async abandon(id: string): Promise<void> {
-    await this.adoption
+    await this.adoption.settled()
     const loglet = this.prepared.get(id)
     this.prepared.delete(id)
     await loglet?.close()
@@ -133,7 +132,7 @@ export class ChainView {
 
   /** Resolves once the loglet `id`, which left the chain, is closed. */
   async waitClosed(id: string): Promise<void> {
-    await this.adoption
+    await this.adoption.settled()
     await this.leaving.get(id)
     this.leaving.delete(id)
   }
@@ -198,7 +197,7 @@ export class ChainView {
 
   async close(): Promise<void> {
     this.closing.abort(new LogletClosedError('the log is closed', 'unknown'))
-    await this.adoption
+    await this.adoption.settled()
     const open = [...this.readers.values()].flatMap(r => (r.loglet === undefined ? [] : [r.loglet]))
     const all = [...open, ...this.prepared.values()].map(loglet => loglet.close())
     await Promise.allSettled([...all, ...this.leaving.values()])

@@ -9,6 +9,7 @@
 // Response statuses: `promised`, `accepted`, `outbid` (a higher ballot was promised), `decided` (the instance is over),
 // `stranger` (this node is not a voter), `open` (response to a read or learn).
 
+import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { Message, Net } from '../../ports/net.ts'
 import type { Disk } from '../../ports/ports.ts'
 import { makeDir, readFile, replaceFile } from '../atomic-file.ts'
@@ -78,14 +79,14 @@ export class Acceptor {
   /** Kept while `state` is being replaced. */
   private knownBirth: string | undefined
   private knownMembers: readonly MetaStoreMember[] = []
-  private queue: Promise<unknown> = Promise.resolve()
+  private readonly queue = new SerialQueue()
 
   constructor(options: AcceptorOptions) {
     this.options = options
     const { net } = options
     const serve = (verb: string, handle: (state: State, request: Message) => Promise<Message>) =>
       net.handle(verb, (_, request) =>
-        this.serialize(async () => handle(await this.load(), request)),
+        this.queue.run(async () => handle(await this.load(), request)),
       )
     this.unregisters = [
       serve(paxosVerbs.read, async state => this.respond(state, 'open')),
@@ -104,7 +105,7 @@ export class Acceptor {
 
   /** The latest record that this node knows to be decided. @throws {MetaStoreCorruptError} */
   decided(): Promise<PaxosRecord> {
-    return this.serialize(async () => (await this.load()).decided)
+    return this.queue.run(async () => (await this.load()).decided)
   }
 
   /** See {@link PaxosRecord}; undefined until a record was decided and the disk has been read. */
@@ -119,7 +120,7 @@ export class Acceptor {
 
   /** Stores a record that another node reports as decided. @throws {ForeignMetaStoreError} */
   hear(record: PaxosRecord): Promise<void> {
-    return this.serialize(async () => {
+    return this.queue.run(async () => {
       await this.catchUp(await this.load(), record)
     })
   }
@@ -251,12 +252,6 @@ export class Acceptor {
           ? undefined
           : { ballot: accepted.ballot, record: fromPlain(accepted.record) },
     }
-  }
-
-  private serialize<T>(work: () => Promise<T>): Promise<T> {
-    const done = this.queue.then(work)
-    this.queue = done.catch(() => {})
-    return done
   }
 }
 
