@@ -15,6 +15,8 @@ export default defineConfig({
     exclude: [...configDefaults.exclude, 'test/**/*.long.test.ts'],
     testTimeout: 60_000,
     hookTimeout: 60_000,
+    // As in test/until.ts. The default of one second is too short for a loaded machine.
+    expect: { poll: { timeout: 50_000 } },
     pool: 'forks',
     // Three even on two cores, because many tests wait for timers and disks.
     maxWorkers: 3,
