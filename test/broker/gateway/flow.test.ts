@@ -1,6 +1,6 @@
 // Per-connection flow control, and how connections close on shutdown.
 
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { metric } from '../../metrics-page.ts'
 import { type Frame, RawClient, rawBatch, withCrc } from './raw-client.ts'
@@ -48,9 +48,7 @@ describe('requests in flight', () => {
     ]
     await other.call('createTopic', { topic: 't' })
     const polls = [1, 2, 3, 4].map(() => client.call('fetch', longPoll('t')))
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_ws_paused_connections')).toBe(1),
-    )
+    await expect.poll(() => metric(broker, 'logloom_ws_paused_connections')).toBe(1)
     const late = client.call('ping')
     // Other connections are unaffected.
     await other.call('ping')
@@ -70,9 +68,7 @@ describe('requests in flight', () => {
     ]
     await other.call('createTopic', { topic: 't' })
     const poll = client.call('fetch', longPoll('t', { padding: Buffer.alloc(20_000) }))
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_ws_paused_connections')).toBe(1),
-    )
+    await expect.poll(() => metric(broker, 'logloom_ws_paused_connections')).toBe(1)
     const late = client.call('ping')
     await other.call('publish', { records: [{ topic: 't', value: 'v' }] })
     await Promise.all([poll, late])

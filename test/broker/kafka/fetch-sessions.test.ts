@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs'
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { kafkaError } from '../../../broker/kafka/errors.ts'
 import { connect } from '../../../client/index.ts'
 import { saslAuthenticate, saslHandshake } from '../../../wire/kafka/messages/security.ts'
@@ -196,7 +196,7 @@ it('a full cache evicts only unused sessions, and otherwise serves fetches witho
   const [first, second, third] = [await opened(), await opened(), await opened()]
   expect([first, second, third].map(({ sessionId }) => sessionId > 0)).toEqual([true, true, false])
   first.side.close()
-  await vi.waitFor(async () => expect((await opened()).sessionId).toBeGreaterThan(0))
+  await expect.poll(async () => (await opened()).sessionId).toBeGreaterThan(0)
   expect((await second.fetch()).errorCode).toBe(0)
   const metrics = await (await fetch(`http://127.0.0.1:${small.broker.port}/metrics`)).text()
   expect(metrics).toMatch(/^logloom_kafka_fetch_sessions\S* 2$/m)

@@ -145,7 +145,7 @@ describe('a fetch from slow storage', () => {
     openFirst()
     const open = block()
     const waiting = fetchFrom(client, topic, { 0: 0 }, { maxWaitMs: 1 })
-    await vi.waitFor(() => expect(log.reads).toHaveLength(2))
+    await expect.poll(() => log.reads).toHaveLength(2)
     // This one starts later and has a longer wait.
     await fetchFrom(client.other(), topic, { 0: 1 }, { maxWaitMs: 60 })
     open()
@@ -172,10 +172,11 @@ describe('a fetch from slow storage', () => {
     await append(fillCache)
     open()
     const seen: number[] = []
-    await vi.waitFor(async () => {
+    const fetchMore = async (): Promise<readonly number[]> => {
       seen.push(...((await fetch(seen.length))?.offsets ?? []))
-      expect(seen).toEqual([0, 1])
-    })
+      return seen
+    }
+    await expect.poll(fetchMore).toEqual([0, 1])
   })
 
   it('returns a record that is appended while it plans', async () => {

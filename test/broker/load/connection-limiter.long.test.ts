@@ -2,7 +2,7 @@
 
 import { request as httpRequest } from 'node:http'
 import { type Socket, connect as tcpConnect } from 'node:net'
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { resolveSettings } from '../../../broker/config/settings.ts'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { ConnectionLimiter } from '../../../broker/load/connection-limiter.ts'
@@ -100,7 +100,7 @@ describe('upgrades', () => {
     expect(await metric(broker, 'logloom_ws_rejected_total{reason="HANDSHAKE_RATE"}')).toBe(
       refused.length,
     )
-    await vi.waitFor(async () => expect((await tryUpgrade(broker)).status).toBe(101), 5000)
+    await expect.poll(async () => (await tryUpgrade(broker)).status).toBe(101)
   })
 })
 
@@ -120,11 +120,9 @@ describe('a connection', () => {
     const broker = await start({ messageTimeoutMs: 700 })
     const client = await RawClient.connect(broker.url)
     client.ws.send(Buffer.alloc(100_000), { fin: false })
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_held_bytes{kind="partial"}')).toBeGreaterThanOrEqual(
-        100_000,
-      ),
-    )
+    await expect
+      .poll(() => metric(broker, 'logloom_held_bytes{kind="partial"}'))
+      .toBeGreaterThanOrEqual(100_000)
     expect(await client.closed).toMatchObject({
       code: 1008,
       reason: expect.stringContaining('messageTimeoutMs'),

@@ -1,6 +1,6 @@
 // A broker over its memory budget or a client over its quota: which requests wait, fail or are unaffected.
 
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { metric } from '../../metrics-page.ts'
 import { type Frame, RawClient } from '../gateway/raw-client.ts'
@@ -24,9 +24,9 @@ async function hold(broker: RunningBroker, bytes: number): Promise<RawClient> {
   const padding = Buffer.alloc(bytes)
   const fields = { topic: 'quiet', partition: 0, from: 0, maxWaitMs: 60_000, padding }
   client.request('fetch', fields).catch(() => {})
-  await vi.waitFor(async () =>
-    expect(await metric(broker, 'logloom_held_bytes{kind="requests"}')).toBeGreaterThan(bytes),
-  )
+  await expect
+    .poll(() => metric(broker, 'logloom_held_bytes{kind="requests"}'))
+    .toBeGreaterThan(bytes)
   return client
 }
 
@@ -57,7 +57,9 @@ describe('above three quarters of the budget', () => {
     expect(items).toHaveLength(1)
     expect(await metric(broker, 'logloom_shed_total{reason="memory"}')).toBe(1)
     await holder.close()
-    await vi.waitFor(() => client.call('publish', { records: [{ topic: 't', value: 'after' }] }))
+    await expect
+      .poll(() => client.call('publish', { records: [{ topic: 't', value: 'after' }] }))
+      .toBeDefined()
     const read = await client.call('fetch', { topic: 't', partition: 0, from: 0 })
     expect(read['next']).toBe(2)
     expect(await metric(broker, 'logloom_held_bytes{kind="partial"}')).toBe(0)
@@ -144,9 +146,7 @@ describe('a quota', () => {
     const padding = Buffer.alloc(10_000)
     const fields = { topic: 'quiet', partition: 0, from: 0, maxWaitMs: 60_000, padding }
     const poll = client.call('fetch', fields)
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_ws_paused_connections')).toBe(1),
-    )
+    await expect.poll(() => metric(broker, 'logloom_ws_paused_connections')).toBe(1)
     const late = client.call('ping')
     const other = await RawClient.connect(broker.url)
     await other.call('publish', { records: [{ topic: 'quiet', value: 'v' }] })

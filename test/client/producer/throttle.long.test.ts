@@ -1,6 +1,6 @@
 // When a broker throttles, the SDK waits and reports it, without failing or retrying early.
 
-import { afterEach, describe, expect, it, vi } from 'vitest'
+import { afterEach, describe, expect, it } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { systemClock } from '../../../client/base/clock.ts'
 import { RetryBudget, retryAfterOf } from '../../../client/connection/retry-budget.ts'
@@ -100,14 +100,14 @@ describe('a broker that sheds writes', () => {
     holder
       .request('fetch', { topic: 't', partition: 0, from: 1, maxWaitMs: 60_000, padding })
       .catch(() => {})
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_held_bytes{kind="requests"}')).toBeGreaterThan(900_000),
-    )
+    await expect
+      .poll(() => metric(broker, 'logloom_held_bytes{kind="requests"}'))
+      .toBeGreaterThan(900_000)
     const sent = Array.from({ length: 20 }, (_, i) => `v${i}`)
     const acks = Promise.all(sent.map(value => producer.send('t', { value }, { partition: 0 })))
-    await vi.waitFor(async () =>
-      expect(await metric(broker, 'logloom_shed_total{reason="memory"}')).toBeGreaterThan(1),
-    )
+    await expect
+      .poll(() => metric(broker, 'logloom_shed_total{reason="memory"}'))
+      .toBeGreaterThan(1)
     await holder.close()
     await acks
     expect(await valuesIn(broker.url, 't')).toEqual(['first', ...sent])
