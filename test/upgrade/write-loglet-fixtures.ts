@@ -1,5 +1,5 @@
-// Writes the fixtures for stored-loglets.test.ts. For S3, etcd, ZooKeeper and `sync=`, each is a log with a moved, a
-// sealed and an open segment, left by kill -9. Each archive holds `data/`, `backend.json` and `contents.json`.
+// Writes the fixtures for stored-loglets.long.test.ts. For S3, etcd, ZooKeeper and `sync=`, each is a log with a
+// moved, a sealed and an open segment, left by kill -9. Each archive holds `data/`, `backend.json` and `contents.json`.
 //
 // Usage, with LOGLOOM_TEST_ENGINES set:
 //   node dist/test/upgrade/write-loglet-fixtures.js FOLDER-OF-THE-BUILT-RELEASE test/fixtures/format-N
