@@ -11,6 +11,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
+import { nodeFlags } from '../../../broker/cli/start/node-flags.ts'
 
 const root = fileURLToPath(new URL('../../../', import.meta.url))
 const launcher = join(root, 'broker/cli/logloom.cjs')
@@ -49,7 +50,7 @@ export async function setup(): Promise<() => void> {
   const [head, tail] = readFileSync(launcher, 'utf8').split('\nconst main = ')
   if (head === undefined || tail === undefined) throw new Error(`${launcher} has changed`)
   writeFileSync(command, `${head}\n${loader(modules)}`)
-  await runOnce(command, join(folder, 'data'))
+  for (const flags of [[], nodeFlags]) await warmCache(flags, command, join(folder, 'data'))
   process.env['LOGLOOM_TEST_CLI'] = command
   return () => rmSync(folder, { recursive: true, force: true })
 }
@@ -64,25 +65,37 @@ const ownUrls: Plugin = {
   },
 }
 
-/** The first process to exit writes the code cache. */
+/**
+ * V8 rejects a code cache that was created with other flags. So each set of flags has its own, and the flag that a
+ * broker changes at run time is reset before the cache is created.
+ */
 const loader = (modules: string): string => `const { Script } = require('node:vm')
+const v8 = require('node:v8')
 const modules = ${JSON.stringify(modules)}
-const compiled = modules + '.compiled'
+const compiled = modules + '.' + v8.cachedDataVersionTag()
 const isCompiled = fs.existsSync(compiled)
 const script = new Script(fs.readFileSync(modules, 'utf8'), {
   filename: modules,
   ...(isCompiled ? { cachedData: fs.readFileSync(compiled) } : {}),
 })
-if (!isCompiled) process.once('exit', () => fs.writeFileSync(compiled, script.createCachedData()))
+if (script.cachedDataRejected) process.emitWarning('V8 rejected the code cache: see test/broker/cli/one-file.ts')
+if (process.env.WRITE_CODE_CACHE === '1')
+  process.once('exit', () => {
+    v8.setFlagsFromString('--heap-growing-percent=0')
+    fs.writeFileSync(compiled, script.createCachedData())
+  })
 const own = { exports: {} }
 script.runInThisContext()(own, require('node:module').createRequire(${JSON.stringify(main)}))
 void own.exports.main(process.argv.slice(2))
 `
 
-/** Runs a broker until it is ready, to warm the code cache. */
-async function runOnce(command: string, data: string): Promise<void> {
-  const args = [command, 'start', '--data', data, '--port', '0']
-  const broker = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] })
+/** Runs a broker until it is ready, to write the code cache for these flags of Node. */
+async function warmCache(flags: readonly string[], command: string, data: string): Promise<void> {
+  const args = [...flags, command, 'start', '--data', data, '--port', '0']
+  const broker = spawn(process.execPath, args, {
+    env: { ...process.env, WRITE_CODE_CACHE: '1' },
+    stdio: ['ignore', 'pipe', 'pipe'],
+  })
   let log = ''
   broker.stderr.on('data', text => {
     log += String(text)
