@@ -54,10 +54,12 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     '{"name":"empty","version":"1.0.0","private":true,"type":"module"}',
   )
   const tarball = join(directory, packed.filename.replaceAll('/', '-').replace('@', ''))
+  // vitest.config.ts renames the variable.
+  const certificates = process.env['REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS']
   await execute(
     'npm',
     ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', tarball],
-    { cwd: home },
+    { cwd: home, env: { ...process.env, NODE_EXTRA_CA_CERTS: certificates } },
   )
   faults.push(...sbomFaults(home), ...(await importFaults(home)))
   const used = await useBroker(home)
