@@ -28,6 +28,9 @@ export function buildCommit(revision: string): BuiltCommit {
   process.once('exit', remove)
   run('tar', ['-x'], { cwd: folder, input: run('git', ['archive', commit], { cwd: root }) })
   const compiler = join(root, 'node_modules/typescript/bin/tsc')
-  run(process.execPath, [compiler, '-b', 'broker/cli'], { cwd: folder, stdio: 'inherit' })
+  run(process.execPath, [compiler, '-b', '--noCheck', 'broker/cli'], {
+    cwd: folder,
+    stdio: 'inherit',
+  })
   return { folder, remove }
 }
