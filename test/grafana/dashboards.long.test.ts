@@ -107,16 +107,19 @@ describe.skipIf(!hasPrometheus)(
       await over
     }, 60_000)
 
-    const emptyOf = async (
-      asked: readonly NamedQuery[],
+    /** Waits until each query has returned data, not necessarily from the same scrape. */
+    async function expectData(
+      queries: readonly NamedQuery[],
       source: Pick<Prometheus, 'query'>,
-    ): Promise<string[]> => {
-      const empty: string[] = []
-      for (const { by, expr } of asked) {
-        const found = await source.query(expr)
-        if (!found.some(hasNumber) && needsFault[by] === undefined) empty.push(`${by}: ${expr}`)
-      }
-      return empty
+    ): Promise<void> {
+      const empty = new Set(queries)
+      await eventually(async () => {
+        for (const query of empty) {
+          const found = await source.query(query.expr)
+          if (found.some(hasNumber) || query.by in needsFault) empty.delete(query)
+        }
+        return [...empty]
+      }).toEqual([])
     }
 
     it('counts four switches once, whichever nodes made them', async () => {
@@ -129,7 +132,7 @@ describe.skipIf(!hasPrometheus)(
         await admins[i]?.switchLog(spec)
       // The comparison panels need load before the last switch.
       await eventually(
-        async () => (await admins[0]?.describeLoad())?.switches.at(-1)?.after.seconds,
+        async () => (await admins[0]?.describeLoad())?.switches.at(-1)?.after.recordsPerSecond,
       ).toBeGreaterThan(0)
       await admins[0]?.switchLog('native')
       // On a busy machine, the cluster may add reconfigurations of its own.
@@ -151,20 +154,17 @@ describe.skipIf(!hasPrometheus)(
         by,
         expr: expr.replace(/ > 0$/, ''),
       }))
-      await eventually(() => emptyOf(asked, view)).toEqual([])
+      await expectData(asked, view)
       for (const variable of readDashboard(name).templating.list ?? [])
         if (variable.definition !== undefined)
           expect(await view.options(variable.name), variable.name).not.toEqual([])
     })
 
     it('gives data to every rule', async () => {
-      await eventually(() => emptyOf(ruleQueries(), prometheus)).toEqual([])
+      await expectData(ruleQueries(), prometheus)
     })
 
     it('fires no fault alerts', async () => {
-      const firing: string[] = []
-      for (const { by, expr } of alertConditions)
-        if ((await prometheus.query(expr)).length > 0) firing.push(by)
       // A short run with four switches on a busy machine says nothing about these.
       const noisy = [
         'LogloomDiskWillFill',
@@ -173,11 +173,22 @@ describe.skipIf(!hasPrometheus)(
         'LogloomEventLoopBlocked',
         'LogloomReconfigurationLoop',
       ]
-      expect(firing.filter(name => !noisy.includes(name))).toEqual([])
+      await eventually(async () => {
+        const firing: string[] = []
+        const atMs = Date.now()
+        for (const { by, expr } of alertConditions)
+          if ((await prometheus.query(expr, atMs)).length > 0) firing.push(by)
+        return firing.filter(name => !noisy.includes(name))
+      }).toEqual([])
     })
 
     it('counts replicated state once', async () => {
-      const [partitions] = await prometheus.query('sum(logloom_topic_partitions{topic="busy"})')
+      const [partitions] = await until(async () => {
+        const found = await prometheus.query(
+          'sum(logloom_topic_partitions{topic="busy"}) and count(logloom_build_info) == 3',
+        )
+        return found.length > 0 && found
+      })
       expect(partitions?.value[1]).toBe('4')
     })
 
@@ -251,7 +262,8 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
     for (let n = 0; goesOn(); n++) {
       producer.enqueue('busy', { key: `k${n % 50}`, value: 'x'.repeat(200) })
       producer.enqueue('keyed', { key: `k${n % 5}`, value: String(n) })
-      if (n % 20 === 0) await sleep(20)
+      // At this rate, what accumulates while a broker stalls does not trigger load shedding.
+      await sleep(10)
     }
     await producer.close()
     await own.close()

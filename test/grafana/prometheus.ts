@@ -16,7 +16,10 @@ if (!hasPrometheus && process.env.CI === 'true')
 
 export const rulesPath = join(rootDirectory, 'grafana/prometheus/rules.yml')
 
-/** Retries an assertion until the scrape that satisfies it has happened. */
+/**
+ * Retries an assertion until the scrape that satisfies it has happened. Instant queries always need this: a scrape that
+ * takes over a second fails, which makes the target's series stale until the next one.
+ */
 export function eventually<T>(probe: () => Promise<T>): ReturnType<typeof expect.poll<Promise<T>>> {
   return expect.poll(probe, { timeout: 45_000, interval: 100 })
 }

@@ -5,6 +5,7 @@ import { mkdtemp, realpath, rename, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
 import {
   type Client,
   connect,
@@ -29,7 +30,7 @@ describe.skipIf(!hasPrometheus)(
     let prometheus: Prometheus
     const view = (name: string): DashboardView => new DashboardView(prometheus, name)
     const logDirs = (): readonly [string, string] => [join(directory, 'a'), join(directory, 'b')]
-    const start = (port = 0): Promise<BrokerProcess> =>
+    const start = (port: number): Promise<BrokerProcess> =>
       startBrokerProcess({
         data: join(directory, 'data'),
         port,
@@ -44,7 +45,7 @@ describe.skipIf(!hasPrometheus)(
     beforeAll(async () => {
       directory = await realpath(await mkdtemp(join(tmpdir(), 'logloom-')))
       ;[broker, neighbor] = await Promise.all([
-        start(),
+        start(await freePort()),
         startBrokerProcess({ data: join(directory, 'neighbor') }),
       ])
       instance = new URL(broker.url).host
@@ -222,10 +223,12 @@ describe.skipIf(!hasPrometheus)(
       const startMs = Date.now()
       await produceUntil(
         100,
-        async () => (await admin.describeLoad({ since: startMs })).points.length >= 2,
+        async () =>
+          (await admin.describeLoad({ since: startMs })).points.filter(({ records }) => records > 0)
+            .length >= 2,
       )
       await admin.switchLog('file,sync=1000ms')
-      await produceUntil(1000, async () => (await comparison()).after.seconds > 0)
+      await produceUntil(1000, async () => (await comparison()).after.p99Ms !== null)
       await producer.close()
       const log = view('log')
       const ms = (value: number | null): unknown =>
@@ -260,7 +263,7 @@ describe.skipIf(!hasPrometheus)(
         },
         { timeout: 45_000, interval: 100 },
       )
-      expect(Object.keys(await log.graph('Last switch'))).toEqual([
+      await eventually(async () => Object.keys(await log.graph('Last switch'))).toEqual([
         'striped:auto:file → file,sync=1000ms',
       ])
     })
