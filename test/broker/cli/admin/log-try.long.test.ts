@@ -85,7 +85,7 @@ it('switches back on each signal, with a closed stdout and after a restart; or k
   }
   const kept = async (): Promise<void> => {
     const broker = await fileBroker()
-    const args = ['log', 'try', 'memory', '--for', '1', '--keep', '--yes', '--format', 'json']
+    const args = ['log', 'try', 'memory', '--for', '2', '--keep', '--yes', '--format', 'json']
     expect(JSON.parse((await broker.run(args)).stdout)).toMatchObject({
       outcome: 'kept',
       weaker: [expect.any(String)],

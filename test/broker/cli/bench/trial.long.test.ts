@@ -2,11 +2,11 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
-import { describe, expect, it, type TestContext } from 'vitest'
+import { describe, expect, it, type TestContext, vi } from 'vitest'
 import { OpenLoad, SaturatingLoad } from '../../../../broker/cli/bench/bench-load.ts'
 import { trySpec } from '../../../../broker/cli/bench/trial.ts'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
-import { connect } from '../../../../client/index.ts'
+import { connect, type LoadPoint } from '../../../../client/index.ts'
 import type { Loglet, LogletProvider } from '../../../../loglets/contract.ts'
 import { MemoryLogletProvider } from '../../../../loglets/memory/memory-provider.ts'
 import { until } from '../../../until.ts'
@@ -14,6 +14,8 @@ import { nodeNames, ThreeNodes } from '../../cluster/three-nodes.ts'
 
 const topic = 'load'
 const records = { topic, bytes: 10_000 }
+/** For figures that change once per second. */
+const polling = { timeout: 90_000, interval: 200 }
 
 /** `slow://N` is a loglet that writes N MB/s. */
 function slowLoglets(): LogletProvider {
@@ -53,12 +55,27 @@ async function brokerFor({ onTestFinished }: TestContext, options: StartBrokerOp
   return { client, admin, http: broker.url.replace('ws', 'http') }
 }
 
-describe.concurrent('a trial', () => {
+describe.concurrent('a trial', { timeout: 200_000 }, () => {
   it('finds a closed-loop load saturated, and the gain, as the metrics do', async context => {
-    const { client, admin, http } = await brokerFor(context)
+    // Otherwise event loop lag would throttle the load, and the loglet would no longer be the bottleneck.
+    const { client, admin, http } = await brokerFor(context, { queueTimeTargetMs: 60_000 })
     await admin.switchLog('slow://2')
     const load = new SaturatingLoad([client], records)
-    const trial = await trySpec(admin, 'slow://6', { seconds: 4 })
+    // The windows have no fixed length, because a stalled process completes no writes, whichever loglet it has.
+    const isMostlySaturated = (points: readonly LoadPoint[]): boolean =>
+      points.length >= 6 && points.filter(({ saturated }) => saturated).length > 0.7 * points.length
+    await vi.waitUntil(async () => isMostlySaturated((await admin.describeLoad()).points), polling)
+    const stop = new AbortController()
+    const hasGain = async (): Promise<boolean> => {
+      const { to, before, after } =
+        (await admin.describeLoad()).switches.at(-1) ?? expect.unreachable()
+      const isLongEnough = to === 'slow://6' && after.seconds >= 4
+      return isLongEnough && before.saturated && after.bytesPerSecond > 2 * before.bytesPerSecond
+    }
+    const [trial] = await Promise.all([
+      trySpec(admin, 'slow://6', { seconds: 300, baseline: false, signal: stop.signal }),
+      vi.waitUntil(hasGain, polling).finally(() => stop.abort()),
+    ])
     await load.stop()
     const { before, after, index } = trial.comparison ?? expect.unreachable()
     expect(before.saturated).toBe(true)
@@ -71,8 +88,9 @@ describe.concurrent('a trial', () => {
 
   it('finds a fixed rate unsaturated, although it keeps the loglet busy half of the time', async context => {
     const { client, admin } = await brokerFor(context)
-    await admin.switchLog('slow://0.2')
-    const load = new OpenLoad([client], { topic, bytes: 1000, rate: 100 })
+    await admin.switchLog('slow://0.04')
+    // Small records, so that the backlog after a stall of this process does not count as saturation.
+    const load = new OpenLoad([client], { topic, bytes: 100, rate: 100 })
     const trial = await trySpec(admin, 'memory', { seconds: 4 })
     await load.stop()
     const { before, notes } = trial.comparison ?? expect.unreachable()
@@ -105,7 +123,10 @@ describe.concurrent('a trial', () => {
     const { segments } = await admin.describeLog()
     expect(segments.map(({ spec }) => spec)).toEqual(['memory', 'slow://1', 'memory'])
   })
+})
 
+// Not concurrent with the trials, because starting the nodes delays their loads.
+describe('the load history of a cluster', () => {
   it('counts the SDK, Kafka and HTTP on all brokers, and names a broker that is down', async ({
     onTestFinished,
   }) => {
@@ -116,6 +137,9 @@ describe.concurrent('a trial', () => {
     const client = await connect(String(sdk))
     const admin = client.admin()
     await admin.createTopic({ topic, partitions: 1 })
+    // A broker gets only the latest seconds from a peer that it polls for the first time.
+    const since = Date.now()
+    await until(async () => (await admin.describeLoad({ since })).points.length > 0)
     await client.producer().send(topic, { value: 'sdk' })
     const producer = new Kafka({
       brokers: [kafka?.host ?? ''],
