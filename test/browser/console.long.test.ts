@@ -34,12 +34,15 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await client.admin().createTopic({ topic: 'orders', partitions: 3 })
     const producer = client.producer()
     let n = 0
+    const startedMs = performance.now()
     const timer = setInterval(() => {
-      producer.enqueue('orders', {
-        key: `k${n % 7}`,
-        value: JSON.stringify({ order: n++, note: '<b>bold</b>' }),
-        headers: { trace: `t${n}` },
-      })
+      // Makes up for late timers, so that the rate is the same before and after a switch.
+      while (n < (performance.now() - startedMs) / 20)
+        producer.enqueue('orders', {
+          key: `k${n % 7}`,
+          value: JSON.stringify({ order: n++, note: '<b>bold</b>' }),
+          headers: { trace: `t${n}` },
+        })
     }, 20)
     cleanUps.push(async () => {
       clearInterval(timer)
