@@ -3,11 +3,11 @@
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, readdirSync, readFileSync, rmSync } from 'node:fs'
+import { readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { setImmediate as nextTurn, setTimeout as sleep } from 'node:timers/promises'
 import { Kafka, logLevel } from 'kafkajs'
-import { expect, it, type TestContext } from 'vitest'
+import { beforeAll, expect, it, type TestContext } from 'vitest'
 import { freePorts } from '../../../bench/free-port.ts'
 import { connect } from '../../../client/index.ts'
 import {
@@ -20,16 +20,24 @@ import { until } from '../../until.ts'
 import { withLastRelease } from '../../upgrade/releases.ts'
 import { type NodeName, nodeNames, ThreeNodes } from './three-nodes.ts'
 
-const textOf = (...path: string[]): string =>
-  existsSync(join(...path)) ? readFileSync(join(...path), 'latin1') : ''
+/** Empty for a missing file. The node may delete one at any time. */
+function textOf(...path: string[]): string {
+  try {
+    return readFileSync(join(...path), 'latin1')
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return ''
+    throw error
+  }
+}
+
 const hasLeft = (data: string): boolean => textOf(data, 'metastore/register').includes('"left"')
 const loglets = (data: string): readonly string[] => readdirSync(join(data, 'loglets'))
 const replicaOf = (data: string, id: string): string => textOf(data, 'loglets', id, 'replica.json')
 const versionOf = (data: string): number =>
   Number(/"version":(\d+)/.exec(textOf(data, 'metastore/paxos/acceptor'))?.[1] ?? 0)
 
-/** How to detect on disk that each step has completed. */
-const steps: Readonly<Record<string, (data: string) => boolean>> = {
+/** How to detect on disk that each step has completed. Each condition stays true, so a late check cannot miss it. */
+const steps: Readonly<Record<string, (data: string, original: readonly string[]) => boolean>> = {
   'the cluster expects the log': data => versionOf(data) > 0,
   'the open segment has a successor': data => loglets(data).some(id => !id.startsWith('000000')),
   'a replica is adopted': data => loglets(data).some(id => replicaOf(data, id) !== ''),
@@ -39,9 +47,16 @@ const steps: Readonly<Record<string, (data: string) => boolean>> = {
   'a replicated loglet exists': data =>
     loglets(data).some(id => /;.*,n\d@/.test(replicaOf(data, id))),
   'the import is finished': data => !textOf(data, 'metastore/register').includes('segments'),
-  'a copy is being made': data =>
-    new Set(loglets(data).flatMap(id => /^000000-\w+/.exec(id) ?? [])).size > 1,
+  'a copy is being made': (data, original) =>
+    loglets(data).some(id => id.startsWith('000000') && !original.includes(id)),
 }
+
+let oldCli: string
+
+// Building a release blocks this process, so it must not happen during a concurrent test.
+beforeAll(async () => {
+  oldCli = await withLastRelease(async ({ cli }) => cli)
+}, 300_000)
 
 async function prepare({ onTestFinished }: TestContext) {
   const nodes = await ThreeNodes.prepare()
@@ -119,12 +134,14 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
   const progress = () => Promise.all(Object.values(writers).map(writer => writer.progress()))
   await progress()
   await standalone.kill('SIGKILL')
+  const original = loglets(data)
 
   for (const [step, isDone] of Object.entries(steps)) {
     const args = ['start', '--data', data, '--port', `${portOf('n1')}`, ...asNode('n1')]
     const child = spawn(process.execPath, [cliPath, ...args], { stdio: 'ignore' })
     const exited = once(child, 'exit')
-    while (!isDone(data) && child.exitCode === null) await nextTurn()
+    test.onTestFinished(() => void child.kill('SIGKILL'))
+    while (!isDone(data, original) && child.exitCode === null) await nextTurn()
     child.kill('SIGKILL')
     expect((await exited)[1], step).toBe('SIGKILL')
     // A standalone start by mistake must succeed exactly if the directory still owns the log.
@@ -155,21 +172,20 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
 
 it.concurrent('needs this release on all nodes, but not on the standalone broker', async test => {
   const { nodes, start, asNode } = await prepare(test)
-  const cli = await withLastRelease(async release => release.cli)
-  const standalone = await start('n1', [], cli)
+  const standalone = await start('n1', [], oldCli)
   const client = await connect(standalone.url)
   await client.producer().send('t', { value: 'a' })
   await client.close()
   await standalone.kill('SIGTERM')
 
   const args = ['start', '--data', nodes.data('n2'), '--port', '0', ...asNode('n2')]
-  const old = spawn(process.execPath, [cli, ...args], { stdio: 'ignore' })
+  const old = spawn(process.execPath, [oldCli, ...args], { stdio: 'ignore' })
   const exited = once(old, 'exit')
   test.onTestFinished(() => void old.kill('SIGKILL'))
   await expect(start('n1', asNode('n1'))).rejects.toThrow(/UNSUPPORTED_VERSION.*n2/)
   old.kill('SIGKILL')
   await exited
-  await (await start('n1', [], cli)).kill('SIGTERM')
+  await (await start('n1', [], oldCli)).kill('SIGTERM')
 
   rmSync(nodes.data('n2'), { recursive: true })
   const [, second] = await Promise.all([
@@ -177,5 +193,5 @@ it.concurrent('needs this release on all nodes, but not on the standalone broker
     start('n2', [...asNode('n2'), '--join']),
   ])
   expect(await readAll(second.url, 't')).toEqual(['a'])
-  await expect(start('n3', asNode('n3'), cli)).rejects.toThrow(/feature level \d+ is newer/)
+  await expect(start('n3', asNode('n3'), oldCli)).rejects.toThrow(/feature level \d+ is newer/)
 }, 240_000)

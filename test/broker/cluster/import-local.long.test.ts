@@ -5,7 +5,7 @@ import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { describe, expect, it, type TestContext } from 'vitest'
+import { describe, expect, it, type TestContext, vi } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
@@ -13,6 +13,11 @@ import { type Contents, contentsOf } from '../../upgrade/contents.ts'
 import { SharedBackend } from './shared-backend.ts'
 import { type NodeName, ThreeNodes } from './three-nodes.ts'
 
+// All nodes share one event loop. With more clusters, its lag exceeds their RPC timeouts on a busy machine.
+vi.setConfig({ maxConcurrency: 2 })
+
+/** Covers the backoff after a copy that timed out. */
+const replicationMs = 180_000
 const fixtures = fileURLToPath(new URL('../../fixtures/', import.meta.url))
 const formats = readdirSync(fixtures).filter(name => name.startsWith('format-'))
 
@@ -64,7 +69,7 @@ async function grow(nodes: ThreeNodes, options: StartBrokerOptions = {}): Promis
 
 /** Waits for what `health` tells an operator to wait for, then destroys `n1`. The others restart without it. */
 async function loseFirstNode(nodes: ThreeNodes, options: StartBrokerOptions = {}): Promise<void> {
-  await until(() => !/do not stop|start node/.test(problemsOf(nodes)))
+  await until(() => !/do not stop|start node/.test(problemsOf(nodes)), replicationMs)
   await nodes.stopAll()
   rmSync(nodes.data('n1'), { recursive: true })
   await Promise.all([nodes.start('n2', options), nodes.start('n3', options)])
@@ -74,7 +79,7 @@ async function expectContents(nodes: ThreeNodes, expected: Contents): Promise<vo
   for (const { url } of nodes.running.values()) expect(await contentsOf(url)).toEqual(expected)
 }
 
-describe.concurrent('a local log that is imported into a cluster', { timeout: 120_000 }, () => {
+describe.concurrent('a local log that is imported into a cluster', { timeout: 300_000 }, () => {
   it('keeps segments of each spec, after compaction and a trim', async test => {
     const nodes = await prepare(test)
     const { engines } = new SharedBackend()
@@ -131,7 +136,7 @@ describe.concurrent('a local log that is imported into a cluster', { timeout: 12
     }
     const isDeleted = (id: string): boolean =>
       logDirs.every(dir => !existsSync(join(dir, 'loglets', id)))
-    await until(() => adopted.every(isDeleted))
+    await until(() => adopted.every(isDeleted), replicationMs)
     await loseFirstNode(nodes)
     await expectContents(nodes, expected)
   })

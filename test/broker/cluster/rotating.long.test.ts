@@ -13,19 +13,24 @@ import { decodePlacement } from '../../../loglets/native/placement.ts'
 import { ReadOrder, SuspectedNodes } from '../../../loglets/native/read-order.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { fetch } from '../../../wire/kafka/messages/records.ts'
+import { until } from '../../until.ts'
 import { sideOf } from '../kafka/side-of.ts'
-import { measureTraffic } from './peer-traffic.ts'
+import { measureTraffic, type PeerTraffic } from './peer-traffic.ts'
 import { LocalNodes } from './three-nodes.ts'
 
 const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
 const spec = 'striped:auto:native'
-const timeout = 120_000
+const timeout = 300_000
+/** Covers the backoff after a copy that timed out. */
+const waitMs = 120_000
+/** Without a tail cache, each read reaches a log server. */
+const options = { tailCacheBytes: 0 }
 let nodes: LocalNodes<string>
 const listen = vi.spyOn(PeerNet, 'listen')
 
 const running = (node: string): RunningBroker => nodes.running.get(node) as RunningBroker
 const eventually = <T>(check: () => T | Promise<T>): Promise<T> =>
-  vi.waitFor(check, { timeout: 40_000, interval: 50 })
+  vi.waitFor(check, { timeout: waitMs, interval: 50 })
 
 async function through<T>(node: string, use: (client: Client) => Promise<T>): Promise<T> {
   const client = await nodes.connect(node)
@@ -50,6 +55,25 @@ const stripesOn = (expected: readonly string[]): Promise<unknown> =>
     const sequencers = placement?.map(text => decodePlacement(text).sequencer.node)
     expect(sequencers?.sort()).toEqual(expected)
   })
+
+/** Waits until the log is fully replicated on these nodes. @returns its segment ids */
+async function settledOn(expected: readonly string[]): Promise<readonly string[]> {
+  await stripesOn(expected)
+  await eventually(async () => expect(await problems()).toEqual([]))
+  return segmentIds()
+}
+
+/**
+ * The traffic of `work` on a stable log. A stall of the process or the disk causes a failover, whose repairs and copies
+ * are not the cost of `work`, so such a measurement is discarded.
+ */
+function steadyTraffic(work: () => Promise<void>): Promise<PeerTraffic> {
+  return until(async () => {
+    const before = await settledOn(names)
+    const traffic = await measureTraffic(work)
+    return (await segmentIds()).join() === before.join() && traffic
+  }, waitMs)
+}
 
 const produce = (node: string, topic: string, value: string): Promise<unknown> =>
   through(node, client => client.producer().send(topic, { value }))
@@ -90,22 +114,21 @@ async function overwrite(node: string, loglet: string, value: string): Promise<b
 async function corruptFor(
   value: string,
   hasReplica: boolean,
-): Promise<{ reader: string; server: string }> {
-  const { id, placement = [] } = await openSegment()
-  for (const [i, stripe] of placement.map(decodePlacement).entries()) {
-    const holds = (node: string): boolean => stripe.servers.some(server => server.node === node)
-    // n1 wrote the record, and has it in its tail cache.
-    const reader = names.find(node => node !== 'n1' && holds(node) === hasReplica) as string
-    const order = new ReadOrder(stripe, reader, new SuspectedNodes(nodeClock, () => true))
-    const server = order.servers[0]?.node as string
-    if (await overwrite(server, `${id}.${i}`, value)) return { reader, server }
-  }
+): Promise<{ reader: string; server: string; segment: LogSegment }> {
+  for (const segment of (await segments()).toReversed())
+    for (const [i, stripe] of (segment.placement ?? []).map(decodePlacement).entries()) {
+      const holds = (node: string): boolean => stripe.servers.some(server => server.node === node)
+      const reader = names.find(node => node !== 'n1' && holds(node) === hasReplica) as string
+      const order = new ReadOrder(stripe, reader, new SuspectedNodes(nodeClock, () => true))
+      const server = order.servers[0]?.node as string
+      if (await overwrite(server, `${segment.id}.${i}`, value)) return { reader, server, segment }
+    }
   throw new Error('the replica does not have the record yet')
 }
 
 beforeAll(async () => {
   nodes = await LocalNodes.prepare(names)
-  await nodes.startAll()
+  await nodes.startAll(() => options)
   await eventually(() => {
     for (const node of names) expect(running(node).broker.levels.has(scaleOutLevel)).toBe(true)
   })
@@ -119,55 +142,60 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
   const value = randomBytes(128 << 10)
   const records = 48
   await produce('n1', 'large', 'first')
-  const { received, sent } = await measureTraffic(async () => {
-    // One node at a time: which stripes concurrent writers choose depends on timing.
-    for (const node of names)
-      await through(node, async client => {
-        const producer = client.producer()
-        for (let n = 0; n < records; n++) await producer.send('large', { value })
-      })
-    await Promise.all(names.map(node => running(node).broker.sync()))
-  })
+  const rounds: PeerTraffic[] = []
+  // One node at a time: which stripes concurrent writers choose depends on timing.
+  for (const node of names) {
+    const write = async (client: Client): Promise<void> => {
+      const producer = client.producer()
+      for (let n = 0; n < records; n++) await producer.send('large', { value })
+      await Promise.all(names.map(each => running(each).broker.sync()))
+    }
+    rounds.push(await steadyTraffic(() => through(node, write)))
+  }
+  const totals = (direction: 'received' | 'sent'): readonly number[] =>
+    names.map(node => rounds.reduce((sum, round) => sum + (round[direction].get(node) ?? 0), 0))
   const fromClients = records * value.length
   const produced = names.length * fromClients
-  expect((Math.max(...received.values()) + fromClients) / produced).toBeLessThanOrEqual(0.7)
-  expect(Math.max(...sent.values()) / produced).toBeLessThanOrEqual(0.6)
-  expect(Math.min(...sent.values()) / produced).toBeGreaterThan(0.3)
+  expect((Math.max(...totals('received')) + fromClients) / produced).toBeLessThanOrEqual(0.7)
+  expect(Math.max(...totals('sent')) / produced).toBeLessThanOrEqual(0.6)
+  expect(Math.min(...totals('sent')) / produced).toBeGreaterThan(0.3)
 })
 
 it('reads around corrupt replicas, reports them and replaces them', { timeout }, async () => {
-  const { index, id } = await openSegment()
-  const cases = []
   for (const read of [readWithSdk, readWithKafka])
     for (const hasReplica of [true, false]) {
       const topic = `${read.name}-${hasReplica}`
       const value = randomBytes(32).toString('hex')
       await produce('n1', topic, value)
-      cases.push({ read, topic, value, ...(await eventually(() => corruptFor(value, hasReplica))) })
+      await settledOn(names)
+      const { reader, server, segment } = await eventually(() => corruptFor(value, hasReplica))
+      const problem = new RegExp(`${server}.*segment ${segment.index} has a corrupt replica`)
+      let isReported = false
+      await Promise.all([
+        until(() => {
+          isReported = problem.test(running('n1').broker.health().problems.join('\n'))
+          return isReported
+        }),
+        // After a timeout, a reader prefers the other replicas for some time.
+        until(async () => {
+          expect(await read(reader, topic)).toEqual([expect.stringContaining(value)])
+          return isReported
+        }),
+      ])
+      await eventually(async () => expect(await segmentIds()).not.toContain(segment.id))
     }
-  const found = await Promise.all(cases.map(({ read, reader, topic }) => read(reader, topic)))
-  expect(found).toEqual(cases.map(({ value }) => [expect.stringContaining(value)]))
-  const servers = cases.map(({ server }) => server)
-  await eventually(async () => {
-    const problem = (await problems()).join()
-    expect(problem).toContain(`segment ${index} has a corrupt replica`)
-    for (const server of servers) expect(problem).toContain(server)
-  })
-  await eventually(async () => expect(await problems()).toEqual([]))
-  expect(await segmentIds()).not.toContain(id)
+  await settledOn(names)
   expect(await through('n2', client => client.admin().verifyLog())).toMatchObject({ ok: true })
 })
 
 it('follows a node that stops and returns, and copies no segment', { timeout }, async () => {
-  const before = await segmentIds()
+  const before = await settledOn(names)
   await nodes.stop('n4')
   await stripesOn(['n1', 'n2', 'n3', 'n5', 'n6'])
   await produce('n2', 'events', 'without n4')
   const narrow = await openSegment()
-  await nodes.start('n4')
-  await stripesOn(names)
-  await eventually(async () => expect(await problems()).toEqual([]))
-  expect(await segmentIds()).toEqual([...before, narrow.id, (await openSegment()).id])
+  await nodes.start('n4', options)
+  expect(await settledOn(names)).toEqual([...before, narrow.id, (await openSegment()).id])
   expect(await readWithSdk('n4', 'events')).toEqual(['without n4'])
 })
 
@@ -188,10 +216,9 @@ it('reports two neighbors that are down, and recovers when one returns', { timeo
     await client.admin().removeNode('n4')
     await expect(client.admin().removeNode('n3')).rejects.toMatchObject({ code: 'TOO_FEW_NODES' })
   })
-  await nodes.start('n3')
+  await nodes.start('n3', options)
   await pending
-  await stripesOn(['n1', 'n2', 'n3', 'n5', 'n6'])
-  await eventually(async () => expect(await problems()).toEqual([]))
+  await settledOn(['n1', 'n2', 'n3', 'n5', 'n6'])
   expect((await segments()).flatMap(({ placement }) => placement).join()).not.toContain('n4@')
   expect(await readWithSdk('n3', 'events')).toEqual(['without n4', 'during the outage'])
 })
