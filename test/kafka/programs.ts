@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
+import { quickStartOptions } from '../../bench/kafka/kafka-server.ts'
 import { checkOutput } from './check-output.ts'
 import { type GroupProtocol, groupProtocols } from './compare/members.ts'
 import { exactlyOnce } from './exactly-once.ts'
@@ -29,7 +30,8 @@ function java(
   ...args: readonly string[]
 ): readonly string[] {
   const logging = `-Dlog4j2.configurationFile=file:${sources}../../bench/kafka/log4j2.properties`
-  return ['java', '-Xmx256M', logging, '-cp', `${tools}/classes:${tools}/lib/*`, program, ...args]
+  const classes = `${tools}/classes:${tools}/lib/*`
+  return ['java', '-Xmx256M', ...quickStartOptions, logging, '-cp', classes, program, ...args]
 }
 
 function must(condition: boolean, what: string, { code, err, out }: ProcessResult): void {

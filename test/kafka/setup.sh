@@ -27,5 +27,10 @@ fi
 # Codec plugins for kafkajs, and a self-contained client.
 [ -e node_modules/kafkajs ] ||
   npm install --silent --no-audit --no-fund --prefix . kafkajs@2 kafkajs-lz4@1 kafkajs-snappy@1 @platformatic/kafka@1
-javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
-cp "$from"/clients/*.mjs .
+# Unchanged clients are not rewritten, because another run may be using them.
+checksum=$(cat "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)
+if [ "$(cat classes/.done 2>/dev/null)" != "$checksum" ]; then
+  javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
+  cp "$from"/clients/*.mjs .
+  echo "$checksum" >classes/.done
+fi
