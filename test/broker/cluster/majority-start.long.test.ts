@@ -87,12 +87,12 @@ it('the remaining node reports that the other two votes are lost, and refers to 
   for (const node of ['n2', 'n3']) await rm(join(directory, node), { recursive: true, force: true })
   // They find no quorum, and wait until they are stopped.
   const waiting = ['n2', 'n3'].map(node => startProcess(node))
-  await until(() => first.broker.health().problems.join().includes('n2, n3 have new data'), 10_000)
+  await until(() => first.broker.health().problems.join().includes('n2, n3 have new data'))
   await until(() => {
     const { status, problems } = first.broker.health()
     const isReported = problems.join().includes('"Two of three data directories are lost"')
     return status === 'unavailable' && isReported
-  }, 10_000)
+  })
   const client = await connect(first.url)
   await expect(client.admin().removeNode('n2')).rejects.toMatchObject({
     code: 'TOO_FEW_NODES',

@@ -158,9 +158,7 @@ describe('a share group', () => {
     await client.call('leaveShareGroup', { group: 'q', memberId: 'm' })
     expect(await waiting).toMatchObject({ records: [] })
     // No member is waiting now.
-    await expect
-      .poll(() => broker.shareGroup('q'), { interval: 10, timeout: 10_000 })
-      .toBeUndefined()
+    await expect.poll(() => broker.shareGroup('q'), { interval: 10 }).toBeUndefined()
     await client.close()
     await running.close()
   })

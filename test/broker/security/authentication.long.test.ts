@@ -12,7 +12,6 @@ import { wrongTokens } from './wrong-tokens.ts'
 
 const base64 = (value: unknown): string =>
   Buffer.from(typeof value === 'string' ? value : JSON.stringify(value)).toString('base64url')
-const soon = { timeout: 10_000 }
 
 let issuer: JwtIssuer
 let broker: SecureBroker
@@ -417,8 +416,8 @@ describe('logs', () => {
   it('give the reason for each failure and contain no tokens', async () => {
     const secrets = [broker.adminToken, (await keyFor('User:alice')).token, await issuer.token()]
     for (const secret of secrets) await helloWith(`${secret.slice(0, -2)}xx`)
-    const text = broker.logged.join('\n')
-    await expect.poll(() => text, soon).toContain('authentication failed')
-    for (const secret of secrets) expect(text).not.toContain(secret.slice(-30, -2))
+    const text = (): string => broker.logged.join('\n')
+    await expect.poll(text).toContain('authentication failed')
+    for (const secret of secrets) expect(text()).not.toContain(secret.slice(-30, -2))
   })
 })

@@ -59,18 +59,17 @@ describe('a client', () => {
 
   it('warns about a slow connect long before the timeout', async () => {
     const warned = vi.spyOn(process, 'emitWarning').mockImplementation(() => {})
+    const stop = new AbortController()
     try {
       const url = `ws://127.0.0.1:${await freePort()}`
-      const connecting = connect(url, {
-        connectTimeoutMs: 60_000,
-        signal: AbortSignal.timeout(5000),
-      })
+      const connecting = connect(url, { connectTimeoutMs: 600_000, signal: stop.signal })
       connecting.catch(() => {})
       await expect
-        .poll(() => String(warned.mock.calls[0]?.[0]), { timeout: 4000 })
+        .poll(() => String(warned.mock.calls[0]?.[0]))
         .toMatch(new RegExp(`${url}: .*ECONNREFUSED`))
       expect(warned.mock.calls[0]?.[1]).toMatchObject({ code: 'LOGLOOM_CONNECTION' })
     } finally {
+      stop.abort()
       warned.mockRestore()
     }
   })

@@ -618,7 +618,7 @@ describe('a consumer', () => {
         late.seek('t', 0, 1)
         await closed
       }
-      await until(async () => (await subscriptions()) === 0, 5000)
+      await until(async () => (await subscriptions()) === 0)
     }
   })
 
