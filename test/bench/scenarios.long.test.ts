@@ -29,6 +29,8 @@ async function bench(
       ...process.env,
       BENCH_DIR: root,
       BENCH_CLI: cliPath,
+      // In runs this short, the optimizing compiler only costs CPU time.
+      JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
       ...(args.includes('kafka-loglet') ? kafkaHome : {}),
     },
@@ -55,11 +57,15 @@ describe('npm run bench', () => {
     (name === 'paper-move' && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
     (name.startsWith('storage') && 'skip' in minio)
-  for (const { name, title } of scenarios.filter(({ name }) => !needKafka.includes(name)))
+  // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
+  const ordered = scenarios
+    .filter(({ name }) => !needKafka.includes(name))
+    .toSorted((a, b) => Number(a.name === a.group) - Number(b.name === b.group))
+  for (const { name, title } of ordered)
     it.skipIf(isMissing(name))(
       `measures ${name} and shows it`,
       async () => {
-        const { code, stderr } = await bench(root, '--tiny', '--only', name)
+        const { code, stderr } = await bench(root, '--tiny', '--resume', '--only', name)
         expect(stderr).toContain(`${name}: done`)
         expect(code).toBe(0)
         const page = readFileSync(join(root, 'docs/benchmarks.md'), 'utf8')
