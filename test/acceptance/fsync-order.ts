@@ -149,7 +149,12 @@ export function syncError(nth: number, file?: string): Promise<SyncErrorReport> 
     // One pool thread, since strace counts calls per thread.
     const broker = await startBrokerProcess({
       data,
-      args: ['--loglet', 'file'],
+      // The state store syncs when it commits, by default only every 30 s.
+      args: [
+        '--loglet',
+        'file',
+        ...(file === undefined ? [] : ['--state-commit-interval-ms', '10000']),
+      ],
       wrapper: [
         'strace',
         '-f',
