@@ -1,7 +1,7 @@
 // Producers and readers that fail over between brokers and report each record to the checker of kafka-checker.ts.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { connect } from '../../client/index.ts'
+import { type Client, connect } from '../../client/index.ts'
 import { paddingOf } from '../padding.ts'
 import { type Findings, KafkaChecker, type Operation } from './kafka-checker.ts'
 
@@ -44,13 +44,21 @@ export class CheckedLoad {
     this.options = options
   }
 
+  /** Resolves once all clients are connected, because a first connection would not outlast a fault. */
   static async start(options: CheckedLoadOptions): Promise<CheckedLoad> {
     const load = new CheckedLoad(options)
-    const client = await connect(options.urls)
+    const { urls } = options
+    const client = await connect(urls)
     await client.admin().createTopic({ topic, partitions })
     await client.close()
-    load.writers = Array.from({ length: producers }, (_, i) => load.produce(i))
-    load.readers = [0, 1].map(i => load.follow(i))
+    const rotated = (by: number): string[] =>
+      urls.map((_, i) => urls[(i + by) % urls.length] as string)
+    const [writers, readers] = await Promise.all([
+      Promise.all(Array.from({ length: producers }, (_, id) => connect(rotated(id)))),
+      Promise.all([0, 1].map(() => connect(urls.toReversed()))),
+    ])
+    load.writers = writers.map((writer, id) => load.produce(writer, id))
+    load.readers = readers.map((reader, id) => load.follow(reader, id))
     return load
   }
 
@@ -65,11 +73,8 @@ export class CheckedLoad {
     return { longestGapMs: Math.round(this.gapMs), healedMs, ...this.checker.verdict() }
   }
 
-  private async produce(id: number): Promise<void> {
+  private async produce(client: Client, id: number): Promise<void> {
     const { checker, stop } = this
-    const all = this.options.urls
-    const urls = all.map((_, i) => all[(i + id) % all.length] as string)
-    const client = await connect(urls)
     const producer = client.producer({ lingerMs: 1, deliveryTimeoutMs: 120_000 })
     const pending = new Set<Promise<void>>()
     for (let n = 0; !stop.signal.aborted; n++) {
@@ -117,9 +122,8 @@ export class CheckedLoad {
   }
 
   /** Reads continuously from whichever broker the client is connected to. */
-  private async follow(id: number): Promise<void> {
+  private async follow(client: Client, id: number): Promise<void> {
     const { checker, stop } = this
-    const client = await connect([...this.options.urls].reverse())
     try {
       for await (const record of client.read(topic, {
         from: 'beginning',

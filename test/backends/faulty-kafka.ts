@@ -33,6 +33,8 @@ export async function faultyKafka(): Promise<FaultyBackend> {
         .sort()
         .at(-1)
       if (open === undefined) throw new Error(`the log has no topic among ${topics.join()}`)
+      // Load alone can shrink the ISR, and a failover needs another replica in it.
+      await servers.inSync()
       struck = await servers.leader(open, rounds++ % all.length)
       await strike(struck, target)
       // Wait for the election, so that the old leader is deposed.

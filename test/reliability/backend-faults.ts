@@ -23,6 +23,8 @@ const secondsOf = { short: 20, long: 600 } as const
 const recordsPerSecond = { short: 2000, long: 500 } as const
 /** Longest time from the end of a fault, or from a failover, to the next ack, ms. */
 const recoveryMsMax = 20_000
+/** Longest time by which a fault is extended until health reports it, ms. */
+const reportMsMax = 20_000
 
 interface Brokers {
   readonly urls: readonly string[]
@@ -153,12 +155,16 @@ async function startBrokers(
   return { urls: [broker.url], pid: broker.pid, close: () => broker.kill('SIGTERM') }
 }
 
-/** Whether the broker's health check reports a problem. */
+/** Whether the broker's health check reports a problem. A slow broker needs longer to notice it. */
 async function reportsProblem(url: string): Promise<boolean> {
   const client = await connect(url)
+  const deadline = performance.now() + reportMsMax
   try {
-    const { status } = await client.admin().health()
-    return status !== 'ok'
+    while ((await client.admin().health()).status === 'ok') {
+      if (performance.now() > deadline) return false
+      await sleep(100)
+    }
+    return true
   } finally {
     await client.close()
   }

@@ -137,10 +137,16 @@ export class Workload {
     for (const [i, ack] of acks.entries()) this.onAck(ack, records[i] as Acked)
   }
 
+  /** The offset is explicit, because after a failover the first broker may still apply its copy of the request. */
   private async commit(): Promise<void> {
     const group = `group-${this.commits.size}`
-    await this.client.admin().resetOffsets(group, { to: 'end', topics: ['kept'] })
-    this.commits.set(group, await committedBy(this.client, group))
+    const ends = Array.from(
+      { length: partitions },
+      (_, i) => this.acked.get(`kept/${i}`)?.length ?? 0,
+    )
+    const to = Math.min(...ends)
+    await this.client.admin().resetOffsets(group, { to, topics: ['kept'] })
+    this.commits.set(group, ends.map((_, partition) => `${partition}:${to}`).join())
   }
 
   private nextRecord(topic: Topic): Acked & { readonly topic: Topic; readonly value: string } {
