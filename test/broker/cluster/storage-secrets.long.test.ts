@@ -43,7 +43,14 @@ it.each([
       expect(await readAll(second, token)).toEqual(['kept'])
     const sasl = { mechanism: 'scram-sha-256', username: key.tokenId, password: key.token } as const
     const brokers = [`127.0.0.1:${second.port}`]
-    const kafka = new Kafka({ brokers, sasl, logLevel: logLevel.NOTHING }).admin()
+    // The first request waits while the broker imports its Kafka adapter.
+    const connectionTimeout = 50_000
+    const kafka = new Kafka({
+      brokers,
+      sasl,
+      connectionTimeout,
+      logLevel: logLevel.NOTHING,
+    }).admin()
     expect(await kafka.listTopics()).toEqual(['t'])
     await kafka.disconnect()
 

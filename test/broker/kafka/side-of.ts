@@ -1,5 +1,7 @@
 // A raw client of a broker under test.
 
+// A broker imports it on the first request, and under load vitest needs longer for that than the client waits.
+import '../../../broker/kafka/adapter.ts'
 import { apiVersions } from '../../../wire/kafka/messages/cluster.ts'
 import { Side, type Topic } from '../../kafka/compare/side.ts'
 import type { AnyApi } from './codec/schemas.ts'

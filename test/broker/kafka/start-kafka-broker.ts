@@ -2,6 +2,8 @@
 
 import { type Admin, Kafka, type KafkaConfig, logLevel } from 'kafkajs'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
+// A broker imports it on the first request, and under load vitest needs longer for that than KafkaJS waits.
+import '../../../broker/kafka/adapter.ts'
 
 export interface KafkaTestBroker {
   readonly broker: RunningBroker
