@@ -47,6 +47,8 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
   expect(await logloom('topic create orders --partitions 3')).toMatchObject({ code: 0 })
   expect(await logloom('produce orders', 'one\ntwo\n')).toMatchObject({ code: 0 })
+  // A segment that was created while a node was unresponsive has only two replicas, until it is replaced.
+  expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
   running[0]?.child.kill('SIGKILL')
   expect(await logloom('produce orders', 'three\n')).toMatchObject({ code: 0 })
   const { stdout } = await logloom('consume orders -e')
@@ -96,8 +98,9 @@ it('brokers without volumes use their role, and keep all records when all pods a
   const pods = await Promise.all(['aaaaa', 'bbbbb', 'ccccc'].map(startPod))
   expect(aws.issued).toBeGreaterThanOrEqual(pods.length)
   expect(await logloom('health --wait 60')).toMatchObject({ code: 0 })
-  const members = (await logloom('cluster describe')).stdout.match(/logloom-7d9c6b5f48-\w+/g)
-  expect(new Set(members).size).toBe(3)
+  const members = async (): Promise<number> =>
+    new Set((await logloom('cluster describe')).stdout.match(/logloom-7d9c6b5f48-\w+/g)).size
+  await expect.poll(members).toBe(3)
   expect(await logloom('topic create orders --partitions 3')).toMatchObject({ code: 0 })
   expect(await logloom('produce orders', 'one\ntwo\n')).toMatchObject({ code: 0 })
   for (const pod of pods) pod.child.kill('SIGKILL')
@@ -125,8 +128,9 @@ async function startService(ports: readonly number[]): Promise<number> {
 async function passProbes(manifest: Manifest, port: number): Promise<void> {
   const probes = manifestProbes(manifest)
   expect([...probes.keys()]).toEqual(['startupProbe', 'readinessProbe', 'livenessProbe'])
+  // Kubernetes repeats its probes too.
   for (const [probe, path] of probes)
-    expect(`${probe} ${await statusOf(port, path)}`).toBe(`${probe} 200`)
+    await expect.poll(() => statusOf(port, path), { message: probe }).toBe(200)
 }
 
 /** Creates the secrets that README.md describes, and returns a client's environment variables. */

@@ -89,12 +89,13 @@ describe('write options', () => {
     const s3 = await startBucket()
     const encrypted = `${s3.spec}&sse=aws:kms`
     const running = await scene.broker({ data: scene.directory, tierTo: encrypted })
-    await write(running, 'a')
+    // Tiering would delete a segment that holds little live data.
+    await write(running, large)
     await running.broker.sealLog()
     await running.broker.moveSegment(0, s3.spec)
     const { stdout } = await runCli(['log', 'move', 'all', encrypted, '--url', running.url])
     expect(stdout).toBe(`moved segment 0 from ${s3.spec} to ${encrypted}\n`)
-    expect(await read(running)).toEqual(['a'])
+    expect(await read(running)).toEqual([large])
   })
 })
 

@@ -5,6 +5,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { connect } from '../../../client/index.ts'
 import { type BrokerProcess, startBrokerProcess } from '../../acceptance/broker-process.ts'
 import { type FakeRequest, fakeS3Env } from '../../loglets/s3/fake-s3.ts'
+import { pauseProcess } from '../../pause-process.ts'
 import { until } from '../../until.ts'
 import {
   clusterSecret,
@@ -41,7 +42,10 @@ it('a process that was paused in the middle of a trim deletes nothing once it is
   // The next step after this listing is to delete the first segment's objects.
   s3.after = request => {
     const isListing = /^log\/000000-\w+\/$/.test(request.query.get('prefix') ?? '')
-    if (!isPaused && isListing && isFrom('old', request)) isPaused = old.child.kill('SIGSTOP')
+    if (!isPaused && isListing && isFrom('old', request)) {
+      pauseProcess(old.child)
+      isPaused = true
+    }
     return undefined
   }
   const client = await connect(old.url)
@@ -60,7 +64,7 @@ it('a process that was paused in the middle of a trim deletes nothing once it is
   old.child.kill('SIGCONT')
 
   expect(await old.exited).toBe(1)
-  expect(old.stderr()).toContain('NODE_FENCED')
+  await expect.poll(old.stderr).toContain('NODE_FENCED')
   const isChange = ({ method, key }: FakeRequest): boolean =>
     method === 'DELETE' || method === 'POST' || (method === 'PUT' && key === 'log/metastore')
   const changes = s3.requests.filter(request => isFrom('old', request) && isChange(request))
@@ -83,7 +87,7 @@ it('a broker with a new name takes over the jobs of killed ones, and can remove 
   const { broker } = running
   await until(() => broker.isOldest)
   expect([broker.liveSessions, broker.coordinator('group')?.node]).toEqual([1, 'three'])
-  expect(broker.health().status).toBe('ok')
+  await expect.poll(() => broker.health().status).toBe('ok')
   expect(await readAll(running)).toEqual(['acked', 'acked'])
   await withClient(running, async client => {
     const admin = client.admin()

@@ -18,7 +18,7 @@ describe('the data directory', () => {
       sent.push(`value ${i}`)
       await send(broker, `value ${i}`)
       expect(await readAll(broker)).toEqual(sent)
-      expect(broker.broker.health()).toMatchObject({ status: 'ok', problems: [] })
+      await expect.poll(() => broker.broker.health()).toMatchObject({ status: 'ok', problems: [] })
       await broker.close()
       if (i === 0) await cp(data, copy, { recursive: true })
     }
@@ -133,7 +133,7 @@ it('brokers with a cluster secret find each other, and leave when they stop', as
   expect(await readAll(b)).toEqual(['value 0', 'value 1', 'value 2'])
   await c.close()
   await until(async () => (await nodesUp()).join() === 'true,true')
-  expect(a.broker.health()).toMatchObject({ status: 'ok', problems: [] })
+  await expect.poll(() => a.broker.health()).toMatchObject({ status: 'ok', problems: [] })
 })
 
 it.each([

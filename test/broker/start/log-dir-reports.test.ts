@@ -126,9 +126,7 @@ it('reports a directory that went offline', async () => {
   const running = await start({ loglet: 'memory', logDirs })
   await rename(at('b/loglets'), at('b/elsewhere'))
   const admin = (await clientOf(running)).admin()
-  await expect
-    .poll(async () => (await admin.health()).problems.join(), { timeout: 10_000 })
-    .toContain(at('b'))
+  await expect.poll(async () => (await admin.health()).problems.join()).toContain(at('b'))
   const health = await admin.health()
   expect(health.status).toBe('degraded')
   expect(health.logDirs?.[2]).toEqual({

@@ -88,7 +88,9 @@ describe('a cluster', () => {
         }
         if (node === 'n3') {
           // The old metastore has no quorum any more.
-          expect(last.health().problems.join()).toContain('restart this node with --storage')
+          await expect
+            .poll(() => last.health().problems.join())
+            .toContain('restart this node with --storage')
           await last.sealLog()
           await expect(last.switchLog('native')).rejects.toMatchObject({ code: 'INVALID_SPEC' })
         }
@@ -187,7 +189,7 @@ describe('a cluster', () => {
     await (await start(flags)).close()
     for (const dir of logDirs) rmSync(dir, { recursive: true })
     const moved = await start(kept)
-    expect(moved.broker.health().status).toBe('ok')
+    await expect.poll(() => moved.broker.health().status).toBe('ok')
     await moved.close()
     expect(await contentsOf((await start({ logRetentionMs: -1 })).url)).toEqual(contents)
   })
