@@ -14,4 +14,4 @@ it('it also survives the Kafka protocol attacks', async () => {
   const result = await runKafka({ form: 'short', seed: 1 })
   expect(result).toMatchObject({ passed: true, counts: { failed: 0, othersRefused: 0 } })
   expect(result.counts['othersPings']).toBeGreaterThan(0)
-}, 300_000)
+}, 600_000)

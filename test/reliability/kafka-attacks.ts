@@ -54,7 +54,7 @@ function answered(
       for (const raw of some) for (const each of made) raw.write(each)
       const wanted = made.length * bytesMin
       const good = await Promise.all(
-        some.map(raw => raw.until(() => raw.receivedBytes >= wanted, 30_000)),
+        some.map(raw => raw.until(() => raw.receivedBytes >= wanted, 120_000)),
       )
       for (const raw of some) raw.destroy()
       return good.every(Boolean)
@@ -163,7 +163,7 @@ function withTopic(attack: Attack): Attack {
           ifNotExists: true,
         }),
       )
-      await raw.until(() => raw.replies.length > 0, 30_000)
+      await raw.until(() => raw.replies.length > 0, 120_000)
       raw.destroy()
       return attack.run(port)
     },

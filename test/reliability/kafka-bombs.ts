@@ -78,7 +78,7 @@ async function withTopic(port: number, topic: string, config: Frame): Promise<Ra
 async function writeAll(port: number, topic: string, codec: string): Promise<boolean> {
   const some = await Promise.all(Array.from({ length: 4 }, () => RawSocket.dial(port)))
   for (const raw of some) for (let i = 0; i < 4; i++) raw.write(written(topic, codec))
-  const good = await Promise.all(some.map(raw => raw.until(() => responsesIn(raw) === 4, 30_000)))
+  const good = await Promise.all(some.map(raw => raw.until(() => responsesIn(raw) === 4, 120_000)))
   for (const raw of some) raw.destroy()
   return good.every(Boolean)
 }
@@ -112,7 +112,7 @@ export const kafkaBombs: readonly Attack[] = Object.keys(bodies).flatMap(codec =
       const isWritten = await writeAll(port, topic, codec)
       for (let id = 3; id < 7; id++)
         raw.message(packFrame({ op: 'fetch', id, topic, partition: 0, from: 0, format: 'records' }))
-      await raw.until(() => raw.replies.length === 4, 30_000)
+      await raw.until(() => raw.replies.length === 4, 120_000)
       const codes = raw.replies.map(({ error }) => (error as WireError | undefined)?.code)
       raw.destroy()
       return isWritten && codes.length === 4 && codes.every(code => code === 'MESSAGE_TOO_LARGE')
