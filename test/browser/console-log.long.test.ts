@@ -7,6 +7,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } 
 import { rootDirectory } from '../broker/cli/cli-process.ts'
 import { ThreeNodes } from '../broker/cluster/three-nodes.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
+import { until } from '../until.ts'
 import { withRelease } from '../upgrade/releases.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
@@ -62,6 +63,33 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     expect(await row.getByText(/^nodes n\d, n\d, n\d \(sequencer n\d\)$/).count()).toBe(3)
   })
 
+  it('reconnects in a cluster, although its content security policy blocks the other nodes', async () => {
+    const nodes = await ThreeNodes.prepare()
+    onTestFinished(() => nodes.close())
+    await nodes.startAll()
+    const client = await nodes.connect('n1')
+    onTestFinished(() => client.close())
+    const admin = client.admin()
+    const consoleAfter = (previous: number): Promise<number> =>
+      until(async () => {
+        const { connections } = await admin.listConnections()
+        return connections.find(each => each.client === 'console' && each.id > previous)?.id
+      })
+    await open(nodes.running.get('n1')?.url)
+    let id = await consoleAfter(-1)
+    await browser.page
+      .getByRole('row', { name: /native/ })
+      .first()
+      .waitFor()
+    // The page tries the other nodes only once they have been advertised to it.
+    const seen = browser.errors.length
+    await until(async () => {
+      await admin.closeConnection(id)
+      id = await consoleAfter(id)
+      return browser.errors.slice(seen).some(error => /'ws:.*connect-src/.test(error))
+    })
+  })
+
   it('names the permission that is missing to see the log or to switch it', async () => {
     const { page } = browser
     const broker = await SecureBroker.start()
@@ -106,6 +134,8 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
   })
 
   it('logs no unexpected errors', () => {
-    expect(browser.errors.filter(error => !/WebSocket|status of/.test(error))).toEqual([])
+    // After a lost connection, the SDK tries the other nodes first.
+    const expected = /WebSocket|status of|connect-src|Refused to connect/
+    expect(browser.errors.filter(error => !expected.test(error))).toEqual([])
   })
 })

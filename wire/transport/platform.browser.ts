@@ -14,7 +14,7 @@ interface BrowserSocket {
   binaryType: string
   readonly bufferedAmount: number
   readonly readyState: number
-  addEventListener(type: 'open', listener: () => void): void
+  addEventListener(type: 'open' | 'error', listener: () => void): void
   addEventListener(type: 'message', listener: (event: { data: unknown }) => void): void
   addEventListener(type: 'close', listener: (event: { code: number; reason: string }) => void): void
   send(bytes: Uint8Array): void
@@ -192,10 +192,15 @@ export function openSocket(url: string, options: OpenSocketOptions = {}): Promis
     ws.addEventListener('message', ({ data }) => {
       if (data instanceof ArrayBuffer) socket.deliver(() => socket.onMessage(new Uint8Array(data)))
     })
-    ws.addEventListener('close', ({ code, reason }) => {
+    const failUnlessOpen = (): void => {
       settled()
+      if (!isOpen) reject(signal?.aborted ? (signal.reason as Error) : unreachable(url))
+    }
+    // Chromium fires no `close` event for a socket that the Content Security Policy blocks.
+    ws.addEventListener('error', failUnlessOpen)
+    ws.addEventListener('close', ({ code, reason }) => {
+      failUnlessOpen()
       if (isOpen) socket.deliver(() => socket.onClose(code, reason))
-      else reject(signal?.aborted ? (signal.reason as Error) : unreachable(url))
     })
   })
 }
