@@ -64,6 +64,7 @@ class Order {
 }
 
 export interface AddPartitionsLoad {
+  /** Duration of the load, not counting the time that the changes take. */
   readonly seconds: number
   /** Records per second across all producers. */
   readonly rate: number
@@ -109,12 +110,14 @@ async function run(
   const secondsSince = (): number => (performance.now() - startedAt) / 1000
   const added: number[] = []
   const requests: { readonly at: number; readonly ms: number }[] = []
+  const stopping = new AbortController()
   const acks: Promise<readonly Ack[]>[] = clients
     .slice(0, producersCount)
-    .map((client, p) => produce(client, p, seconds, rate / producersCount, requests))
+    .map((client, p) => produce(client, p, rate / producersCount, requests, stopping.signal))
   const produced = Promise.all(acks)
+  const phaseMs = (seconds * 1000) / (counts.length + 1)
   for (const [i, partitions] of counts.entries()) {
-    await sleep((seconds * 1000) / (counts.length + 1))
+    await sleep(phaseMs)
     // The second increase happens while a broker is down, the third during a log switch.
     if (i === 1) await cluster.kill(1)
     const switched = i === 2 ? admin.switchLog('striped:2:native') : undefined
@@ -123,6 +126,8 @@ async function run(
     await switched
     if (i === 1) await cluster.startNode(1)
   }
+  await sleep(phaseMs)
+  stopping.abort()
   const all = (await produced).flat()
   const took = secondsSince()
   while (Object.values(orders).some(({ records }) => records < all.length)) {
@@ -155,20 +160,19 @@ async function run(
   }
 }
 
-/** Produces the values 0, 1, … for each key of producer `p`, and resolves when all are acked. */
+/** Produces the values 0, 1, … for each key of producer `p` until `signal` aborts, and waits for all acks. */
 async function produce(
   client: Client,
   p: number,
-  seconds: number,
   rate: number,
   requests: { readonly at: number; readonly ms: number }[],
+  signal: AbortSignal,
 ): Promise<readonly Ack[]> {
   const producer = client.producer({ lingerMs: 2 })
   const acked: Promise<Ack>[] = []
   const begunAt = performance.now()
-  for (;;) {
+  while (!signal.aborted) {
     const elapsed = (performance.now() - begunAt) / 1000
-    if (elapsed >= seconds) break
     await producer.ready()
     const at = performance.now()
     while (acked.length < elapsed * rate) {
