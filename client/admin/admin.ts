@@ -261,7 +261,7 @@ export class Admin {
 
   /**
    * Resets the offsets of a group that has no members. An out-of-range offset is clamped to the partition's start or
-   * end.
+   * end. A shift is not retried: it fails with OUTCOME_UNKNOWN if its response is lost.
    * @throws GROUP_NOT_EMPTY, UNKNOWN_GROUP, UNKNOWN_TOPIC, UNKNOWN_PARTITION; INVALID_REQUEST if `partitions` is given
    * without `topics`
    */
@@ -283,6 +283,8 @@ export class Admin {
       ...(topics && { topics: selected ?? topics }),
       ...(dryRun && { dryRun }),
     }
+    const isShift = typeof to === 'object' && to !== null && 'shift' in to
+    if (isShift && dryRun !== true) return this.#sendOnce('resetOffsets', fields, o)
     return this.#query('resetOffsets', fields, o)
   }
 
@@ -526,7 +528,7 @@ export class Admin {
     } catch (cause) {
       const code = cause instanceof LogloomError ? cause.code : ''
       if (code !== 'CONNECTION_CLOSED' && code !== 'TIMEOUT') throw cause
-      const hint = 'check describeLog before retrying'
+      const hint = 'check whether it took effect before retrying'
       const message = `${op} was sent, but no response arrived`
       throw new LogloomError('OUTCOME_UNKNOWN', message, {}, { cause, hint })
     }

@@ -2,10 +2,10 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { type Client, connect } from '../../../client/index.ts'
+import { type Client, connect, type ResetOffsetsOptions } from '../../../client/index.ts'
 import { decodeBatchSync, encodeBatch, LogloomError } from '../../../wire/index.ts'
 import { until } from '../../until.ts'
-import { FakeBroker } from '../fake-broker.ts'
+import { FakeBroker, type Fault } from '../fake-broker.ts'
 
 let broker: FakeBroker
 let client: Client
@@ -252,6 +252,20 @@ describe('a call', () => {
     await expect(client.admin().listTopics({ timeoutMs: 50 })).rejects.toMatchObject({
       code: 'THROTTLED',
     })
+  })
+
+  it('that shifts offsets is not resent after a lost response, unlike a preview or an absolute reset', async () => {
+    const failureOf = (options: ResetOffsetsOptions): Promise<unknown> => {
+      const faults: Fault[] = ['dropAfter', new LogloomError('GROUP_NOT_EMPTY', 'it was resent')]
+      broker.plan = () => faults.shift() ?? 'serve'
+      return client
+        .admin()
+        .resetOffsets('g', options)
+        .catch((error: LogloomError) => error.code)
+    }
+    expect(await failureOf({ to: { shift: -5 } })).toBe('OUTCOME_UNKNOWN')
+    expect(await failureOf({ to: { shift: -5 }, dryRun: true })).toBe('GROUP_NOT_EMPTY')
+    expect(await failureOf({ to: 5 })).toBe('GROUP_NOT_EMPTY')
   })
 
   it('that is aborted before it is sent is never sent', async () => {
