@@ -217,9 +217,16 @@ describe('assignment', () => {
     await assert(
       asyncProperty(array(entry, { minLength: 4, maxLength: 25 }), async entries => {
         const [world, restarted] = [new GroupWorld(), new GroupWorld()]
+        // The rebalance follows the entry's commands, so a partition that one of them released has no current owner.
+        let before = currentsOf(world)
+        const { groups } = world.machine
+        const rebalance = groups.runDeferredRebalances.bind(groups)
+        groups.runDeferredRebalances = time => {
+          before = currentsOf(world)
+          rebalance(time)
+        }
         for (const { steps, isOld } of entries) {
           const commands = steps.flatMap(each => commandOf(world, each) ?? [])
-          const before = currentsOf(world)
           await restarted.restart()
           // Some entries come from a broker that still rebalances after each command.
           for (const each of [world, restarted])
