@@ -107,11 +107,14 @@ describe.skipIf('skip' in minio)('an S3 store on MinIO', () => {
     const store = open()
     await store.create('1', [Buffer.from('one')])
     await server.kill()
-    await expect(store.create('2', [Buffer.from('two')])).rejects.toMatchObject({
-      reason: 'unreachable',
-      outcome: 'refused',
-    })
-    await server.restart()
+    try {
+      // The outcome is unknown as long as the client reuses a connection whose close it has not noticed yet.
+      await expect
+        .poll(() => store.create('2', [Buffer.from('two')]).catch((error: unknown) => error))
+        .toMatchObject({ reason: 'unreachable', outcome: 'refused' })
+    } finally {
+      await server.restart()
+    }
     expect(await store.create('2', [Buffer.from('two')])).toBe(true)
     expect(Buffer.from((await store.get('1')) as Uint8Array).toString()).toBe('one')
   })
