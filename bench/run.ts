@@ -8,6 +8,9 @@ import { Progress } from './progress.ts'
 import { type Outcome, type Run, readResults, type StoredResult, writeResult } from './results.ts'
 import { type Mode, NotRunError, type Scenario } from './scenario.ts'
 
+/** Covers starting and stopping processes on a busy machine, which the estimates of tiny runs barely include. */
+const defaultGraceSeconds = 150
+
 export interface RunOptions {
   readonly mode: Mode
   readonly run: Run
@@ -57,7 +60,7 @@ export async function runScenarios(
 
 async function runOne(
   scenario: Scenario,
-  { mode, run, stream, timeoutFactor = 2, graceSeconds = 30 }: RunOptions,
+  { mode, run, stream, timeoutFactor = 2, graceSeconds = defaultGraceSeconds }: RunOptions,
   directory: string,
   progress: Progress,
 ): Promise<{ readonly outcome: Outcome; readonly measured?: StoredResult['measured'] & {} }> {

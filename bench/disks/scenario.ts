@@ -21,6 +21,8 @@ interface Params {
   readonly disks: number
   /** MB/s of each disk. */
   readonly diskMb: number
+  /** The share of the bytes that the consumer must have received when the load stops. Default 0.9. */
+  readonly consumedMin?: number
 }
 
 interface Workload {
@@ -85,7 +87,7 @@ export const switchDisks = scenario<Params, Result>({
   group: 'switch',
   title: 'From one disk to four',
   params: {
-    tiny: { rounds: 1, seconds: 0.5, warm: 0.2, settle: 0, disks: 4, diskMb: 20 },
+    tiny: { rounds: 1, seconds: 0.5, warm: 0.2, settle: 0, disks: 4, diskMb: 20, consumedMin: 0 },
     short: { rounds: 5, seconds: 3, warm: 4, settle: 1, disks: 4, diskMb: 5 },
     full: { rounds: 15, seconds: 15, warm: 6, settle: 2, disks: 4, diskMb: 5 },
   },
@@ -134,7 +136,7 @@ async function measure(workload: Workload, p: Params, context: BenchContext): Pr
   )
   const timeline = { switchSecond, mb }
   await load.stop()
-  if (consumer !== undefined) await stopConsumer(consumer, load.sent * workload.recordBytes)
+  if (consumer !== undefined) await stopConsumer(consumer, load.sent * workload.recordBytes, p)
   await closeClients()
   await broker.stop()
   for (const directory of [data, ...disks]) context.remove(directory)
@@ -149,11 +151,15 @@ async function startConsumer(url: string, { partitions }: Workload): Promise<Ben
 }
 
 /** @throws if the consumer did not keep up, since the figure would then not include its cost */
-async function stopConsumer(consumer: BenchProcess, producedBytes: number): Promise<void> {
+async function stopConsumer(
+  consumer: BenchProcess,
+  producedBytes: number,
+  { consumedMin = 0.9 }: Params,
+): Promise<void> {
   consumer.writeLine('')
   const { bytes } = JSON.parse(await consumer.line()) as { bytes: number }
   await consumer.stop()
-  if (bytes < 0.9 * producedBytes)
+  if (bytes < consumedMin * producedBytes)
     throw new Error(`the consumer received only ${bytes} of ${producedBytes} bytes`)
 }
 

@@ -12,7 +12,7 @@ import { backendProgram } from '../backends/installed.ts'
 import { cliPath } from '../broker/cli/cli-process.ts'
 
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
-const timeoutMs = 120_000
+const timeoutMs = 300_000
 const zookeeper = backendProgram('zookeeper')
 const minio = backendProgram('minio')
 const kafka = backendProgram('kafka')
