@@ -40,6 +40,6 @@ export default defineConfig({
       NODE_EXTRA_CA_CERTS: '',
       REGISTRY_CA_CERTS: process.env['NODE_EXTRA_CA_CERTS'] ?? '',
     },
-    setupFiles: ['test/after-each-file.ts'],
+    setupFiles: ['test/setup.ts'],
   },
 })

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { LogloomError } from '../../wire/errors.ts'
+import { testSeed as seed } from '../seed.ts'
 import { keptInputs } from './corpus.ts'
 import { fuzz, tryInput } from './fuzz.ts'
 import { rejectedWith, type Target } from './target.ts'
@@ -19,7 +20,6 @@ describe.each(targets.map(target => [target.name, target] as const))('%s', (name
 
   it('accepts or cleanly rejects random inputs', async () => {
     // Findings are printed so that they can be added to the corpus.
-    const seed = Number(process.env['LOGLOOM_TEST_FUZZ_SEED'] ?? 1)
     const { executions, accepted, refused, findings } = await fuzz(target, { seed, seconds: 0.5 })
     const shown = findings.map(({ input, error }) => ({
       error: `${error.name}: ${error.message}`,
