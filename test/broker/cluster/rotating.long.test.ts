@@ -195,7 +195,10 @@ it('follows a node that stops and returns, and copies no segment', { timeout }, 
   await produce('n2', 'events', 'without n4')
   const narrow = await openSegment()
   await nodes.start('n4', options)
-  expect(await settledOn(names)).toEqual([...before, narrow.id, (await openSegment()).id])
+  const after = await settledOn(names)
+  // The cleaner may have trimmed the oldest segments meanwhile. A copy has another id.
+  const untrimmed = before.filter(id => id >= (after[0] as string))
+  expect(after).toEqual([...untrimmed, narrow.id, (await openSegment()).id])
   expect(await readWithSdk('n4', 'events')).toEqual(['without n4'])
 })
 
