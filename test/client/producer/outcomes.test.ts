@@ -239,6 +239,7 @@ describe('a producer', () => {
     const sent = producer.send('t', { value: 'v' })
     sent.catch(() => {})
     const closed = producer.close()
+    await until(() => broker.count('produce') > 0)
     await client.close({ timeoutMs: 20 })
     await closed
     await expect(sent).rejects.toMatchObject({ code: 'OUTCOME_UNKNOWN' })
