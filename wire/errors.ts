@@ -46,6 +46,11 @@ const table = {
     'an idempotency key identifies one request: use a new key for a different body or topic',
   ),
   OFFSET_CONFLICT: noRetry('read the partition again and retry with its new end offset'),
+  NOT_A_TABLE: noRetry(
+    'a topic cannot become a table: create one with `logloom table create`, and copy the records into it',
+  ),
+  CONFLICT: noRetry('a row has changed since it was read: read it again and retry'),
+  LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
   POLICY_VIOLATION: noRetry(
     'set cleanup.policy=compact,delete on the topic first, or write a tombstone for each key to delete',
   ),

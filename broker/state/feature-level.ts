@@ -59,6 +59,8 @@ export const compactStateLevel = 14
 export const scaleOutLevel = 15
 /** Checkpoints on storage backends, a metastore in a bucket, `kafka://`, and more options for `s3://`. */
 export const remoteStateLevel = 16
+/** Applications on the log: tables and leases. */
+export const applicationsLevel = 17
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
