@@ -2,8 +2,10 @@
 // (wire/kafka). Code that stores, relocates, compacts or reads batches uses this module.
 
 import {
+  type BatchRecord,
   batchMagic,
   checkBatch,
+  decodeBatchSync,
   readBatchHeader,
   verifyBatch,
   walkBatch,
@@ -27,7 +29,7 @@ import {
   verifyKafkaBatch,
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
-import { walkRecords } from '../../wire/kafka/kafka-records.ts'
+import { decodeRecords, walkRecords } from '../../wire/kafka/kafka-records.ts'
 
 /** Neither CRC nor records are checked. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function readStoredHeader(batch: Uint8Array): StoredHeader {
@@ -66,6 +68,16 @@ export async function walkStored(batch: Uint8Array, walk: RecordWalk): Promise<v
   return withDecompressed(header.codec, recordsOf(batch), body =>
     walkRecords(body, header, base, walk),
   )
+}
+
+/** Decodes an uncompressed batch; keys, values and headers are views of it. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
+export function decodeStoredSync(batch: Uint8Array): readonly BatchRecord[] {
+  if (!isKafkaBatch(batch)) return decodeBatchSync(batch)
+  const header = verifyKafkaBatch(batch)
+  const { codec } = header
+  if (codec !== 'none')
+    throw new LogloomError('UNSUPPORTED_CODEC', `a ${codec} batch needs walkStored`, { codec })
+  return decodeRecords(recordsOf(batch), header, declaredTimestamps(batch).base)
 }
 
 /** Number of leading bytes that contain the header in either format. */

@@ -28,25 +28,33 @@ export async function walkRecords(
   baseTimestamp: number,
   walk: KafkaRecordWalk,
 ): Promise<void> {
-  const { count, span } = header
   const reader = new RecordReader(body, { ...header, baseTimestamp })
-  let last = -1
-  for (let i = 0; i < count; i++) {
+  for (let i = 0; i < header.count; i++) {
     if (i % recordsPerCheck === recordsPerCheck - 1) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
     }
     const start = body.length - reader.remaining
-    const { record, bytes } = reader.next()
-    if (record.offsetDelta <= last || record.offsetDelta >= span)
-      corrupt(`record ${i}: offset delta ${record.offsetDelta} after ${last}, the span is ${span}`)
-    last = record.offsetDelta
-    if (last < walk.from) continue
+    const { record, bytes } = reader.next(i)
+    if (record.offsetDelta < walk.from) continue
     const fits = bytes <= walk.recordBytesMax
     const visited = fits ? record : { ...record, key: null, value: null, headers: noHeaders }
     if (!walk.visit(visited, bytes, start, body.length - reader.remaining)) return
   }
-  if (reader.remaining > 0) corrupt(`${reader.remaining} bytes after the last record`)
+  reader.end()
+}
+
+/** Like {@link walkRecords}, but decodes all records in one synchronous step. @throws BATCH_CORRUPT */
+export function decodeRecords(
+  body: Uint8Array,
+  header: StoredHeader,
+  baseTimestamp: number,
+): readonly BatchRecord[] {
+  const reader = new RecordReader(body, { ...header, baseTimestamp })
+  const records: BatchRecord[] = []
+  for (let i = 0; i < header.count; i++) records.push(reader.next(i).record)
+  reader.end()
+  return records
 }
 
 /** Reads zigzag varints at the position `at`, and calls `fail` if one is malformed. */
@@ -88,6 +96,7 @@ class RecordReader {
   private readonly buffer: ArrayBufferLike
   private readonly byteOffset: number
   private headersSeen = 0
+  private lastDelta = -1
 
   constructor(bytes: Uint8Array, header: StoredHeader) {
     this.input = new VarintReader(bytes, corrupt)
@@ -101,13 +110,13 @@ class RecordReader {
   }
 
   /** `bytes` is the total size of the key, value and headers. */
-  next(): { readonly record: BatchRecord; readonly bytes: number } {
+  next(index: number): { readonly record: BatchRecord; readonly bytes: number } {
     const { input } = this
     const length = input.varint()
     const end = input.at + length
     if (length < 0 || end > input.bytes.length) corrupt(`invalid record length ${length}`)
     input.at++
-    const { baseTimestamp, kafka, maxTimestamp } = this.header
+    const { baseTimestamp, kafka, maxTimestamp, span } = this.header
     const created = Math.max(0, baseTimestamp + input.varint())
     const timestamp = kafka?.appendTime === true ? maxTimestamp : created
     const offsetDelta = input.varint()
@@ -131,7 +140,15 @@ class RecordReader {
       headers = pairs
     }
     if (input.at !== end) corrupt(`a record ends at byte ${input.at}, not at ${end}`)
+    const last = this.lastDelta
+    if (offsetDelta <= last || offsetDelta >= span)
+      corrupt(`record ${index}: offset delta ${offsetDelta} after ${last}, the span is ${span}`)
+    this.lastDelta = offsetDelta
     return { record: { offsetDelta, timestamp, key, value, headers }, bytes }
+  }
+
+  end(): void {
+    if (this.remaining > 0) corrupt(`${this.remaining} bytes after the last record`)
   }
 
   private field(): Uint8Array | null {
