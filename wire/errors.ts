@@ -49,6 +49,7 @@ const table = {
   NOT_A_TABLE: noRetry(
     'a topic cannot become a table: create one with `logloom table create`, and copy the records into it',
   ),
+  UNKNOWN_ROW: noRetry('see `logloom table rows` for the existing rows'),
   CONFLICT: noRetry('a row has changed since it was read: read it again and retry'),
   LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
   POLICY_VIOLATION: noRetry(

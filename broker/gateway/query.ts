@@ -29,6 +29,22 @@ export function parseUintParam(name: string, text: string | undefined): number |
   return number
 }
 
+/** Parses an optional `true` or `false`. @throws INVALID_REQUEST */
+export function parseBoolParam(name: string, text: string | undefined): boolean | undefined {
+  if (text === undefined) return undefined
+  if (text === 'true' || text === 'false') return text === 'true'
+  throw invalid(`${name}=${text.slice(0, quotedLengthMax)}: use true or false`)
+}
+
+/** Decodes percent-escapes to bytes, which need not be UTF-8. @throws INVALID_REQUEST */
+export function percentDecode(text: string): Buffer {
+  if (/%(?![\da-f]{2})/i.test(text))
+    throw invalid(`${text.slice(0, quotedLengthMax)} is not percent-encoded: write % as %25`)
+  const byteOf = (_: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16))
+  // Node decodes a URL as Latin-1, so each character is one byte.
+  return Buffer.from(text.replaceAll(/%(..)/g, byteOf), 'latin1')
+}
+
 /** @throws INVALID_REQUEST */
 export function parseStart(text: string): OffsetSpec {
   if (text === 'beginning' || text === 'end') return text

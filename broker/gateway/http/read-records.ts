@@ -116,13 +116,17 @@ export function recordText(record: DecodedRecord, partition: number, asJson: boo
   const { offset, timestamp, key, value, headers } = record
   const headerFields =
     headers.length === 0 ? '"headers":{}' : JSON.stringify(jsonHeaders(headers)).slice(1, -1)
-  const plain = jsonBytes(value)
-  const valueText =
-    asJson && typeof plain === 'string' && isInlineJson(plain)
-      ? plain.replaceAll(/[\r\n]/g, ' ')
-      : JSON.stringify(plain)
+  const keyText = JSON.stringify(jsonBytes(key))
   const position = `"partition":${partition},"offset":${offset},"timestamp":${timestamp}`
-  return `{${position},"key":${JSON.stringify(jsonBytes(key))},${headerFields},"value":${valueText}}`
+  return `{${position},"key":${keyText},${headerFields},"value":${valueText(value, asJson)}}`
+}
+
+/** The JSON text of a value, on one line. With `asJson`, a JSON value is embedded verbatim. */
+export function valueText(value: Uint8Array | null, asJson: boolean): string {
+  const plain = jsonBytes(value)
+  return asJson && typeof plain === 'string' && isInlineJson(plain)
+    ? plain.replaceAll(/[\r\n]/g, ' ')
+    : JSON.stringify(plain)
 }
 
 /** JSON that looks like encoded bytes stays a string. */

@@ -11,7 +11,11 @@ import {
   type Operation,
   operations,
 } from '../../service/operations.ts'
-import { type Outcome, RequestPipeline } from '../../service/request-pipeline.ts'
+import {
+  type IncomingRequest,
+  type Outcome,
+  RequestPipeline,
+} from '../../service/request-pipeline.ts'
 import type { Requests } from '../../service/requests.ts'
 import type { HttpCaller } from './http-caller.ts'
 import { invalid } from './http-error.ts'
@@ -19,12 +23,19 @@ import { invalid } from './http-error.ts'
 /** Maximum delay of a throttled response. The client is informed of any remaining throttle time. */
 const throttleMsMax = 5000
 
+/** A limit on the size of a body, with its name and the remedy for the error. */
+export interface BodyLimit {
+  readonly name: string
+  readonly bytesMax: number
+  readonly hint: string
+}
+
 export class HttpRequest {
   readonly context: GatewayContext
   readonly message: IncomingMessage
   readonly response: ServerResponse
   readonly caller: HttpCaller
-  /** The part of the URL after the question mark. */
+  /** The part of the URL after the first question mark. */
   readonly query: string
   private readonly pipeline: RequestPipeline<HttpCaller>
 
@@ -39,21 +50,25 @@ export class HttpRequest {
     this.message = message
     this.response = response
     this.caller = caller
-    this.query = (message.url ?? '').split('?')[1] ?? ''
+    this.query = /\?(.*)/.exec(message.url ?? '')?.[1] ?? ''
     this.pipeline = new RequestPipeline(context, caller, account, () => {})
   }
 
   /** Runs a service operation with authorization, quotas and metrics, optionally with another handler. */
-  async call<Op extends GeneralOperation>(
+  call<Op extends GeneralOperation>(
     op: Op,
     request: Requests[Op],
     { bytes = 0, handle }: { bytes?: number; handle?: Handler<Requests[Op]> } = {},
   ): Promise<Frame> {
     const standard = operations[op] as Operation<Requests[Op]>
     const operation = handle === undefined ? standard : { ...standard, handle }
-    const parse = (): Requests[Op] => request
+    return this.run({ op, operation, parse: () => request, bytes })
+  }
+
+  /** Like {@link call}, for any operation, such as an application's. */
+  async run<R>(request: IncomingRequest<R, HttpCaller>): Promise<Frame> {
     const { reply, error, throttleMs } = await new Promise<Outcome>(resolve =>
-      this.pipeline.run({ op, operation, parse, bytes }, resolve),
+      this.pipeline.run(request, resolve),
     )
     if (throttleMs > 0) await this.wait(Math.min(throttleMs, throttleMsMax))
     if (error !== undefined) throw error
@@ -97,9 +112,14 @@ export class HttpRequest {
    * Reads the whole body. A client that takes longer than `messageTimeoutMs` is disconnected, as on a WebSocket.
    * @throws MESSAGE_TOO_LARGE, and the errors of {@link readChunk}
    */
-  async body(): Promise<Buffer> {
+  async body(limit?: BodyLimit): Promise<Buffer> {
     const { budget } = this.context.load
     const { frameBytesMax, messageTimeoutMs } = this.context.settings
+    const { name, bytesMax, hint } = limit ?? {
+      name: 'frameBytesMax',
+      bytesMax: frameBytesMax,
+      hint: 'send smaller requests, or NDJSON with ?atomic=false',
+    }
     const chunks: Uint8Array[] = []
     let size = 0
     const cancel = this.context.timers.after(messageTimeoutMs, () => this.message.destroy())
@@ -107,12 +127,12 @@ export class HttpRequest {
       for (;;) {
         const chunk = await this.readChunk(messageTimeoutMs)
         if (chunk === undefined) return Buffer.concat(chunks)
-        if (size + chunk.length > frameBytesMax)
+        if (size + chunk.length > bytesMax)
           throw new LogloomError(
             'MESSAGE_TOO_LARGE',
-            `the body has more than ${frameBytesMax} bytes (frameBytesMax)`,
-            { limit: frameBytesMax },
-            { hint: 'send smaller requests, or NDJSON with ?atomic=false' },
+            `the body has more than ${bytesMax} bytes (${name})`,
+            { limit: bytesMax },
+            { hint },
           )
         chunks.push(chunk)
         budget.add('partial', chunk.length)

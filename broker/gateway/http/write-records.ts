@@ -7,7 +7,7 @@ import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
 import type { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
-import { parseQuery } from '../query.ts'
+import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
 import { parseRecord, parseRecords } from './json-body.ts'
 import type { HttpRequest } from './request.ts'
@@ -25,11 +25,9 @@ export async function writeRecords(
   topic: string,
   publisher: IdempotentPublisher,
 ): Promise<void> {
-  const { atomic = 'true' } = parseQuery(http.query, ['atomic'])
-  if (atomic !== 'true' && atomic !== 'false')
-    throw invalid(`atomic=${atomic.slice(0, 20)}: use true or false`)
+  const { atomic } = parseQuery(http.query, ['atomic'])
   const key = http.message.headers['idempotency-key']
-  if (atomic === 'false') {
+  if (parseBoolParam('atomic', atomic) === false) {
     if (key !== undefined)
       throw invalid(
         'an Idempotency-Key applies to one atomic request',
