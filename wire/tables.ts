@@ -45,6 +45,11 @@ export function keyAfter(key: Uint8Array): Uint8Array {
   return next
 }
 
+/** The range that contains only this key. */
+export function rangeOfKey(key: Uint8Array): KeyRange {
+  return { from: key, to: keyAfter(key) }
+}
+
 /** The keys that start with `prefix`. */
 export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
   const last = prefix.findLastIndex(byte => byte < 0xff)

@@ -166,6 +166,9 @@ const topics = {
     { min: -1 },
   ),
   retentionCheckIntervalMs: ms(30_000, 'how often to enforce retention'),
+  tablesBytesMax: bytes(1024 * mib, 'size of all tables: keys, values and 32 bytes per row', {
+    limit: 'writes that add bytes get `LIMIT_EXCEEDED`',
+  }),
 } as const satisfies Record<string, Setting>
 
 const cleaner = {

@@ -13,6 +13,7 @@ import {
   allows,
   clusterName,
   type Grant,
+  type GrantResource,
   type Permission,
   type ResourceType,
   resourceTypes,
@@ -56,6 +57,11 @@ export class Authorizer {
   allows(principal: Principal, permission: Permission): boolean {
     const { scope } = principal
     if (scope !== undefined && !allows(scope, permission)) return false
+    return this.allowsUnscoped(principal, permission)
+  }
+
+  /** The principal's own permission, whatever the scope of its token. */
+  allowsUnscoped(principal: Principal, permission: Permission): boolean {
     return this.isSuper(principal) || this.decide(principal, permission) === 'allow'
   }
 
@@ -130,6 +136,15 @@ export class Access {
     return this.authorizer.allows(this.principal, { resource, name, operation: 'describe' })
   }
 
+  /** Ignores the token's scope. Use it only after finding a `row` grant, which stands in for a grant on the topic. */
+  mayUnscoped(topic: string, operation: AclOperation): boolean {
+    return this.authorizer.allowsUnscoped(this.principal, {
+      resource: 'topic',
+      name: topic,
+      operation,
+    })
+  }
+
   mayCreate(topic: string): boolean {
     return this.authorizer.allowsCreate(this.principal, topic)
   }
@@ -156,7 +171,7 @@ export class Access {
   }
 
   /** The error is the same whether the name exists or not. */
-  denial(resource: ResourceType, fullName: string, operation: AclOperation): LogloomError {
+  denial(resource: GrantResource, fullName: string, operation: AclOperation): LogloomError {
     const principal = this.principal.name
     const name = fullName.slice(0, shownNameLength)
     const scoped = this.principal.scope === undefined ? '' : ' with this token'

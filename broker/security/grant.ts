@@ -4,6 +4,10 @@
 export const resourceTypes = ['topic', 'group', 'cluster'] as const
 export type ResourceType = (typeof resourceTypes)[number]
 
+/** A token's scope may also name the rows of a table, as `TABLE/KEY`. ACLs cannot. */
+export const grantResources = [...resourceTypes, 'row'] as const
+export type GrantResource = (typeof grantResources)[number]
+
 export const aclOperations = ['read', 'write', 'create', 'delete', 'alter', 'describe'] as const
 export type AclOperation = (typeof aclOperations)[number]
 
@@ -22,10 +26,16 @@ export interface Permission {
 
 /** Operations that are allowed on matching resources. */
 export interface Grant {
-  readonly resource: ResourceType
+  readonly resource: GrantResource
   readonly pattern: PatternType
   readonly name: string
   readonly operations: readonly AclOperation[]
+}
+
+/** Splits the name of a `row` grant. A key may contain slashes, but a table's name cannot. */
+export function splitRowName(name: string): { readonly table: string; readonly key: string } {
+  const slash = name.indexOf('/')
+  return { table: name.slice(0, Math.max(0, slash)), key: name.slice(slash + 1) }
 }
 
 /** True when the pattern covers the name. */

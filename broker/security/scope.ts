@@ -2,18 +2,23 @@
 //
 //   string   RESOURCE:NAME:OPERATION[,OPERATION…]     a NAME that ends in * is a prefix; * alone matches every name
 //            topic:orders:read   topic:chat-*:read,write   group:billing:read   cluster:logloom:describe
+//            row:carts/ann:read   row:carts/ann/*:read,write
 
 import { LogloomError } from '../../wire/errors.ts'
 import { array, str } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { tableLimits } from '../../wire/tables.ts'
+import { isTopicName } from '../../wire/topic-name.ts'
 import {
   type AclOperation,
   aclOperations,
+  allows,
   covers,
   type Grant,
+  grantResources,
   implies,
   patternTypes,
-  resourceTypes,
+  splitRowName,
 } from './grant.ts'
 
 /** Maximum number of grants in a scope. */
@@ -29,12 +34,17 @@ export function readScope(frame: Frame): readonly Grant[] {
     if (typeof value !== 'object' || value === null || Array.isArray(value))
       throw invalid('each grant must be a map')
     const grant = { ...(value as Frame), op: 'mintToken' }
-    return checked(
-      oneOf(resourceTypes, str(grant, 'resource'), 'resource'),
-      oneOf(patternTypes, str(grant, 'pattern'), 'pattern'),
-      str(grant, 'name'),
-      array(grant, 'operations').map(each => oneOf(aclOperations, each, 'operations')),
-    )
+    const parsed: Grant = {
+      resource: oneOf(grantResources, str(grant, 'resource'), 'resource'),
+      pattern: oneOf(patternTypes, str(grant, 'pattern'), 'pattern'),
+      name: str(grant, 'name'),
+      operations: [
+        ...new Set(array(grant, 'operations').map(op => oneOf(aclOperations, op, 'operations'))),
+      ],
+    }
+    const problem = problemOf(parsed)
+    if (problem !== undefined) throw invalid(problem)
+    return parsed
   })
 }
 
@@ -42,29 +52,32 @@ export function readScope(frame: Frame): readonly Grant[] {
 export function parseGrant(text: string): Grant | undefined {
   const [, resourceText = '', nameText = '', operationsText = ''] =
     /^([a-z]+):(.+):([a-z,]+)$/.exec(text) ?? []
-  const resource = resourceTypes.find(each => each === resourceText)
+  const resource = grantResources.find(each => each === resourceText)
   const operations = operationsText.split(',').map(each => aclOperations.find(op => op === each))
-  if (resource === undefined || nameText.length > nameCharactersMax) return undefined
-  if (operations.includes(undefined)) return undefined
+  if (resource === undefined || operations.includes(undefined)) return undefined
   const isPrefix = nameText.length > 1 && nameText.endsWith('*')
-  return {
+  const grant: Grant = {
     resource,
     pattern: isPrefix ? 'prefixed' : 'literal',
     name: isPrefix ? nameText.slice(0, -1) : nameText,
     operations: operations as AclOperation[],
   }
+  return problemOf(grant) === undefined ? grant : undefined
 }
 
 /** True when everything that `inner` allows is allowed by `outer` too. */
 export function isWithin(inner: readonly Grant[], outer: readonly Grant[]): boolean {
   return inner.every(grant =>
-    grant.operations.every(operation =>
-      outer.some(
-        wider =>
-          wider.resource === grant.resource &&
-          containsPattern(wider, grant) &&
-          wider.operations.some(granted => implies(granted, operation)),
-      ),
+    grant.operations.every(
+      operation =>
+        outer.some(
+          wider =>
+            wider.resource === grant.resource &&
+            containsPattern(wider, grant) &&
+            wider.operations.some(granted => implies(granted, operation)),
+        ) ||
+        (grant.resource === 'row' &&
+          allows(outer, { resource: 'topic', name: splitRowName(grant.name).table, operation })),
     ),
   )
 }
@@ -76,16 +89,23 @@ function containsPattern(outer: Grant, inner: Grant): boolean {
   return covers(outer.pattern, outer.name, inner.name)
 }
 
-function checked(
-  resource: Grant['resource'],
-  pattern: Grant['pattern'],
-  name: string,
-  operations: readonly AclOperation[],
-): Grant {
-  if (name === '' || name.length > nameCharactersMax)
-    throw invalid(`a name must have 1 to ${nameCharactersMax} characters`)
-  if (operations.length === 0) throw invalid('a grant needs at least one operation')
-  return { resource, pattern, name, operations: [...new Set(operations)] }
+/** Why the grant is invalid, if it is. */
+function problemOf({ resource, pattern, name, operations }: Grant): string | undefined {
+  if (operations.length === 0) return 'a grant needs at least one operation'
+  if (resource !== 'row')
+    return name === '' || name.length > nameCharactersMax
+      ? `a name must have 1 to ${nameCharactersMax} characters`
+      : undefined
+  const { table, key } = splitRowName(name)
+  if (!isTopicName(table) || (key === '' && pattern === 'literal'))
+    return 'a row grant must name one table, and a key or a key prefix: TABLE/KEY'
+  // Malformed text is decoded as U+FFFD, so different keys would get the same grant.
+  if (/[\p{Surrogate}\uFFFD]/u.test(key)) return 'the key of a row grant must be valid UTF-8'
+  if (Buffer.byteLength(key) > tableLimits.rowKeyBytesMax)
+    return `the key of a row grant has more than ${tableLimits.rowKeyBytesMax} bytes (rowKeyBytesMax)`
+  return operations.every(operation => operation === 'read' || operation === 'write')
+    ? undefined
+    : 'the operations of a row grant are read and write'
 }
 
 function checkCount(count: number): void {

@@ -30,7 +30,8 @@ export const newTokenFields: KnownOptions<NewToken> = {
 
 /** Operations that a scoped token may perform on matching resources. */
 export interface ScopeGrant {
-  readonly resource: 'topic' | 'group' | 'cluster'
+  /** `row` allows `read` or `write` on some rows of a table, named `TABLE/KEY`, and nothing on the table's topic. */
+  readonly resource: 'topic' | 'group' | 'cluster' | 'row'
   readonly pattern: 'literal' | 'prefixed'
   readonly name: string
   readonly operations: readonly AclBinding['operation'][]

@@ -17,6 +17,7 @@ interface CreateOptions {
 interface MintOptions {
   readonly topic?: readonly string[]
   readonly group?: readonly string[]
+  readonly row?: readonly string[]
   readonly operation: readonly ScopeGrant['operations'][number][]
   readonly ttl?: number
 }
@@ -56,6 +57,7 @@ export function addTokenCommand(program: Command): void {
     .description('create a short-lived token with a subset of your permissions, for browsers')
     .option('--topic <name>', 'topic name, or PREFIX*; repeatable', collect)
     .option('--group <name>', 'group name, or PREFIX*; repeatable', collect)
+    .option('--row <name>', 'rows of a table: TABLE/KEY, or TABLE/PREFIX*; repeatable', collect)
     .requiredOption(
       '--operation <list>',
       'read, write, create, delete, alter, describe',
@@ -67,6 +69,7 @@ export function addTokenCommand(program: Command): void {
       examples(
         'logloom token mint --topic chat --operation read,write --ttl 15m',
         "logloom token mint --topic 'orders-*' --group page --operation read",
+        "logloom token mint --row 'carts/ann/*' --operation read,write",
       ),
     )
     .action((o: MintOptions, command: Command) => mint({ ...o, ...globalsOf(command) }))
@@ -110,8 +113,9 @@ function mint(o: MintOptions & GlobalOptions): Promise<void> {
   const grants = [
     ...(o.topic ?? []).map(name => grant('topic', name, o.operation)),
     ...(o.group ?? []).map(name => grant('group', name, o.operation)),
+    ...(o.row ?? []).map(name => grant('row', name, o.operation)),
   ]
-  if (grants.length === 0) throw new UsageError('token mint: specify --topic, --group or both')
+  if (grants.length === 0) throw new UsageError('token mint: specify --topic, --group or --row')
   return withBroker(o.url, async client => {
     const { ttl } = o
     const minted = await client
@@ -122,7 +126,7 @@ function mint(o: MintOptions & GlobalOptions): Promise<void> {
 }
 
 function grant(
-  resource: 'topic' | 'group',
+  resource: ScopeGrant['resource'],
   name: string,
   operations: ScopeGrant['operations'],
 ): ScopeGrant {

@@ -16,12 +16,22 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
     http.json(200, JSON.stringify({ authentication: 'none' }))
     return
   }
-  const { token, expiresAt } = authenticator.mint(http.caller.principal, readOnly)
+  const { principal } = http.caller
+  const { token, expiresAt } = authenticator.mint(principal, readOnlyScope(principal.scope))
   const seconds = Math.max(1, Math.floor((expiresAt - Date.now()) / 1000))
   const cookie = `${name}=${token}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
   http.json(200, JSON.stringify({ expiresAt, expiresInMs: seconds * 1000 }), {
     'set-cookie': cookie,
   })
+}
+
+/** The part of a scope that reads topics and rows. If there is none, minting fails. */
+function readOnlyScope(scope: readonly Grant[] = []): readonly Grant[] {
+  const grants = scope
+    .filter(({ resource }) => resource === 'topic' || resource === 'row')
+    .filter(({ operations }) => operations.includes('read'))
+    .map((grant): Grant => ({ ...grant, operations: ['read'] }))
+  return grants.length === 0 ? readOnly : grants
 }
 
 /** The token in the session cookie. Only GET and HEAD requests may use it. */
