@@ -1,15 +1,16 @@
-// The SDK's entry point: one connection shared by producers, readers, consumers, queues and the admin client.
+// The SDK's entry point: one connection shared by producers, readers, consumers, queues, tables and the admin client.
 //
 // The client reconnects after every disconnect until it is closed. Closing flushes producers, ends readers and leaves
 // no timers or sockets open.
 
+import { checkTopicName } from '../wire/index.ts'
 import { Admin } from './admin/admin.ts'
 import { checkOptions, checkRun } from './base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
-import type { Topic } from './base/topic.ts'
+import { type Topic, topicName } from './base/topic.ts'
 import { numberOption } from './base/validate-number.ts'
 import type { Connection } from './connection/connection.ts'
 import { MetadataCache } from './connection/metadata-cache.ts'
@@ -28,11 +29,23 @@ import { type ProducerOptions, producerOptions } from './producer/producer-optio
 import { Queue } from './queue/queue.ts'
 import { type QueueOptions, queueOptions, queueSettings } from './queue/queue-options.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
+import { retryOnConflict } from './table/attempt.ts'
+import { Committer } from './table/committer.ts'
+import type { TableClient } from './table/context.ts'
+import { RowCodec } from './table/row.ts'
+import { Table, type TableOptions, tableOptions } from './table/table.ts'
+import { UpdateQueue } from './table/update-queue.ts'
 import { Transaction, type TransactionOptions, transactionOptions } from './transaction.ts'
 
 interface BinaryKeys {
   readonly keyAs: 'bytes'
 }
+
+interface TextKeys {
+  readonly keyAs?: 'text'
+}
+
+type AnyTable = string | Pick<Topic<unknown>, 'name' | 'deserialize'>
 
 /** A client for a broker or cluster. Create one with {@link connect} and share it across the application. */
 export class Client {
@@ -47,6 +60,7 @@ export class Client {
   readonly #queues = new Set<Queue<never, never>>()
   /** Producers by transactional ID. */
   readonly #transactional = new Map<string, Producer>()
+  readonly #tables: TableClient
   readonly #deadLetters: DeadLetters
   readonly #deadLetterProducers: Partial<Record<SendMode, Producer>> = {}
   #admin: Admin | undefined
@@ -62,6 +76,11 @@ export class Client {
     this.#metadata = new MetadataCache(connection)
     this.#readers = new Readers(connection, this.#metadata)
     this.#deliveryTimeoutMs = deliveryTimeoutMs
+    this.#tables = {
+      connection,
+      committer: new Committer(connection, deliveryTimeoutMs),
+      updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
+    }
     this.#deadLetters = new DeadLetters(this.#readers, mode => {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
@@ -177,9 +196,44 @@ export class Client {
   }
 
   /**
-   * Runs `work`, then atomically appends everything that it added to the transaction: records for any topics, and the
-   * consumer offsets of the input records. If `work` throws, nothing is sent. Handlers that are still running during
-   * {@link close} can still use transactions.
+   * Returns a handle to a table, without contacting the broker. Create the table with {@link Admin.createTable}. Keys
+   * and values are decoded as for {@link consumer}, and encoded to match.
+   * @throws INVALID_REQUEST or INVALID_TOPIC_NAME
+   */
+  table(
+    table: AnyTable,
+    options: { readonly as: 'bytes'; readonly keyAs: 'text' },
+  ): Table<Uint8Array>
+  table(
+    table: AnyTable,
+    options: { readonly as: 'bytes'; readonly keyAs?: 'bytes' },
+  ): Table<Uint8Array, Uint8Array>
+  table<T>(table: Topic<T>, options: BinaryKeys & { readonly as?: never }): Table<T, Uint8Array>
+  table<T>(table: Topic<T>, options?: TextKeys & { readonly as?: never }): Table<T>
+  table<T = unknown>(
+    table: AnyTable,
+    options: BinaryKeys & { readonly as: 'json' },
+  ): Table<T, Uint8Array>
+  table<T = unknown>(table: AnyTable, options: TextKeys & { readonly as: 'json' }): Table<T>
+  table(table: AnyTable, options: BinaryKeys & { readonly as?: 'text' }): Table<string, Uint8Array>
+  table(table: AnyTable, options?: TextKeys & { readonly as?: 'text' }): Table
+  table(table: AnyTable, options: TableOptions): Table<unknown, string | Uint8Array>
+  table(table: AnyTable, options: TableOptions = {}): unknown {
+    this.#assertUsable()
+    checkOptions(tableOptions, options)
+    const name = topicName(table)
+    checkTopicName(name)
+    const codec = new RowCodec(table as string | Topic<unknown>, options)
+    return new Table({ ...this.#tables, name, codec, topicId: undefined })
+  }
+
+  /**
+   * Runs `work`, then atomically appends everything that it added to the transaction: records for any topics, writes to
+   * tables, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that are still
+   * running during {@link close} can still use transactions.
+   *
+   * If rows that `work` has read change before the commit, it runs again, so it should have no other side effects.
+   * Retries end with CONFLICT after the delivery timeout. A function that reads no table runs only once.
    * @returns the records' acks, in order
    * @throws the error of `work`; STALE_GENERATION, UNKNOWN_MEMBER, PRODUCER_FENCED or another rejection, in which case
    * nothing was written
@@ -197,11 +251,12 @@ export class Client {
       producer = this.#newProducer(transactionalId === undefined ? {} : { transactionalId })
       this.#transactional.set(name, producer)
     }
-    const run = async (): Promise<readonly Ack[]> => {
-      const tx = new Transaction()
-      await work(tx)
-      return tx.complete(producer, signal)
-    }
+    const run = (): Promise<readonly Ack[]> =>
+      retryOnConflict(this.#tables, signal, async attempt => {
+        const tx = new Transaction(attempt)
+        await work(tx)
+        return () => tx.complete(producer, options)
+      })
     const { tracing } = this.#connection
     return tracing === undefined ? run() : tracing.transaction(run)
   }
@@ -226,7 +281,7 @@ export class Client {
 
   /**
    * Shuts the client down gracefully within `timeoutMs` (default 30000): consumers and queues finish their in-flight
-   * work, producers flush, and the connection closes. {@link read} loops that are tailing their topics end.
+   * work, producers and tables flush, and the connection closes. {@link read} loops that are tailing their topics end.
    *
    * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler, or if the body
    * of a consumer's or queue's `for await` loop is running. The shutdown then completes in the background.
@@ -251,6 +306,7 @@ export class Client {
     const { workMs, leftMs } = this.#closeDeadline
     for (const each of [...this.#consumers, ...this.#queues]) void each.close({ timeoutMs: workMs })
     for (const producer of this.#producers) void producer.close({ timeoutMs: leftMs })
+    if (this.#ended) void this.#tables.committer.close(leftMs)
   }
 
   async #waitUnlessReentrant(closing: Promise<void>): Promise<void> {
@@ -271,7 +327,8 @@ export class Client {
     )
     this.#ended = true
     const timeoutMs = deadline.leftMs
-    await Promise.all([...this.#producers].map(producer => producer.close({ timeoutMs })))
+    const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
+    await Promise.all([...flushed, this.#tables.committer.close(timeoutMs)])
     deadline.end()
     await this.#readers.close()
   }

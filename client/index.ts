@@ -59,8 +59,10 @@ export type {
   TokenListing,
 } from './admin/security-admin.ts'
 export type {
+  CreatedTable,
   CreatedTopic,
   NewTopic,
+  TableListing,
   TopicDescription,
   TopicListing,
   TopicSettings,
@@ -116,5 +118,18 @@ export type {
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts'
 export type { ReadTopics } from './reader/read-topics.ts'
 export type { Reader } from './reader/reader.ts'
+export type { ExpiryOptions } from './table/commit-request.ts'
+export type { RowRange } from './table/lookup.ts'
+export type { Row } from './table/row.ts'
+export type {
+  DeleteOptions,
+  GetOptions,
+  ListOptions,
+  PutOptions,
+  Table,
+  TableOptions,
+  UpdateOptions,
+} from './table/table.ts'
+export type { TransactionRow } from './table/table-view.ts'
 export type { TracingApi, TracingMeter, TracingOptions } from './tracing/api.ts'
 export type { Transaction, TransactionOptions } from './transaction.ts'

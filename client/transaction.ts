@@ -1,10 +1,11 @@
-// Transactions for exactly-once processing: output records for any topics and the consumed offsets are written in one
-// log append.
+// Transactions for exactly-once processing: output records for any topics, writes to tables and the consumed offsets
+// take effect in one log append.
 //
 // Either everything takes effect or nothing does. If the function throws, nothing is sent, and if the broker rejects
 // the append, nothing is written. Readers never see a partial transaction, and no transaction markers are needed.
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
+import type { Frame, LogloomError } from '../wire/index.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
 import { invalidRequest } from './base/failures.ts'
 import { partitionKey } from './base/positions.ts'
@@ -14,9 +15,22 @@ import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, origins } from './consumer/group-record.ts'
 import type { Producer } from './producer/producer.ts'
 import { type BatchEntry, type SendBatchOptions, sendOptions } from './producer/producer-options.ts'
+import type { Publisher } from './producer/publish-merger.ts'
 import { checkRecord } from './producer/record-fields.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
+import type { Attempt } from './table/attempt.ts'
+import {
+  type CommitRequest,
+  type ExpiryOptions,
+  isConditional,
+  putOf,
+} from './table/commit-request.ts'
+import { requirements, type TableContext, tableContexts } from './table/context.ts'
+import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
+import { encodeKey } from './table/row.ts'
+import type { Table } from './table/table.ts'
+import type { TransactionRow } from './table/table-view.ts'
 
 export interface TransactionOptions {
   /** Like Kafka's `transactional.id`: using this ID fences all earlier producers that used it, even across restarts. */
@@ -29,15 +43,85 @@ export const transactionOptions: KnownOptions<TransactionOptions> = {
   names: { transactionalId: true, signal: true },
 }
 
+const putOptions: KnownOptions<ExpiryOptions> = {
+  call: 'tx.put',
+  names: { ttlMs: true, lease: true },
+  critical: ['ttlMs', 'lease'],
+  aliases: { ttl: 'ttlMs' },
+}
+
 /**
- * Collects the records, offsets and acknowledgments of a {@link Client.transaction}. Nothing is sent until the function
- * returns.
+ * Collects the records, table writes, offsets and acknowledgments of a {@link Client.transaction}. Nothing is written
+ * until the function returns.
  */
 export class Transaction {
   readonly #entries: BatchEntry<unknown>[] = []
   readonly #offsets = new Map<OffsetSource, Map<string, OffsetCommit>>()
   readonly #acked = new Map<Queue<never, never>, Set<HeldRecord>>()
-  #ended = false
+  readonly #attempt: Attempt
+
+  /** Use {@link Client.transaction} instead. */
+  constructor(attempt: Attempt) {
+    this.#attempt = attempt
+  }
+
+  /**
+   * Returns the key's row, including this transaction's own writes. Reads are repeatable, and the transaction commits
+   * only if the row, or its absence, is unchanged.
+   */
+  async get<V, K>(table: Table<V, K>, key: NoInfer<K>): Promise<TransactionRow<V, K> | undefined> {
+    const { name, codec } = this.#contextOf(table)
+    const row = await this.#attempt.view(name).get(encodeKey(key))
+    return row && codec.decode(row)
+  }
+
+  /**
+   * Like {@link get} for a range. The transaction commits only if no row was added, changed or deleted in the part of
+   * the range that was iterated over.
+   * @throws LIMIT_EXCEEDED once the transaction has read more than 1,000 rows
+   */
+  async *list<V, K>(
+    table: Table<V, K>,
+    range: RowRange<NoInfer<K>> = {},
+  ): AsyncGenerator<TransactionRow<V, K>, void, void> {
+    const { name, codec } = this.#contextOf(table)
+    checkOptions(rowRangeOptions, range)
+    for await (const row of this.#attempt.view(name).list(scanOf(range))) {
+      this.#assertOpen()
+      yield codec.decode(row)
+    }
+  }
+
+  /** Adds a put to the transaction. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  put<V, K>(
+    table: Table<V, K>,
+    key: NoInfer<K>,
+    value: NoInfer<V>,
+    options: ExpiryOptions = {},
+  ): void {
+    const { name, codec } = this.#contextOf(table)
+    checkOptions(putOptions, options)
+    rejectCondition('tx.put', options)
+    this.#attempt.view(name).write(putOf(encodeKey(key), codec.encodeValue(value), options))
+  }
+
+  /** Adds a delete to the transaction. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  delete<V, K>(
+    table: Table<V, K>,
+    key: NoInfer<K>,
+    options: Readonly<Record<string, never>> = {},
+  ): void {
+    const { name } = this.#contextOf(table)
+    rejectCondition('tx.delete', options)
+    this.#attempt.view(name).write({ key: encodeKey(key) })
+  }
+
+  /** Makes the transaction fail, without a retry, unless the lock is still held when it commits. */
+  require(lock: object): void {
+    const requirement = requirements.get(lock)
+    if (requirement === undefined) throw invalidRequest('tx.require expects a lock from table.lock')
+    this.#attempt.view(requirement.table).require(requirement)
+  }
 
   /** Adds a record to the transaction. @throws INVALID_REQUEST if the transaction has already ended */
   send<T = PlainValue>(
@@ -84,28 +168,76 @@ export class Transaction {
   }
 
   /** Used by {@link Client.transaction} to send everything in one append. */
-  async complete(producer: Producer, signal: AbortSignal | undefined): Promise<readonly Ack[]> {
-    this.#ended = true
+  async complete(
+    producer: Producer,
+    { signal, transactionalId }: TransactionOptions,
+  ): Promise<readonly Ack[]> {
+    const request = this.#attempt.end()
+    const { committer } = this.#attempt.client
     const options = { atomic: true, ...(signal && { signal }) }
     const [committed, ...otherConsumers] = this.#offsets
     const [acked, ...otherQueues] = this.#acked
     if (otherConsumers.length > 0 || otherQueues.length > 0)
       throw invalidRequest('a transaction can involve at most one consumer and one queue')
+    const isReadOnly =
+      this.#entries.length === 0 &&
+      !committed &&
+      !acked &&
+      !request?.tables.some(({ writes }) => writes)
+    if (request && isReadOnly) {
+      await committer.validate(request, signal)
+      return []
+    }
+    const publish = (all: SendBatchOptions): Promise<readonly Ack[]> => {
+      if (request === undefined) return producer.sendBatch(this.#entries, all)
+      // The producer's own lane keeps the order of transactions, and only that lane is fenced by the transactional ID.
+      const isOwnLane = transactionalId !== undefined || !isConditional(request)
+      const wrap = (own: Publisher): Publisher => ({
+        run: (fields, { renew, ...rest }) =>
+          committer.commit(
+            withTables(fields, request),
+            {
+              ...rest,
+              ...(renew && { renew: (error: LogloomError) => withTables(renew(error), request) }),
+            },
+            isOwnLane ? own : undefined,
+          ),
+      })
+      return committer.track(producer.sendAtomic(this.#entries, all, wrap))
+    }
     const send = (more: SendBatchOptions): Promise<readonly Ack[]> => {
       const all = { ...options, ...more }
-      if (committed === undefined) return producer.sendBatch(this.#entries, all)
+      if (committed === undefined) return publish(all)
       const [consumer, offsets] = committed
-      return consumer.transact([...offsets.values()], commit =>
-        producer.sendBatch(this.#entries, { ...all, commit }),
-      )
+      return consumer.transact([...offsets.values()], commit => publish({ ...all, commit }))
     }
     if (acked === undefined) return send({})
     const [queue, records] = acked
     return queue.acknowledgeWith([...records], ack => send({ ack }))
   }
 
-  #assertOpen(): void {
-    if (this.#ended)
-      throw invalidRequest('the transaction has already ended: await everything inside it')
+  #contextOf<V, K>(table: Table<V, K>): TableContext<V, K> {
+    const context = tableContexts.get(table) as TableContext<V, K> | undefined
+    if (context?.connection === this.#attempt.client.connection) return context
+    throw invalidRequest('a transaction expects a table from client.table() of the same client', {
+      field: 'table',
+    })
   }
+
+  #assertOpen(): void {
+    this.#attempt.assertOpen()
+  }
+}
+
+/** Turns the fields of a `publish` into those of a `commit`. */
+function withTables({ acks: _, batches, ...rest }: Frame, request: CommitRequest): CommitRequest {
+  return { ...rest, ...request, ...((batches as readonly unknown[]).length > 0 && { batches }) }
+}
+
+/** Ignoring the option would make the write unconditional. */
+function rejectCondition(call: string, options: object): void {
+  if ('ifRevision' in options)
+    throw invalidRequest(
+      `${call} has no option ifRevision: compare the revision from tx.get instead`,
+    )
 }

@@ -21,6 +21,7 @@ export interface AdminCalls {
 /** The options of each admin operation, in addition to the common ones. */
 const adminOptions: Readonly<Record<string, readonly string[]>> = {
   createTopic: ['partitions', 'config', 'ifNotExists'],
+  createTable: ['config', 'ifNotExists'],
   alterTopic: ['config'],
   listOffsets: ['partition', 'asOf'],
   switchLog: ['expectedIndex'],

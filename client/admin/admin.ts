@@ -14,6 +14,7 @@ import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
+import { explainUnknownOp } from '../table/lookup.ts'
 import { type AdminCalls, type AdminOptions, checkAdminOptions } from './admin-calls.ts'
 import type {
   BrokerDescription,
@@ -57,9 +58,11 @@ import {
   type TokenListing,
 } from './security-admin.ts'
 import {
+  type CreatedTable,
   type CreatedTopic,
   type NewTopic,
   newTopicFields,
+  type TableListing,
   type TopicDescription,
   type TopicListing,
   type TopicSettings,
@@ -109,6 +112,24 @@ export class Admin {
     const created: CreatedTopic[] = []
     for (const topic of topics) created.push(await this.createTopic(topic, options))
     return created
+  }
+
+  /**
+   * Creates a table, which is also a topic: {@link deleteTopic} deletes it.
+   * @throws TOPIC_EXISTS unless `ifNotExists` is set; NOT_A_TABLE if a plain topic has the name; INVALID_CONFIG
+   */
+  createTable(
+    table: string,
+    options: AdminOptions & Pick<TopicSettings, 'config'> & { readonly ifNotExists?: boolean } = {},
+  ): Promise<CreatedTable> {
+    const { config, ifNotExists = false } = options
+    const fields = { table, ifNotExists, ...withoutUndefined({ config }) }
+    return this.#mutate<CreatedTable>('createTable', fields, options).catch(explainUnknownOp)
+  }
+
+  /** Lists the tables that the caller may describe. */
+  listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
+    return this.#list<TableListing[]>('listTables', 'tables', {}, options).catch(explainUnknownOp)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */

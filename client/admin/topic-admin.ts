@@ -1,4 +1,4 @@
-// Admin types for topics (protocol.md 2).
+// Admin types for topics and tables (protocol.md 2 and 14).
 
 import type { KnownOptions } from '../base/check-options.ts'
 import type { Offset } from '../base/positions.ts'
@@ -35,6 +35,21 @@ export interface TopicListing {
   readonly topicId: number
   readonly partitions: number
   readonly records: number
+  readonly bytes: number
+}
+
+export interface CreatedTable {
+  readonly table: string
+  readonly topicId: number
+  /** False if the table already existed and `ifNotExists` was set. */
+  readonly created: boolean
+}
+
+export interface TableListing {
+  readonly table: string
+  readonly topicId: number
+  readonly rows: number
+  /** The size of the rows, not of the table's topic. */
   readonly bytes: number
 }
 

@@ -45,6 +45,21 @@ export function uintOf(frame: Frame, key: string): number {
   throw badField(key, 'a non-negative integer below 2^53')
 }
 
+/** An item of a list. @throws BAD_FRAME */
+export function uintAt(frame: Frame, key: string, index: number): number {
+  const list = frame[key]
+  const value: unknown = Array.isArray(list) ? list[index] : undefined
+  if (isUint(value)) return value
+  throw badField(key, `a list with a non-negative integer at index ${index}`)
+}
+
+/** @throws BAD_FRAME */
+export function binOf(frame: Frame, key: string): Uint8Array {
+  const value = frame[key]
+  if (value instanceof Uint8Array) return value
+  throw badField(key, 'bytes')
+}
+
 /** @throws BAD_FRAME */
 export function u32Of(frame: Frame, key: string): number {
   const value = uintOf(frame, key)

@@ -20,7 +20,7 @@ import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import { rowsOf, uintOf } from '../connection/validate-response.ts'
 import type { SendBatchOptions } from './producer-options.ts'
-import type { PublishMerger } from './publish-merger.ts'
+import type { Publisher } from './publish-merger.ts'
 import type { SendWindow } from './send-window.ts'
 import type { TopicRoute } from './topic-route.ts'
 
@@ -34,7 +34,7 @@ export interface PublishEntry {
 export interface PublishContext {
   readonly connection: Connection
   readonly metadata: MetadataCache
-  readonly merger: PublishMerger
+  readonly merger: Publisher
   readonly window: SendWindow
   readonly acks: number
   /** Applied only to a single-record publish, which then needs to fit the limits only after compression. */

@@ -53,7 +53,7 @@ import {
   sendBatchOptions,
   sendOptions,
 } from './producer-options.ts'
-import { PublishMerger } from './publish-merger.ts'
+import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { copyInput, recordInput } from './record-input.ts'
 import { decodeRecalled, recallStaleBatches, repartition } from './repartition.ts'
 import { SendWindow } from './send-window.ts'
@@ -272,11 +272,26 @@ export class Producer {
     }
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
+    return this.sendAtomic(list, options)
+  }
+
+  /** Used by {@link Client.transaction}. `wrap` gets this producer's publisher, and returns the one to use instead. */
+  async sendAtomic(
+    list: readonly BatchEntry<unknown>[],
+    options: SendBatchOptions,
+    wrap: (own: Publisher) => Publisher = own => own,
+  ): Promise<readonly Ack[]> {
+    this.#throwIfClosing()
     const span =
       list.length === 0
         ? undefined
         : this.#tracing?.sendAtomic(list.map(entry => topicName(entry.topic)))
-    const published = this.#publish(list, options, headers => span?.headersOf(headers) ?? headers)
+    const published = this.#publish(
+      list,
+      options,
+      wrap,
+      headers => span?.headersOf(headers) ?? headers,
+    )
     this.#publishing.add(published)
     const forget = (): boolean => this.#publishing.delete(published)
     published.then(forget, forget)
@@ -364,6 +379,7 @@ export class Producer {
   async #publish(
     list: readonly BatchEntry<unknown>[],
     o: SendBatchOptions,
+    wrap: (own: Publisher) => Publisher,
     headersOf: (headers: HeadersInput | undefined) => HeadersInput | undefined,
   ): Promise<readonly Ack[]> {
     const { idempotent, acks, codec, deliveryTimeoutMs } = this.#settings
@@ -377,7 +393,7 @@ export class Producer {
       {
         connection: this.#connection,
         metadata: this.#metadata,
-        merger: this.#merger,
+        merger: wrap(this.#merger),
         window: this.#window,
         acks: acks === 0 ? 1 : acks,
         codec,

@@ -1,23 +1,35 @@
 // Coalesces a producer's queued atomic publishes into one request.
 //
 // A lane allows five requests in flight, which on a slow link would limit it to a few transactions per second. Queued
-// units (one per atomic batch) are therefore merged into one `publish`, which is still atomic for each of them.
+// units (one per atomic batch) are therefore merged into one `publish`, which is still atomic for each of them. Units
+// that write to tables are merged into one `commit` in the same way.
 //
 // Units take effect in order, and none fails because of another. If a merged request is rejected, its units are resent
 // in ever smaller groups, and nothing later is sent in the meantime. If an earlier attempt of that request may have
 // taken effect, the outcome of all its units is unknown.
 
 import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, classifyFailure, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import { rowsOf } from '../connection/validate-response.ts'
+import {
+  type CommitRequest,
+  isConditional,
+  mergeWrites,
+  responseSplitter,
+  writtenBytes,
+} from '../table/commit-request.ts'
 import type { CommandLane, CommandOptions } from './command-lane.ts'
 
-/** The fields of a `publish` with batches (protocol.md 3). */
-export type PublishFields = Frame & {
-  readonly batches: readonly { readonly topic: string; readonly batch: Uint8Array }[]
+/** The fields of a `publish` with batches (protocol.md 3), or with `tables` those of a `commit` (protocol.md 14). */
+export type PublishFields = Partial<CommitRequest> & {
+  readonly batches?: readonly { readonly topic: string; readonly batch: Uint8Array }[]
   readonly ack?: Frame
 }
+
+/** Sends a `publish` or a `commit` exactly once. */
+export type Publisher = Pick<PublishMerger, 'run'>
 
 interface Unit {
   fields: PublishFields
@@ -32,7 +44,7 @@ interface Unit {
   readonly reject: (error: unknown) => void
 }
 
-/** Limits on a merged request's batches and acknowledgments, and on its size. Both are well below the frame limits. */
+/** Limits on a merged request's batches, acknowledgments and writes, and on its size. Both fit in a frame. */
 const mergedRowsMax = 1000
 const mergedBytesMax = 512 << 10
 /** A rejected request is split into this many parts. */
@@ -67,7 +79,10 @@ export class PublishMerger {
         fields,
         options,
         deadlineMs: this.#connection.clock.nowMs() + timeoutMs,
-        part: fields['expect'] === undefined && fields['commit'] === undefined ? undefined : {},
+        part:
+          (fields['expect'] ?? fields['commit']) !== undefined || isConditional(fields)
+            ? {}
+            : undefined,
         resolve: settling(resolve),
         reject: settling(reject),
       })
@@ -78,8 +93,9 @@ export class PublishMerger {
   #pump(): void {
     const { clock, lastError, link } = this.#connection
     while ((this.#waiting[0]?.deadlineMs ?? Number.POSITIVE_INFINITY) <= clock.nowMs()) {
-      const message = 'publish: not written before the delivery timeout'
-      this.#waiting.shift()?.reject(notSentError(message, lastError, link !== undefined))
+      const { fields, reject } = this.#waiting.shift() as Unit
+      const message = `${opOf(fields)}: not written before the delivery timeout`
+      reject(notSentError(message, lastError, link !== undefined))
     }
     while (this.#inFlight < wireLimits.producerInFlightMax && !this.#isMergedInFlight) {
       const units = this.#waiting.splice(0, mergeableCount(this.#waiting))
@@ -95,7 +111,7 @@ export class PublishMerger {
     this.#inFlight++
     this.#isMergedInFlight = isMerged
     try {
-      if (isMerged) split(await this.#lane.run('publish', merged(units), { timeoutMs }), units)
+      if (isMerged) await this.#sendMerged(units, timeoutMs)
       else first.resolve(await this.#sendSingle(first, timeoutMs))
     } catch (error) {
       const failure = asLogloomError(error)
@@ -110,13 +126,18 @@ export class PublishMerger {
     this.#pump()
   }
 
+  async #sendMerged(units: readonly Unit[], timeoutMs: number): Promise<void> {
+    const request = merged(units)
+    split(request, await this.#lane.run(opOf(request), request, { timeoutMs }), units)
+  }
+
   #sendSingle({ fields, options }: Unit, timeoutMs: number): Promise<Frame> {
     const renew = (error: LogloomError): Frame => {
       this.#renewWaiting(error)
       if (options.renew === undefined) throw error
       return options.renew(error)
     }
-    return this.#lane.run('publish', fields, { ...options, timeoutMs, renew })
+    return this.#lane.run(opOf(fields), fields, { ...options, timeoutMs, renew })
   }
 
   /**
@@ -126,50 +147,68 @@ export class PublishMerger {
    */
   #renewWaiting(error: LogloomError): boolean {
     const outdated = this.#waiting.filter(({ fields }) =>
-      fields.batches.some(({ topic }) => topic === error.details['topic']),
+      fields.batches?.some(({ topic }) => topic === error.details['topic']),
     )
     const failed = outdated.filter(unit => !renewUnit(unit, error))
     return outdated.length > 0 && failed.length === 0
   }
 }
 
+const opOf = ({ tables }: PublishFields): string => (tables === undefined ? 'publish' : 'commit')
 const ackRows = ({ ack }: PublishFields): readonly Frame[] => (ack?.['records'] ?? []) as Frame[]
 
 /** How many units from the front of the queue go into the next request. */
 function mergeableCount(units: readonly Unit[]): number {
   let [count, rows, bytes] = [0, 0, 0]
   let memberId: unknown
+  const tableNames = new Set<string>()
   for (const { fields, part, options } of units) {
-    const { batches, ack } = fields
+    const { batches = [], tables = [], ack } = fields
     rows += batches.length + ackRows(fields).length
     for (const { topic, batch } of batches) bytes += topic.length + batch.byteLength
+    for (const { table, writes = [] } of tables) {
+      tableNames.add(table)
+      rows += writes.length
+      bytes += writtenBytes(writes)
+    }
     memberId ??= ack?.['memberId']
-    const fits = rows <= mergedRowsMax && bytes <= mergedBytesMax
+    const fits =
+      rows <= mergedRowsMax &&
+      bytes <= mergedBytesMax &&
+      tableNames.size <= tableLimits.commitTablesMax
+    const first = units[0] as Unit
+    const isSameKind = part === first.part && opOf(fields) === opOf(first.fields)
     const isSameMember = ack === undefined || ack['memberId'] === memberId
-    if (part !== units[0]?.part || !fits || !isSameMember || options.signal?.aborted === true)
+    if (!isSameKind || !fits || !isSameMember || options.signal?.aborted === true)
       return Math.max(1, count)
     count++
   }
   return count
 }
 
-function merged(units: readonly Unit[]): Frame {
+function merged(units: readonly Unit[]): PublishFields {
   const all = units.map(({ fields }) => fields)
   const ack = all.find(fields => fields.ack !== undefined)?.ack
+  const batches = all.flatMap(fields => fields.batches ?? [])
+  const tables = all.flatMap(fields => fields.tables ?? [])
   return {
     ...all[0],
-    batches: all.flatMap(({ batches }) => batches),
+    ...(batches.length > 0 && { batches }),
+    ...(tables.length > 0 && { tables: mergeWrites(tables) }),
     ...(ack && { ack: { ...ack, records: all.flatMap(ackRows) } }),
   }
 }
 
 /** @throws BAD_FRAME */
-function split(response: Frame, units: readonly Unit[]): void {
+function split(request: PublishFields, response: Frame, units: readonly Unit[]): void {
   const offsets = rowsOf(response, 'offsets')
+  const revisionsOf = responseSplitter(request.tables ?? [], response)
   let at = 0
   for (const { fields, resolve } of units) {
-    resolve({ ...response, offsets: offsets.slice(at, at + fields.batches.length) })
-    at += fields.batches.length
+    const { batches = [], tables } = fields
+    const own = offsets.slice(at, at + batches.length)
+    resolve({ ...response, offsets: own, ...(tables && revisionsOf(tables)) })
+    at += batches.length
   }
 }
 

@@ -18,6 +18,8 @@ export interface Waiter {
 }
 
 export class SendWindow {
+  /** For error messages: the option that sets `blockMs`, and how callers can avoid waiting. */
+  texts = { option: 'maxBlockMs', remedy: '`await producer.ready()` before each send' }
   readonly #bytesMax: number
   readonly #blockMs: number
   readonly #clock: ClientClock
@@ -164,7 +166,7 @@ export class SendWindow {
       'LIMIT_EXCEEDED',
       `${this.#waiters.size} records are waiting for buffer space, and this process is almost out of memory`,
       { actual: this.#heldBytes },
-      { retriable: true, hint: 'await each send(), or await producer.ready() before it' },
+      { retriable: true, hint: this.texts.remedy },
     )
   }
 
@@ -186,7 +188,7 @@ export class SendWindow {
   }
 
   #timeoutError(blockMs: number): LogloomError {
-    const option = blockMs === this.#blockMs ? 'maxBlockMs' : 'deliveryTimeoutMs'
+    const option = blockMs === this.#blockMs ? this.texts.option : 'deliveryTimeoutMs'
     const message =
       `no buffer space after ${Math.round(blockMs)} ms (${option}): ` +
       `${this.#bytes} bytes are awaiting acks`
@@ -196,7 +198,7 @@ export class SendWindow {
       { outcome: 'not-written' },
       {
         hint:
-          'nothing was written; `await producer.ready()` before each send; ' +
+          `nothing was written; ${this.texts.remedy}; ` +
           'if the broker is too slow, see `logloom health`',
       },
     )

@@ -63,7 +63,10 @@ export class Tracing {
   send(
     topic: string,
     { key, value, headers }: { key?: unknown; value?: unknown; headers?: HeadersInput | undefined },
-  ): { readonly headers: HeadersInput; end(outcome: Promise<Ack>): void } {
+  ): {
+    readonly headers: HeadersInput
+    end(outcome: Promise<Pick<Ack, 'partition' | 'offset' | 'sealedAndRetried'>>): void
+  } {
     const creator = this.#creatorOf(headers)
     const kind = creator === undefined ? spanKinds.producer : spanKinds.client
     const attributes = {

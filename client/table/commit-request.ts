@@ -1,0 +1,119 @@
+// The table fields of a `commit` request (protocol.md 14), their limits, and the merging of several requests into one.
+
+import type { Frame } from '../../wire/index.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { numberOption } from '../base/validate-number.ts'
+import { typeName } from '../base/values.ts'
+import { uintAt } from '../connection/validate-response.ts'
+import { checkLimit } from './row.ts'
+
+/** A row's revision (null if there is no row), or a range's row count and highest revision. */
+export type Check =
+  | { readonly key: Uint8Array; readonly revision: number | null }
+  | {
+      readonly from: Uint8Array
+      readonly to?: Uint8Array
+      readonly count: number
+      readonly newest: number | null
+    }
+
+/** A put, or without `value` a delete. */
+export interface Write {
+  readonly key: Uint8Array
+  readonly value?: Uint8Array
+  readonly ttlMs?: number
+  readonly lease?: string
+}
+
+/** The part of a commit that concerns one table. */
+export interface TableCommit {
+  readonly table: string
+  readonly topicId?: number
+  readonly checks?: readonly Check[]
+  readonly writes?: readonly Write[]
+}
+
+/** Its other fields are those of a `publish`. */
+export type CommitRequest = Frame & {
+  readonly tables: readonly TableCommit[]
+  readonly leases?: readonly string[]
+}
+
+/** When a row is deleted automatically. A write without these options makes the row permanent. */
+export interface ExpiryOptions {
+  /** Deletes the row this many ms after the write, by the broker's clock. */
+  readonly ttlMs?: number
+  /** Deletes the row when this lease ends. */
+  readonly lease?: { readonly id: string }
+}
+
+/** @throws INVALID_REQUEST */
+export function putOf(key: Uint8Array, value: Uint8Array, { ttlMs, lease }: ExpiryOptions): Write {
+  if (lease === undefined) {
+    if (ttlMs === undefined) return { key, value }
+    return { key, value, ttlMs: numberOption('ttlMs', ttlMs, 0, 1, Number.MAX_SAFE_INTEGER) }
+  }
+  if (ttlMs !== undefined)
+    throw invalidRequest('a row can have ttlMs or a lease, but not both', { field: 'ttlMs' })
+  if (typeof lease?.id === 'string') return { key, value, lease: lease.id }
+  const message = `lease must be the awaited result of client.lease(), not this ${typeName(lease)}`
+  throw invalidRequest(message, { field: 'lease' })
+}
+
+export function isConditional({ tables, leases }: Partial<CommitRequest>): boolean {
+  return leases !== undefined || (tables?.some(({ checks }) => checks !== undefined) ?? false)
+}
+
+/** The size of the writes' keys and values. */
+export function writtenBytes(writes: readonly Write[]): number {
+  return writes.reduce((sum, { key, value }) => sum + key.length + (value?.length ?? 0), 0)
+}
+
+/** @throws LIMIT_EXCEEDED naming the limit */
+export function checkCommitLimits({ tables }: CommitRequest): void {
+  let [written, checked] = [0, 0]
+  for (const { table, checks = [], writes = [] } of tables) {
+    written += writes.length
+    for (const check of checks) checked += 'count' in check ? Math.max(1, check.count) : 1
+    checkLimit('tableBatchBytesMax', writtenBytes(writes), `bytes written to ${table} at once`)
+  }
+  checkLimit('commitTablesMax', tables.length, 'tables in one transaction')
+  checkLimit('commitWritesMax', written, 'rows written in one transaction')
+  checkLimit('commitCheckedRowsMax', checked, 'rows read in one transaction')
+}
+
+/** Combines unconditional writes into one element per table, keeping their order. */
+export function mergeWrites(all: readonly TableCommit[]): readonly TableCommit[] {
+  const merged = new Map<string, Write[]>()
+  for (const { table, writes = [] } of all) {
+    const earlier = merged.get(table)
+    if (earlier) earlier.push(...writes)
+    else merged.set(table, [...writes])
+  }
+  return Array.from(merged, ([table, writes]) => ({ table, writes }))
+}
+
+/**
+ * Returns a function that takes the elements that were passed to {@link mergeWrites}, request by request, and returns
+ * each request's share of the response.
+ * @throws BAD_FRAME
+ */
+export function responseSplitter(
+  merged: readonly TableCommit[],
+  response: Frame,
+): (tables: readonly TableCommit[]) => Frame {
+  const indexes = new Map(merged.map(({ table }, i) => [table, i]))
+  const next = merged.map((_, i) => uintAt(response, 'revisions', i))
+  return tables => {
+    const revisions: number[] = []
+    const topicIds: unknown[] = []
+    for (const { table, writes = [] } of tables) {
+      const i = indexes.get(table) as number
+      const first = next[i] as number
+      next[i] = first + writes.length
+      revisions.push(first)
+      topicIds.push((response['topicIds'] as readonly unknown[] | undefined)?.[i])
+    }
+    return { revisions, topicIds }
+  }
+}

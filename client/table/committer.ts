@@ -1,0 +1,168 @@
+// Sends a client's table commits, each exactly once across retries and reconnects.
+//
+// Unconditional writes share one lane, so they take effect in call order, and are merged while others are in flight.
+// Conditional commits cannot be merged, and a lane allows only five requests in flight, so they use a pool of lanes
+// and have no order. One send window bounds the memory of both.
+
+import { abortable } from '../../wire/async/abortable.ts'
+import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
+import { closedError, notStarted } from '../base/failures.ts'
+import { Notifier } from '../base/notifier.ts'
+import type { Connection } from '../connection/connection.ts'
+import { CommandLane, type CommandOptions } from '../producer/command-lane.ts'
+import { ProducerIdSource } from '../producer/producer-id.ts'
+import { type Publisher, PublishMerger } from '../producer/publish-merger.ts'
+import { SendWindow } from '../producer/send-window.ts'
+import {
+  type CommitRequest,
+  checkCommitLimits,
+  isConditional,
+  writtenBytes,
+} from './commit-request.ts'
+import { explainUnknownOp } from './lookup.ts'
+
+const poolLanesMax = 16
+const windowBytesMax = 32 << 20
+/** Memory overhead of a pending commit. */
+const commitOverheadBytes = 2048
+const windowTexts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
+
+interface PooledLane {
+  readonly lane: CommandLane
+  load: number
+}
+
+export class Committer {
+  readonly deliveryTimeoutMs: number
+  readonly #connection: Connection
+  readonly #window: SendWindow
+  readonly #ordered: PublishMerger
+  readonly #lanes: CommandLane[] = []
+  readonly #pool: PooledLane[] = []
+  readonly #idle = new Notifier()
+  readonly #stop = new AbortController()
+  #pending = 0
+  #isClosing = false
+
+  constructor(connection: Connection, deliveryTimeoutMs: number) {
+    this.deliveryTimeoutMs = deliveryTimeoutMs
+    this.#connection = connection
+    const { clock } = connection
+    this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
+    this.#window.texts = windowTexts
+    this.#ordered = new PublishMerger(this.#newLane(), connection)
+  }
+
+  /** Aborts once nothing more can be committed. */
+  get closed(): AbortSignal {
+    return this.#stop.signal
+  }
+
+  /** Call this before starting work for the application. @throws CONNECTION_CLOSED once the client is closing */
+  assertOpen(): void {
+    if (this.#connection.closedBy) throw notStarted(this.#connection.closedBy)
+    if (this.#isClosing) throw notStarted(closedError('client'))
+  }
+
+  /**
+   * Sends a commit that writes. Aborting cancels it only if it has not been sent.
+   * @param via sends the request instead of this committer's own lanes
+   * @throws CONFLICT, LEASE_EXPIRED, LIMIT_EXCEEDED, UNKNOWN_TOPIC, NOT_A_TABLE; otherwise like `Producer.send`
+   */
+  async commit(
+    request: CommitRequest,
+    options: Partial<CommandOptions> = {},
+    via: Publisher = isConditional(request) ? this.#pooled : this.#ordered,
+  ): Promise<Frame> {
+    checkCommitLimits(request)
+    if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
+    let bytes = commitOverheadBytes
+    for (const { writes = [] } of request.tables) bytes += writtenBytes(writes)
+    const send = (): Promise<Frame> => {
+      this.#window.reserve(bytes)
+      const sent = via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options })
+      const release = (): void => this.#window.release(bytes)
+      sent.then(release, release)
+      return sent
+    }
+    try {
+      return await this.track(this.#window.isBusy ? this.#wait(bytes, send, options) : send())
+    } catch (error) {
+      return explainUnknownOp(error)
+    }
+  }
+
+  /** Tests the conditions of a commit that writes nothing, all at one moment. @throws like {@link commit} */
+  async validate(request: CommitRequest, signal: AbortSignal | undefined): Promise<void> {
+    checkCommitLimits(request)
+    await this.#connection.call('commit', request, { signal }).catch(explainUnknownOp)
+  }
+
+  /** Makes {@link close} wait for `work`. */
+  track<R>(work: Promise<R>): Promise<R> {
+    this.#pending++
+    work.then(this.#untrack, this.#untrack)
+    return work
+  }
+
+  /** Waits at most `timeoutMs` for pending work, then rejects the rest. A later call can shorten the timeout. */
+  async close(timeoutMs: number): Promise<void> {
+    this.#isClosing = true
+    const cancel = this.#connection.clock.schedule(timeoutMs, () => this.#terminate())
+    while (this.#pending > 0 && !this.closed.aborted) await this.#idle.wait()
+    cancel()
+    this.#terminate()
+  }
+
+  #terminate(): void {
+    const error = closedError('client')
+    this.#stop.abort(error)
+    this.#window.close(notStarted(error))
+    for (const lane of this.#lanes) lane.close(error)
+    this.#idle.notify()
+  }
+
+  readonly #untrack = (): void => {
+    if (--this.#pending === 0) this.#idle.notify()
+  }
+
+  #wait(
+    heldBytes: number,
+    send: () => Promise<Frame>,
+    { signal }: Partial<CommandOptions>,
+  ): Promise<Frame> {
+    const sent = new Promise<Frame>((resolve, fail) => {
+      this.#window.wait({ heldBytes, run: () => resolve(send()), fail })?.catch(fail)
+    })
+    return abortable(sent, signal)
+  }
+
+  readonly #pooled: Publisher = {
+    run: async (request, options) => {
+      const pooled = this.#chooseLane()
+      pooled.load++
+      try {
+        return await pooled.lane.run('commit', request, options)
+      } finally {
+        pooled.load--
+      }
+    },
+  }
+
+  /** Prefers existing lanes, because each new one must first get a producer ID. */
+  #chooseLane(): PooledLane {
+    const free = this.#pool.find(({ load }) => load < wireLimits.producerInFlightMax)
+    if (free) return free
+    if (this.#pool.length === poolLanesMax)
+      return this.#pool.reduce((best, each) => (each.load < best.load ? each : best))
+    const added = { lane: this.#newLane(), load: 0 }
+    this.#pool.push(added)
+    return added
+  }
+
+  #newLane(): CommandLane {
+    const lane = new CommandLane(this.#connection, new ProducerIdSource(this.#connection), 'commit')
+    this.#lanes.push(lane)
+    return lane
+  }
+}

@@ -1,0 +1,38 @@
+// What a table handle shares with transactions, watches and locks, and hides from applications.
+
+import type { Connection } from '../connection/connection.ts'
+import type { Committer } from './committer.ts'
+import type { RowCodec } from './row.ts'
+import type { UpdateQueue } from './update-queue.ts'
+
+/** Shared by all tables of a client. */
+export interface TableClient {
+  readonly connection: Connection
+  readonly committer: Committer
+  readonly updates: UpdateQueue
+}
+
+export interface TableContext<V = unknown, K = unknown> extends TableClient {
+  readonly name: string
+  readonly codec: RowCodec<V, K>
+  /**
+   * The ID of the table from which this handle last got a revision. `ifRevision` is checked against it, because
+   * revisions start over when a table is recreated.
+   */
+  topicId: number | undefined
+}
+
+/** The context of each table handle. */
+export const tableContexts = new WeakMap<object, unknown>()
+
+/** A condition that `tx.require` adds to a transaction: a row still has a revision, and a lease is live. */
+export interface Requirement {
+  readonly table: string
+  readonly topicId: number | undefined
+  readonly key: Uint8Array
+  readonly revision: number
+  readonly lease?: string
+}
+
+/** The requirement of each lock. */
+export const requirements = new WeakMap<object, Requirement>()

@@ -1,0 +1,139 @@
+// Reads rows from the broker (protocol.md 14). Each page is linearizable, and is retried across reconnects.
+
+import { type Frame, LogloomError } from '../../wire/index.ts'
+import {
+  compareKeys,
+  type KeyRange,
+  keyAfter,
+  rangeOfPrefix,
+  tableLimits,
+} from '../../wire/tables.ts'
+import type { KnownOptions } from '../base/check-options.ts'
+import { nonNegativeInteger } from '../base/validate-number.ts'
+import type { Connection } from '../connection/connection.ts'
+import { binOf, rowsOf, uintOf } from '../connection/validate-response.ts'
+import { encodeBound, type RawRow } from './row.ts'
+
+/** Selects the rows that meet all given conditions. Keys are ordered by their bytes, not as JavaScript strings. */
+export interface RowRange<K = string> {
+  readonly prefix?: K
+  /** The inclusive lower bound, also with `reverse`. */
+  readonly from?: K
+  /** The exclusive upper bound, also with `reverse`. */
+  readonly to?: K
+  /** Yields the rows in descending key order. */
+  readonly reverse?: boolean
+  /** The maximum number of rows. Default: all. */
+  readonly limit?: number
+}
+
+export const rowRangeOptions: KnownOptions<RowRange> = {
+  call: 'list',
+  names: { prefix: true, from: true, to: true, reverse: [true, false], limit: true },
+  critical: ['prefix', 'from', 'to'],
+  aliases: { start: 'from', gte: 'from', end: 'to', lt: 'to' },
+}
+
+/** A validated {@link RowRange}. */
+export interface Scan {
+  readonly range: KeyRange
+  readonly reverse: boolean
+  readonly limit: number
+}
+
+/** Rows as they were at one moment. */
+export interface Page {
+  readonly topicId: number
+  /** The next offset of the table's topic at that moment. */
+  readonly end: number
+  readonly rows: readonly RawRow[]
+  readonly more: boolean
+}
+
+/** Sends one `lookup`. @throws UNKNOWN_TOPIC, NOT_A_TABLE, TIMEOUT */
+export async function lookup(
+  connection: Connection,
+  request: Frame,
+  signal: AbortSignal | undefined,
+): Promise<Page> {
+  const response = await connection.call('lookup', request, { signal }).catch(explainUnknownOp)
+  const rows = rowsOf(response, 'rows')
+  for (const row of rows) {
+    binOf(row, 'key')
+    binOf(row, 'value')
+    uintOf(row, 'revision')
+  }
+  return {
+    topicId: uintOf(response, 'topicId'),
+    end: uintOf(response, 'end'),
+    rows: rows as readonly unknown[] as readonly RawRow[],
+    more: response['more'] === true,
+  }
+}
+
+/** Rethrows the error, with a clearer message if it comes from a broker that predates tables. */
+export function explainUnknownOp(cause: unknown): never {
+  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
+  const hint = 'upgrade the broker to Logloom 0.6 or later'
+  throw new LogloomError('UNKNOWN_OP', 'this broker does not support tables', {}, { cause, hint })
+}
+
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function scanOf({ prefix = '', from = '', to, reverse, limit }: RowRange<unknown>): Scan {
+  const outer = rangeOfPrefix(encodeBound('prefix', prefix))
+  const lower = encodeBound('from', from)
+  const upper = to === undefined ? undefined : encodeBound('to', to)
+  return {
+    range: {
+      from: compareKeys(lower, outer.from) > 0 ? lower : outer.from,
+      to: upper && (!outer.to || compareKeys(upper, outer.to) < 0) ? upper : outer.to,
+    },
+    reverse: reverse === true,
+    limit: limit === undefined ? Number.POSITIVE_INFINITY : nonNegativeInteger('limit', limit),
+  }
+}
+
+export function isEmptyRange({ from, to }: KeyRange): boolean {
+  return to !== undefined && compareKeys(from, to) >= 0
+}
+
+export function isInRange(key: Uint8Array, { from, to }: KeyRange): boolean {
+  return compareKeys(key, from) >= 0 && (to === undefined || compareKeys(key, to) < 0)
+}
+
+/** Splits a range into the keys that a scan has passed once it has returned `key`, and the rest. */
+export function splitAfter(
+  { from, to }: KeyRange,
+  key: Uint8Array,
+  reverse: boolean,
+): readonly [passed: KeyRange, rest: KeyRange] {
+  const at = reverse ? key : keyAfter(key)
+  const low = { from, to: at }
+  const high = { from: at, to }
+  return reverse ? [high, low] : [low, high]
+}
+
+/**
+ * Reads a range page by page, and yields each page with the part of the range that it covers.
+ * @param read sends a lookup with these fields
+ * @param limit the number of rows that the next page should have at most; 0 ends the scan
+ */
+export async function* pagesOf(
+  read: (fields: Frame) => Promise<Page>,
+  { range, reverse }: Scan,
+  limit: () => number,
+): AsyncGenerator<readonly [Page, KeyRange], void, void> {
+  for (let rest = range; limit() > 0 && !isEmptyRange(rest); ) {
+    const page = await read({
+      from: rest.from,
+      ...(rest.to && { to: rest.to }),
+      ...(reverse && { reverse }),
+      limit: Math.min(limit(), tableLimits.pageRowsMax),
+    })
+    const last = page.more ? page.rows.at(-1) : undefined
+    if (last === undefined) return yield [page, rest]
+    const [passed, next] = splitAfter(rest, last.key, reverse)
+    yield [page, passed]
+    rest = next
+  }
+}

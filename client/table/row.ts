@@ -1,0 +1,117 @@
+// Rows, and the conversion of their keys and values to and from bytes.
+//
+// Values are decoded as for `client.read`, and encoded so that the same table handle reads back what it wrote. Unlike
+// in a record, `null` is not a tombstone. Bytes are copied in both directions.
+
+import { LogloomError } from '../../wire/index.ts'
+import { tableLimits } from '../../wire/tables.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { bytesOf } from '../base/plain-bytes.ts'
+import { stringifyStrict } from '../base/stringify.ts'
+import { type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
+import { typeName } from '../base/values.ts'
+import { type DecodeOptions, type Decoder, decoderOf } from '../reader/decoder.ts'
+
+/** A row of a table. */
+export interface Row<V, K = string> {
+  readonly key: K
+  readonly value: V
+  /** The offset of the record that wrote the row. The first revision of a table is 0. */
+  readonly revision: number
+  /** When the row expires, as Unix time in ms. Present if it was written with `ttlMs`. */
+  readonly expiresAt?: number
+  /** Present if the row is deleted when a lease ends. */
+  readonly leased?: true
+}
+
+/** A row as the broker sends it. */
+export type RawRow = Row<Uint8Array, Uint8Array>
+
+const encoder = new TextEncoder()
+const loneSurrogate = /\p{Surrogate}/u
+
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function encodeKey(key: unknown): Uint8Array {
+  const bytes = encodeBound('key', key)
+  if (bytes.length === 0) throw invalidRequest('key must not be empty', { field: 'key' })
+  return bytes
+}
+
+/** Like {@link encodeKey}, for a prefix or a bound of a range, which may be empty. */
+export function encodeBound(field: string, key: unknown): Uint8Array {
+  // UTF-8 would replace it with U+FFFD, and so map different keys to one row.
+  if (typeof key === 'string' && loneSurrogate.test(key))
+    throw invalidRequest(`${field} contains a lone surrogate, which UTF-8 cannot represent`, {
+      field,
+      hint: 'do not cut a string inside a surrogate pair, or pass the key as bytes',
+    })
+  const bytes = toBytes(field, key)
+  checkLimit('rowKeyBytesMax', bytes.length, `bytes in ${field}`)
+  return bytes
+}
+
+/** A string that identifies a key in a `Map`. These strings sort like the keys. */
+export function keyId(key: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, undefined, key) as string
+}
+
+/** @throws LIMIT_EXCEEDED naming the limit */
+export function checkLimit(name: keyof typeof tableLimits, actual: number, what: string): void {
+  const limit = tableLimits[name]
+  if (actual <= limit) return
+  const message = `${actual} ${what}, the limit is ${limit} (${name})`
+  throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual })
+}
+
+/** Encodes and decodes the rows of one table handle. */
+export class RowCodec<V, K> {
+  readonly #table: string
+  readonly #decoder: Decoder
+  readonly #serialize: (value: V) => unknown
+
+  constructor(table: string | Topic<V>, options: DecodeOptions) {
+    this.#table = topicName(table)
+    this.#decoder = decoderOf(table, options)
+    if (options.as === 'json') this.#serialize = stringifyStrict
+    else if (options.as === undefined && typeof table !== 'string')
+      this.#serialize = value => table.serialize(value)
+    else this.#serialize = value => serializePlain(value as PlainValue)
+  }
+
+  /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, or whatever the table's codec throws */
+  encodeValue(value: V): Uint8Array {
+    const serialized = value === undefined ? undefined : this.#serialize(value)
+    const hint = "to delete the row, call delete(); to store null, use as: 'json'"
+    const bytes = toBytes('value', serialized, hint)
+    checkLimit('rowValueBytesMax', bytes.length, 'bytes in value')
+    return bytes
+  }
+
+  decodeKey(key: Uint8Array): K {
+    return this.#decoder.key(new Uint8Array(key)) as K
+  }
+
+  /** Replaces the row's key and value, and keeps its other fields. @throws INVALID_REQUEST naming the key */
+  decode<R extends Pick<RawRow, 'key' | 'value'>>(
+    row: R,
+  ): Omit<R, 'key' | 'value'> & { readonly key: K; readonly value: V } {
+    const key = this.decodeKey(row.key)
+    try {
+      return { ...row, key, value: this.#decoder.value(new Uint8Array(row.value)) as V }
+    } catch (cause) {
+      const shown = JSON.stringify(new TextDecoder().decode(row.key))
+      throw invalidRequest(`the value of key ${shown} in table ${this.#table} cannot be decoded`, {
+        cause,
+        hint: "overwrite or delete the row, or read it with as: 'bytes'",
+      })
+    }
+  }
+}
+
+function toBytes(field: string, given: unknown, hint?: string): Uint8Array {
+  if (typeof given === 'string') return encoder.encode(given)
+  const bytes = bytesOf(given)
+  if (bytes !== undefined) return new Uint8Array(bytes)
+  const message = `${field}: expected a string or bytes, got ${typeName(given)}`
+  throw invalidRequest(message, { field, hint })
+}

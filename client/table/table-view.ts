@@ -1,0 +1,165 @@
+// One table as a transaction sees it: the rows that it has read, overlaid with its own writes.
+//
+// Reads are repeatable: the first state in which a key was seen, present or absent, is kept. Each lookup becomes one
+// check, computed from the broker's response alone, because a range check is only sound for rows from one moment. If all
+// checks hold at commit, everything that the transaction has seen is the table's state at that moment.
+
+import type { Frame } from '../../wire/index.ts'
+import { compareKeys, type KeyRange } from '../../wire/tables.ts'
+import type { Check, TableCommit, Write } from './commit-request.ts'
+import type { Requirement } from './context.ts'
+import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
+import { checkLimit, keyId, type RawRow, type Row } from './row.ts'
+
+/** A row in a transaction. One that the transaction has written has no revision yet. */
+export interface TransactionRow<V, K = string> extends Omit<Row<V, K>, 'revision'> {
+  readonly revision: number | undefined
+}
+
+type VisibleRow = TransactionRow<Uint8Array, Uint8Array>
+
+/** The part of a page that the application has iterated over. */
+interface RangeRead {
+  range: KeyRange
+  count: number
+  newest: number | null
+}
+
+export class TableView {
+  /** They precede the checks of reads in the commit. */
+  readonly requirements: Requirement[] = []
+  readonly #table: string
+  readonly #lookup: (fields: Frame) => Promise<Page>
+  readonly #seen = new Map<string, RawRow>()
+  /** The keys that `get` has looked up, whether or not they have a row. */
+  readonly #keyReads = new Map<string, Uint8Array>()
+  readonly #rangeReads = new Set<RangeRead>()
+  readonly #writes = new Map<string, Write>()
+  #topicId: number | undefined
+
+  constructor(table: string, lookup: (fields: Frame) => Promise<Page>) {
+    this.#table = table
+    this.#lookup = lookup
+  }
+
+  get hasRead(): boolean {
+    return this.#keyReads.size + this.#rangeReads.size > 0
+  }
+
+  async get(key: Uint8Array): Promise<VisibleRow | undefined> {
+    const id = keyId(key)
+    const write = this.#writes.get(id)
+    if (write) return rowOfWrite(write)
+    if (this.#isKnown(id, key)) return this.#seen.get(id)
+    const { rows } = await this.#read({ key })
+    // A concurrent read may have returned first.
+    if (!this.#isKnown(id, key)) {
+      this.#see(id, rows[0])
+      this.#keyReads.set(id, key)
+    }
+    return this.#seen.get(id)
+  }
+
+  /** Writes that are made during the iteration do not affect it. */
+  async *list(scan: Scan): AsyncGenerator<VisibleRow, void, void> {
+    const { reverse } = scan
+    const writes = new Map([...this.#writes].filter(([, { key }]) => isInRange(key, scan.range)))
+    const deletes = [...writes.values()].filter(({ value }) => value === undefined).length
+    let left = scan.limit
+    const pageLimit = (): number => (left === 0 ? 0 : left + deletes)
+    for await (const [page, range] of pagesOf(fields => this.#read(fields), scan, pageLimit)) {
+      const stored = new Map(page.rows.map(row => [keyId(row.key), row]))
+      const read: RangeRead = { range, count: 0, newest: null }
+      for (const [id, key] of sortedKeys([stored, this.#seen, writes], range, reverse)) {
+        const row = stored.get(id)
+        if (!this.#isKnown(id, key)) this.#see(id, row)
+        if (row) read.count++
+        if (row) read.newest = Math.max(read.newest ?? 0, row.revision)
+        // The application may stop after this row, and then does not depend on the rest of the page.
+        read.range = splitAfter(range, key, reverse)[0]
+        this.#rangeReads.add(read)
+        const write = writes.get(id)
+        const visible = write ? rowOfWrite(write) : this.#seen.get(id)
+        if (visible === undefined) continue
+        yield visible
+        if (--left === 0) return
+      }
+      read.range = range
+      this.#rangeReads.add(read)
+    }
+  }
+
+  /** Only the last write of a key is sent. */
+  write(write: Write): void {
+    this.#writes.set(keyId(write.key), write)
+  }
+
+  require(requirement: Requirement): void {
+    if (this.requirements.includes(requirement)) return
+    this.requirements.push(requirement)
+    if (requirement.topicId !== undefined) this.#dependOn(requirement.topicId)
+  }
+
+  /** The checks, and optionally the writes. Undefined if there are none. */
+  toCommit(withWrites: boolean): TableCommit | undefined {
+    const checks: Check[] = this.requirements.map(({ key, revision }) => ({ key, revision }))
+    for (const [id, key] of this.#keyReads)
+      checks.push({ key, revision: this.#seen.get(id)?.revision ?? null })
+    // A repeated scan counts only once toward the limit.
+    const ranges = new Map<string, Check>()
+    for (const { range, count, newest } of this.#rangeReads) {
+      const { from, to } = range
+      const id = JSON.stringify([keyId(from), to && keyId(to), count, newest])
+      ranges.set(id, { from, ...(to && { to }), count, newest })
+    }
+    checks.push(...ranges.values())
+    const writes = withWrites ? [...this.#writes.values()] : []
+    if (checks.length + writes.length === 0) return undefined
+    return {
+      table: this.#table,
+      ...(checks.length > 0 && this.#topicId !== undefined && { topicId: this.#topicId }),
+      ...(checks.length > 0 && { checks }),
+      ...(writes.length > 0 && { writes }),
+    }
+  }
+
+  async #read(fields: Frame): Promise<Page> {
+    const page = await this.#lookup({ table: this.#table, ...fields })
+    this.#dependOn(page.topicId)
+    return page
+  }
+
+  /** If the table was recreated in between, the lower ID belongs to the deleted one, and makes the commit fail. */
+  #dependOn(topicId: number): void {
+    this.#topicId = Math.min(topicId, this.#topicId ?? topicId)
+  }
+
+  #isKnown(id: string, key: Uint8Array): boolean {
+    if (this.#seen.has(id) || this.#keyReads.has(id)) return true
+    for (const { range } of this.#rangeReads) if (isInRange(key, range)) return true
+    return false
+  }
+
+  /** Fails early, so that a scan of a large table does not fill the memory first. */
+  #see(id: string, row: RawRow | undefined): void {
+    if (row === undefined) return
+    checkLimit('commitCheckedRowsMax', this.#seen.size + 1, 'rows read in one transaction')
+    this.#seen.set(id, row)
+  }
+}
+
+function rowOfWrite({ key, value, lease }: Write): VisibleRow | undefined {
+  return value && { key, value, revision: undefined, ...(lease !== undefined && { leased: true }) }
+}
+
+/** The distinct keys of the maps that are in the range, with their IDs, in the order of a scan. */
+function sortedKeys(
+  maps: readonly ReadonlyMap<string, { readonly key: Uint8Array }>[],
+  range: KeyRange,
+  reverse: boolean,
+): readonly (readonly [string, Uint8Array])[] {
+  const keys = new Map<string, Uint8Array>()
+  for (const map of maps)
+    for (const [id, { key }] of map) if (isInRange(key, range)) keys.set(id, key)
+  return [...keys].sort(([, a], [, b]) => (reverse ? compareKeys(b, a) : compareKeys(a, b)))
+}

@@ -1,0 +1,225 @@
+// A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/tables.md).
+
+import type { Frame } from '../../wire/index.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { invalidRequest } from '../base/failures.ts'
+import type { Offset } from '../base/positions.ts'
+import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
+import { nonNegativeInteger } from '../base/validate-number.ts'
+import { typeName } from '../base/values.ts'
+import { uintAt } from '../connection/validate-response.ts'
+import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
+import { retryOnConflict } from './attempt.ts'
+import {
+  type CommitRequest,
+  type ExpiryOptions,
+  putOf,
+  type TableCommit,
+  type Write,
+} from './commit-request.ts'
+import { type TableContext, tableContexts } from './context.ts'
+import { lookup, type Page, pagesOf, type RowRange, rowRangeOptions, scanOf } from './lookup.ts'
+import { encodeKey, type Row } from './row.ts'
+
+/** Options of {@link Client.table}. */
+export type TableOptions = DecodeOptions
+
+export const tableOptions: KnownOptions<TableOptions> = { call: 'table', names: decodeOptionNames }
+
+export interface GetOptions {
+  /** Aborts the wait. A write that was already sent may still take effect. */
+  readonly signal?: AbortSignal
+}
+
+export interface ListOptions<K = string> extends RowRange<K>, GetOptions {}
+
+export interface DeleteOptions extends GetOptions {
+  /** Fails with CONFLICT unless the row has this revision. `null` means that the row must not exist. */
+  readonly ifRevision?: number | null
+}
+
+export interface PutOptions extends DeleteOptions, ExpiryOptions {}
+
+export interface UpdateOptions extends GetOptions, ExpiryOptions {}
+
+const getOptions: KnownOptions<GetOptions> = { call: 'get', names: { signal: true } }
+const listOptions: KnownOptions<ListOptions> = {
+  ...rowRangeOptions,
+  names: { ...rowRangeOptions.names, signal: true },
+}
+const writeHints = {
+  critical: ['ifRevision', 'ttlMs', 'lease'],
+  aliases: { revision: 'ifRevision', ifmatch: 'ifRevision', ttl: 'ttlMs' },
+}
+const deleteOptions: KnownOptions<DeleteOptions> = {
+  call: 'delete',
+  names: { ifRevision: true, signal: true },
+  ...writeHints,
+}
+const putOptions: KnownOptions<PutOptions> = {
+  call: 'put',
+  names: { ifRevision: true, ttlMs: true, lease: true, signal: true },
+  ...writeHints,
+}
+const updateOptions: KnownOptions<UpdateOptions> = {
+  call: 'update',
+  names: { ttlMs: true, lease: true, signal: true },
+  ...writeHints,
+}
+
+/**
+ * A table with values of type `V` and keys of type `K`. Get one from {@link Client.table}.
+ *
+ * A call sees every write that was acknowledged before it, to any client. Of calls that are not awaited, a client's
+ * unconditional puts and deletes take effect in call order, and so do its updates of one key. Others have no order.
+ *
+ * All methods can throw UNKNOWN_TOPIC and NOT_A_TABLE. Writes take effect once, however often they are retried; after
+ * OUTCOME_UNKNOWN, or TIMEOUT with `details.outcome` set to `'unknown'`, they may or may not have.
+ */
+export class Table<V = string, K = string> {
+  readonly name: string
+  readonly #context: TableContext<V, K>
+
+  /** Use {@link Client.table} instead. */
+  constructor(context: TableContext<V, K>) {
+    this.name = context.name
+    this.#context = context
+    tableContexts.set(this, context)
+  }
+
+  /** Returns the key's row, or undefined if there is none. */
+  async get(key: K, options: GetOptions = {}): Promise<Row<V, K> | undefined> {
+    checkOptions(getOptions, options)
+    const { rows } = await this.#lookup({ key: encodeKey(key) }, options.signal)
+    return rows[0] && this.#context.codec.decode(rows[0])
+  }
+
+  /**
+   * Yields rows in key order. They are read in pages of up to 1,000, and only each page is a consistent snapshot.
+   * @throws UNKNOWN_TOPIC if the table is deleted or recreated during the iteration
+   */
+  async *list(options: ListOptions<K> = {}): AsyncGenerator<Row<V, K>, void, void> {
+    checkOptions(listOptions, options)
+    const { signal } = options
+    const scan = scanOf(options)
+    let left = scan.limit
+    let sameTable = {}
+    const read = (fields: Frame): Promise<Page> => this.#lookup({ ...sameTable, ...fields }, signal)
+    for await (const [{ topicId, rows }] of pagesOf(read, scan, () => left)) {
+      sameTable = { topicId }
+      left -= rows.length
+      for (const row of rows) {
+        signal?.throwIfAborted()
+        yield this.#context.codec.decode(row)
+      }
+    }
+  }
+
+  /**
+   * Creates or replaces a row, including its TTL or lease.
+   * @throws CONFLICT if `ifRevision` does not match; LEASE_EXPIRED, LIMIT_EXCEEDED
+   */
+  async put(key: K, value: V, options: PutOptions = {}): Promise<{ readonly revision: number }> {
+    checkOptions(putOptions, options)
+    const write = putOf(encodeKey(key), this.#context.codec.encodeValue(value), options)
+    return this.#write(key, write, options)
+  }
+
+  /**
+   * Deletes a row. It is not an error if there is none.
+   * @returns the revision of the tombstone
+   * @throws CONFLICT if `ifRevision` does not match
+   */
+  async delete(key: K, options: DeleteOptions = {}): Promise<{ readonly revision: number }> {
+    checkOptions(deleteOptions, options)
+    return this.#write(key, { key: encodeKey(key) }, options)
+  }
+
+  /**
+   * Atomically replaces a row's value with the result of `change`, which gets undefined if there is no row, and runs
+   * again after a conflict. If it returns undefined, nothing is written. Like {@link put}, an update removes the row's
+   * TTL or lease unless the options give one.
+   * @returns the value and revision after the update, or undefined if there is no row
+   * @throws the error of `change`; CONFLICT if every attempt within the delivery timeout conflicted
+   */
+  async update(
+    key: K,
+    change: (value: V | undefined) => V | undefined | PromiseLike<V | undefined>,
+    options: UpdateOptions = {},
+  ): Promise<Pick<Row<V, K>, 'key' | 'value' | 'revision'> | undefined> {
+    checkOptions(updateOptions, options)
+    if (typeof change !== 'function')
+      throw invalidRequest(`update expects a function, not ${typeName(change)}`)
+    const { name, codec, committer, updates, connection } = this.#context
+    const { signal } = options
+    const bytes = encodeKey(key)
+    committer.assertOpen()
+    const run = () =>
+      retryOnConflict(this.#context, signal, async attempt => {
+        const view = attempt.view(name)
+        const found = await view.get(bytes)
+        const row = found && codec.decode(found)
+        const value = await change(row?.value)
+        if (value !== undefined) view.write(putOf(bytes, codec.encodeValue(value), options))
+        return async () => {
+          const request = attempt.end() as CommitRequest
+          if (value === undefined) {
+            await committer.validate(request, signal)
+            return row && { key, value: row.value, revision: row.revision as number }
+          }
+          return {
+            key,
+            value,
+            revision: this.#revisionOf(await committer.commit(request, { signal })),
+          }
+        }
+      })
+    const queued = () => updates.run(name, bytes, run, signal, committer.closed)
+    return committer.track(connection.tracing?.transaction(queued) ?? queued())
+  }
+
+  async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {
+    const page = await lookup(this.#context.connection, { table: this.name, ...fields }, signal)
+    this.#context.topicId = page.topicId
+    return page
+  }
+
+  async #write(
+    key: K,
+    write: Write,
+    options: DeleteOptions,
+  ): Promise<{ readonly revision: number }> {
+    const { committer, connection } = this.#context
+    committer.assertOpen()
+    const table = { table: this.name, ...this.#conditionOf(write.key, options), writes: [write] }
+    const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
+    const sent = committer.commit({ tables: [table] }, { signal: options.signal })
+    span?.end(sent.then(response => ackOf(response)))
+    return { revision: this.#revisionOf(await sent) }
+  }
+
+  #conditionOf(key: Uint8Array, options: DeleteOptions): Omit<TableCommit, 'table'> {
+    if (!('ifRevision' in options)) return {}
+    const { ifRevision } = options
+    if (ifRevision === null) return { checks: [{ key, revision: null }] }
+    // Usually `row?.revision` of a missing row, which must not make the write unconditional.
+    if (ifRevision === undefined)
+      throw invalidRequest('ifRevision is undefined', {
+        field: 'ifRevision',
+        hint: 'null means that the row must not exist: write ifRevision: row?.revision ?? null',
+      })
+    const { topicId } = this.#context
+    const revision = nonNegativeInteger('ifRevision', ifRevision)
+    return { ...(topicId !== undefined && { topicId }), checks: [{ key, revision }] }
+  }
+
+  #revisionOf(response: Frame): number {
+    this.#context.topicId = (response['topicIds'] as readonly number[] | undefined)?.[0]
+    return uintAt(response, 'revisions', 0)
+  }
+}
+
+function ackOf(response: Frame): Pick<Ack, 'partition' | 'offset' | 'sealedAndRetried'> {
+  const offset = uintAt(response, 'revisions', 0) as Offset
+  return { partition: 0, offset, ...sealedAndRetriedOf(response) }
+}
