@@ -8,36 +8,41 @@ import type { GatewayContext } from '../service/context.ts'
 import { Replay } from '../service/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
 import { throttleCheckMs } from './inbound.ts'
-import type { Receiver, Scheduler, Subscription } from './subscription.ts'
+
+/** A subscription, to a partition or to something that an application offers. */
+export interface PushSource {
+  readonly id: number
+  /** True if it has caught up, so that it pushes only new data. */
+  readonly isAtTail: boolean
+  /** Pushes what is available, as far as credit and output allow. */
+  pump(): void
+  addCredit(bytes: number): void
+  /** Ends with an error if the client has lost its permission. */
+  reauthorize(): void
+  end(): void
+}
 
 /** Fraction of `outputBytesMax` that a connection's in-flight log reads may add up to. */
 const readingShare = 1 / 2
 /** Subscriptions that catch up stop earlier, so that their slow reads do not block those at the tail. */
 const catchUpReadingShare = 3 / 8
 
-export class PushScheduler implements Scheduler {
-  readonly receiver: Receiver
+export class PushScheduler {
   private readonly context: GatewayContext
   private readonly output: { readonly isFull: boolean }
   private readonly account: Account
-  private subscriptions: Map<number, Subscription> | undefined
+  private subscriptions: Map<number, PushSource> | undefined
   private sharedReplay: Replay | undefined
   private nextSubscription = 1
-  private ready: Set<Subscription> | undefined
-  private stalled: Set<Subscription> | undefined
+  private ready: Set<PushSource> | undefined
+  private stalled: Set<PushSource> | undefined
   private cancelRetry: (() => void) | undefined
   /** Expected size of the in-flight log reads. */
   private readingBytes = 0
   private ended = false
 
-  constructor(
-    context: GatewayContext,
-    receiver: Receiver,
-    output: { readonly isFull: boolean },
-    account: Account,
-  ) {
+  constructor(context: GatewayContext, output: { readonly isFull: boolean }, account: Account) {
     this.context = context
-    this.receiver = receiver
     this.output = output
     this.account = account
   }
@@ -52,7 +57,7 @@ export class PushScheduler implements Scheduler {
   }
 
   /** @throws LIMIT_EXCEEDED, THROTTLED, CONNECTION_CLOSED */
-  add(create: (id: number) => Subscription): Subscription {
+  add<S extends PushSource>(create: (id: number) => S): S {
     const limit = this.context.settings.subscriptionsMax
     if (this.size >= limit)
       throw new LogloomError(
@@ -74,7 +79,7 @@ export class PushScheduler implements Scheduler {
     }
   }
 
-  find(id: number): Subscription | undefined {
+  find(id: number): PushSource | undefined {
     return this.subscriptions?.get(id)
   }
 
@@ -87,18 +92,19 @@ export class PushScheduler implements Scheduler {
     for (const subscription of this.subscriptions?.values() ?? []) subscription.reauthorize()
   }
 
-  mayPush(subscription: Subscription): boolean {
+  mayPush(subscription: PushSource): boolean {
     return (
       !this.isFull(subscription) && !this.context.load.budget.isExhausted && this.throttleMs === 0
     )
   }
 
   /** In-flight reads count too, so that they cannot overflow the send buffer by completing together. */
-  private isFull({ isAtTail }: Subscription): boolean {
+  private isFull({ isAtTail }: PushSource): boolean {
     const share = isAtTail ? readingShare : catchUpReadingShare
     return this.output.isFull || this.readingBytes >= this.context.settings.outputBytesMax * share
   }
 
+  /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
   async trackRead<T>(bytes: number, reading: Promise<T>): Promise<T> {
     this.readingBytes += bytes
     try {
@@ -109,6 +115,7 @@ export class PushScheduler implements Scheduler {
     }
   }
 
+  /** Charges pushed bytes to the quota. @returns the throttle time in ms */
   charge(bytes: number): number {
     return this.account.isUnthrottled
       ? 0
@@ -121,7 +128,8 @@ export class PushScheduler implements Scheduler {
     return this.account.debtMs('consume', performance.now())
   }
 
-  pumpSoon(subscription: Subscription): void {
+  /** Runs the subscription at the end of this event loop iteration. */
+  pumpSoon(subscription: PushSource): void {
     if (this.ready === undefined) {
       this.ready = new Set()
       setImmediate(() => this.pumpReady())
@@ -129,7 +137,8 @@ export class PushScheduler implements Scheduler {
     this.ready.add(subscription)
   }
 
-  pumpLater(subscription: Subscription): void {
+  /** Runs the subscription once backpressure and throttling have cleared. */
+  pumpLater(subscription: PushSource): void {
     this.stalled ??= new Set()
     this.stalled.add(subscription)
     // A draining send buffer or a completed read will wake it.
@@ -144,7 +153,7 @@ export class PushScheduler implements Scheduler {
     const { ready } = this
     this.ready = undefined
     if (ready === undefined || this.ended) return
-    const served: Subscription[] = []
+    const served: PushSource[] = []
     const inOrder = [...ready].sort((a, b) => Number(b.isAtTail) - Number(a.isAtTail))
     for (const subscription of inOrder) {
       if (this.isFull(subscription)) this.pumpLater(subscription)

@@ -61,7 +61,7 @@ export class Session implements MemberCaller, Receiver {
     this.currentPrincipal = principal
     this.access = context.authorizer.accessOf(principal)
     this.account = context.load.accounts.connect(principal)
-    this.pushes = new PushScheduler(context, this, connection.output, this.account)
+    this.pushes = new PushScheduler(context, connection.output, this.account)
   }
 
   get principal(): Principal {

@@ -13,7 +13,7 @@ import type { ReadRequest } from '../service/requests.ts'
 import { lastStableOffset } from '../state/topics.ts'
 import { read } from './parse/records.ts'
 import type { PushScheduler } from './push-scheduler.ts'
-import { Subscription } from './subscription.ts'
+import { type Receiver, Subscription } from './subscription.ts'
 
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
@@ -26,8 +26,9 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
 export async function subscribe(
   context: GatewayContext,
   request: SubscribeRequest,
-  { pushes, kafkaCodecs }: Pick<Caller, 'kafkaCodecs'> & { readonly pushes: PushScheduler },
+  caller: Receiver & Pick<Caller, 'kafkaCodecs'> & { readonly pushes: PushScheduler },
 ): Promise<Frame> {
+  const { pushes, kafkaCodecs } = caller
   const { from } = request
   const asOf = await asOfPosition(context, request.asOf)
   const topic = await existingTopic(context, request.topic)
@@ -45,6 +46,7 @@ export async function subscribe(
       new Subscription(
         context,
         pushes,
+        caller,
         { id, topic, partition },
         { next, until, asOf, credit, format },
       ),

@@ -7,9 +7,9 @@ import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { ReadFormat } from '../service/items.ts'
-import type { Replay } from '../service/replay/replay.ts'
 import type { ReplayReader } from '../service/replay/replay-reader.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
+import type { PushScheduler, PushSource } from './push-scheduler.ts'
 
 /** Soft limit for one push. */
 const pushBytesMax = 1024 * 1024
@@ -34,30 +34,13 @@ export interface Receiver extends Pick<Caller, 'access' | 'reportDenied'> {
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void
 }
 
-/** Decides when a subscription may push. */
-export interface Scheduler {
-  readonly receiver: Receiver
-  readonly replay: Replay
-  mayPush(subscription: Subscription): boolean
-  /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
-  trackRead<T>(bytes: number, reading: Promise<T>): Promise<T>
-  /** Runs the subscription at the end of this event loop iteration. */
-  pumpSoon(subscription: Subscription): void
-  /** Runs the subscription once backpressure and throttling have cleared. */
-  pumpLater(subscription: Subscription): void
-  /** Charges pushed bytes to the quota. @returns the throttle time in ms */
-  charge(bytes: number): number
-  remove(id: number): void
-}
-
-export class Subscription {
+export class Subscription implements PushSource {
   readonly id: number
   readonly topic: TopicState
   readonly partition: number
-  /** True if the last read reached the end of the partition. */
   isAtTail: boolean
   private readonly context: GatewayContext
-  private readonly scheduler: Scheduler
+  private readonly scheduler: PushScheduler
   private readonly receiver: Receiver
   private readonly format: ReadFormat
   private readonly stopListening: () => void
@@ -75,13 +58,14 @@ export class Subscription {
 
   constructor(
     context: GatewayContext,
-    scheduler: Scheduler,
+    scheduler: PushScheduler,
+    receiver: Receiver,
     target: { readonly id: number; readonly topic: TopicState; readonly partition: number },
     start: SubscriptionStart,
   ) {
     this.context = context
     this.scheduler = scheduler
-    this.receiver = scheduler.receiver
+    this.receiver = receiver
     this.id = target.id
     this.topic = target.topic
     this.partition = target.partition
@@ -110,7 +94,6 @@ export class Subscription {
     this.stopListening()
   }
 
-  /** Ends the subscription if its topic may no longer be read. */
   reauthorize(): void {
     const { access } = this.receiver
     const { name } = this.topic
@@ -118,7 +101,6 @@ export class Subscription {
     this.fail(access.denial('topic', name, 'read'))
   }
 
-  /** Pushes available records as far as credit and output allow. */
   pump(): void {
     if (this.busy || this.ended) return
     this.busy = true
