@@ -131,5 +131,6 @@ export type {
   UpdateOptions,
 } from './table/table.ts'
 export type { TransactionRow } from './table/table-view.ts'
+export type { RowChange, TableState, WatchOptions } from './table/watch.ts'
 export type { TracingApi, TracingMeter, TracingOptions } from './tracing/api.ts'
 export type { Transaction, TransactionOptions } from './transaction.ts'

@@ -11,6 +11,7 @@ import {
   wireLimits,
 } from '../../wire/index.ts'
 import { kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
+import type { RequestOptions } from '../../wire/transport/channel.ts'
 import { badPush } from './credit-window.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'
 
@@ -23,7 +24,7 @@ export interface BrokerLimits {
   readonly creditBytesMax: number
 }
 
-/** Receives one subscription's `deliver` and `end` pushes. Throwing BAD_FRAME closes the link. */
+/** Receives one subscription's pushes. Throwing BAD_FRAME closes the link. */
 export type PushSink = (frame: Frame, messageBytes: number) => void
 
 export interface LinkOptions {
@@ -91,11 +92,8 @@ export class Link {
   }
 
   /** Subscribes. `sink` gets every push of the subscription, possibly before this promise resolves. */
-  async subscribe(fields: Frame, sink: PushSink, o: { signal?: AbortSignal; timeoutMs: number }) {
-    const credit = Number(fields['credit'])
-    this.#pushes.expect(credit)
-    try {
-      const response = await this.channel.request('subscribe', fields, o)
+  subscribe(fields: Frame, sink: PushSink, o: RequestOptions) {
+    return this.#open('subscribe', fields, o, response => {
       const [sub, offset, end] = [
         uintOf(response, 'sub'),
         uintOf(response, 'offset'),
@@ -107,6 +105,29 @@ export class Link {
       if (partitions !== undefined) sink({ op: 'deliver', sub, items: [], partitions, topicId }, 0)
       this.#attach(sub, sink)
       return { sub, offset, end }
+    })
+  }
+
+  /** Like {@link subscribe}, for the rows of a table. @returns the subscription's id */
+  watch(fields: Frame, sink: PushSink, o: RequestOptions): Promise<number> {
+    return this.#open('watch', fields, o, response => {
+      const sub = uintOf(response, 'sub')
+      this.#attach(sub, sink)
+      return sub
+    })
+  }
+
+  /** Buffers pushes of unknown subscriptions until `attach` has handled the response. */
+  async #open<T>(
+    op: string,
+    fields: Frame,
+    o: RequestOptions,
+    attach: (response: Frame) => T,
+  ): Promise<T> {
+    const credit = Number(fields['credit'])
+    this.#pushes.expect(credit)
+    try {
+      return attach(await this.channel.request(op, fields, o))
     } finally {
       this.#pushes.settled(credit)
     }
@@ -220,7 +241,7 @@ class PushRouter {
       )
       return
     }
-    if (frame['op'] !== 'deliver' && frame['op'] !== 'end') return
+    if (frame['op'] !== 'deliver' && frame['op'] !== 'changes' && frame['op'] !== 'end') return
     const sub = frame['sub'] as number
     const sink = this.#sinks.get(sub)
     if (sink) sink(frame, messageBytes)

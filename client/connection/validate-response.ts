@@ -4,6 +4,7 @@
 // its connection; it cannot crash the client's process.
 
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
 import type { PartitionEpoch } from './epochs.ts'
 
@@ -14,6 +15,7 @@ const topicPartitionsMax = 200_000
 export function checkPush(frame: Frame): void {
   const { op } = frame
   if (op === 'deliver') checkDelivery(frame)
+  else if (op === 'changes') checkChanges(frame)
   else if (op === 'end') {
     uintOf(frame, 'sub')
     wireErrorOf(frame)
@@ -169,6 +171,19 @@ function checkDelivery(frame: Frame): void {
   uintOf(frame, 'bytes')
   uintOf(frame, 'end')
   if (uintOf(frame, 'next') < from) throw badField('next', 'after all items')
+}
+
+function checkChanges(frame: Frame): void {
+  uintOf(frame, 'sub')
+  uintOf(frame, 'bytes')
+  if (typeof (frame['position'] ?? '') !== 'string') throw badField('position', 'a string')
+  for (const change of rowsOf(frame, 'changes')) {
+    const { key, value } = change
+    if (!(key instanceof Uint8Array) || key.length > tableLimits.rowKeyBytesMax)
+      throw badField('key', `up to ${tableLimits.rowKeyBytesMax} bytes`)
+    if (value !== null && !(value instanceof Uint8Array)) throw badField('value', 'bytes or nil')
+    uintOf(change, 'revision')
+  }
 }
 
 /** The offset after the last item, or 0. @throws BAD_FRAME unless the items are batches and gaps in order */

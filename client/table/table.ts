@@ -20,6 +20,7 @@ import {
 import { type TableContext, tableContexts } from './context.ts'
 import { lookup, type Page, pagesOf, type RowRange, rowRangeOptions, scanOf } from './lookup.ts'
 import { encodeKey, type Row } from './row.ts'
+import { type TableState, type WatchOptions, watchTable } from './watch.ts'
 
 /** Options of {@link Client.table}. */
 export type TableOptions = DecodeOptions
@@ -113,6 +114,16 @@ export class Table<V = string, K = string> {
         yield this.#context.codec.decode(row)
       }
     }
+  }
+
+  /**
+   * Yields the current rows, and again after each change, until the client is closed. Each state is one that the table
+   * really had, and none is older than the one before, whichever broker the client reconnects to. Changes that arrive
+   * while the loop body runs are yielded together.
+   * @throws UNKNOWN_TOPIC if the table is deleted; AUTHORIZATION_FAILED; the signal's reason
+   */
+  watch(options: WatchOptions<K> = {}): AsyncGenerator<TableState<V, K>, void, void> {
+    return watchTable(this.#context, options)
   }
 
   /**

@@ -1,0 +1,132 @@
+// `table.watch`: a replica of some rows, built from the pushes of change-stream.ts.
+//
+// Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
+// a transaction. A snapshot after the first one is yielded as its difference from the replica.
+
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { type Push, type RawChange, streamChanges } from './change-stream.ts'
+import type { TableContext } from './context.ts'
+import { encodeBound, encodeKey, keyId, type RawRow, type Row } from './row.ts'
+import { RowMap } from './row-map.ts'
+
+/** Without `prefix` or `key`, the whole table is watched. */
+export interface WatchOptions<K = string> {
+  readonly prefix?: K
+  readonly key?: K
+  readonly signal?: AbortSignal
+}
+
+/** A delete has no revision if it was found by comparing with a snapshot. */
+export type RowChange<V, K = string> =
+  | (Row<V, K> & { readonly type: 'put' })
+  | { readonly type: 'delete'; readonly key: K; readonly value?: never; readonly revision?: number }
+
+/** What {@link Table.watch} yields. */
+export interface TableState<V, K = string> {
+  /** In the byte order of the keys. It is the same Map each time, so copy it to keep an earlier state. */
+  readonly rows: ReadonlyMap<K, Row<V, K>>
+  /** What leads from the previous state to this one, in order. The first state has a put for each row. */
+  readonly changes: readonly RowChange<V, K>[]
+  /**
+   * True for the first state, and when the watch had to start over because compaction had removed changes that it had
+   * not received. `changes` then has only the net difference.
+   */
+  readonly isSnapshot: boolean
+}
+
+const watchOptions: KnownOptions<WatchOptions> = {
+  call: 'watch',
+  names: { prefix: true, key: true, signal: true },
+  critical: ['prefix', 'key'],
+}
+
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
+export function watchTable<V, K>(
+  context: TableContext<V, K>,
+  options: WatchOptions<K>,
+): AsyncGenerator<TableState<V, K>, void, void> {
+  checkOptions(watchOptions, options)
+  const { connection, name } = context
+  const { key, prefix = '', signal } = options
+  if ('key' in options && options.prefix !== undefined)
+    throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })
+  if (connection.closedBy) throw connection.closedBy
+  const keys =
+    'key' in options ? { key: encodeKey(key) } : { prefix: encodeBound('prefix', prefix) }
+  return statesOf(new Replica(context), streamChanges(connection, { table: name, ...keys }, signal))
+}
+
+async function* statesOf<V, K>(
+  replica: Replica<V, K>,
+  stream: ReturnType<typeof streamChanges>,
+): AsyncGenerator<TableState<V, K>, void, void> {
+  for await (const pushes of stream) {
+    if (pushes === undefined) replica.discardStaged()
+    const state = pushes && replica.apply(pushes)
+    if (state !== undefined) yield state
+  }
+}
+
+class Replica<V, K> {
+  readonly #context: TableContext<V, K>
+  readonly #rows = new RowMap<K, Row<V, K>>()
+  #staged: RawChange[] = []
+  /** The rows of a snapshot that is being received, by key ID. */
+  #snapshot: Map<string, RawRow> | undefined
+
+  constructor(context: TableContext<V, K>) {
+    this.#context = context
+  }
+
+  /** @returns the new state, if there is one @throws INVALID_REQUEST if a value cannot be decoded */
+  apply(pushes: readonly Push[]): TableState<V, K> | undefined {
+    const changes: RowChange<V, K>[] = []
+    let isSnapshot = false
+    for (const push of pushes) {
+      this.#stage(push)
+      if (push.position === undefined) continue
+      if (this.#snapshot !== undefined) this.#commitSnapshot(this.#snapshot, changes)
+      isSnapshot ||= this.#snapshot !== undefined
+      for (const change of this.#staged) this.#commit(change, changes)
+      this.discardStaged()
+    }
+    return isSnapshot || changes.length > 0 ? { rows: this.#rows, changes, isSnapshot } : undefined
+  }
+
+  discardStaged(): void {
+    this.#staged = []
+    this.#snapshot = undefined
+  }
+
+  #stage({ reset, topicId, changes }: Push): void {
+    if (reset) {
+      this.#staged = []
+      this.#snapshot = new Map()
+      this.#context.topicId = topicId
+    }
+    for (const change of changes ?? []) {
+      if (this.#snapshot === undefined) this.#staged.push(change)
+      else if (change.value === null) this.#snapshot.delete(keyId(change.key))
+      else this.#snapshot.set(keyId(change.key), change as RawRow)
+    }
+  }
+
+  #commitSnapshot(snapshot: ReadonlyMap<string, RawRow>, changes: RowChange<V, K>[]): void {
+    for (const [id, { key }] of [...this.#rows.entriesById()]) {
+      if (snapshot.has(id)) continue
+      this.#rows.replace(id, undefined)
+      changes.push({ type: 'delete', key })
+    }
+    for (const [id, row] of snapshot)
+      if (this.#rows.byId(id)?.revision !== row.revision) this.#commit(row, changes)
+  }
+
+  #commit(change: RawChange, changes: RowChange<V, K>[]): void {
+    const row = change.value === null ? undefined : this.#context.codec.decode(change as RawRow)
+    const previous = this.#rows.replace(keyId(change.key), row)
+    if (row !== undefined) changes.push({ type: 'put', ...row })
+    else if (previous !== undefined)
+      changes.push({ type: 'delete', key: previous.key, revision: change.revision })
+  }
+}
