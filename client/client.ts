@@ -33,7 +33,8 @@ import { retryOnConflict } from './table/attempt.ts'
 import { Committer } from './table/committer.ts'
 import type { TableClient } from './table/context.ts'
 import { RowCodec } from './table/row.ts'
-import { Table, type TableOptions, tableOptions } from './table/table.ts'
+import { Table } from './table/table.ts'
+import { type TableOptions, tableOptions } from './table/table-options.ts'
 import { UpdateQueue } from './table/update-queue.ts'
 import { Transaction, type TransactionOptions, transactionOptions } from './transaction.ts'
 
@@ -229,8 +230,8 @@ export class Client {
 
   /**
    * Runs `work`, then atomically appends everything that it added to the transaction: records for any topics, writes to
-   * tables, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that are still
-   * running during {@link close} can still use transactions.
+   * tables, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that are
+   * still running during {@link close} can still use transactions.
    *
    * If rows that `work` has read change before the commit, it runs again, so it should have no other side effects.
    * Retries end with CONFLICT after the delivery timeout. A function that reads no table runs only once.

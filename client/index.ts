@@ -121,15 +121,15 @@ export type { Reader } from './reader/reader.ts'
 export type { ExpiryOptions } from './table/commit-request.ts'
 export type { RowRange } from './table/lookup.ts'
 export type { Row } from './table/row.ts'
+export type { Table } from './table/table.ts'
 export type {
   DeleteOptions,
   GetOptions,
   ListOptions,
   PutOptions,
-  Table,
   TableOptions,
   UpdateOptions,
-} from './table/table.ts'
+} from './table/table-options.ts'
 export type { TransactionRow } from './table/table-view.ts'
 export type { RowChange, TableState, WatchOptions } from './table/watch.ts'
 export type { TracingApi, TracingMeter, TracingOptions } from './tracing/api.ts'

@@ -1,8 +1,8 @@
 // One table as a transaction sees it: the rows that it has read, overlaid with its own writes.
 //
 // Reads are repeatable: the first state in which a key was seen, present or absent, is kept. Each lookup becomes one
-// check, computed from the broker's response alone, because a range check is only sound for rows from one moment. If all
-// checks hold at commit, everything that the transaction has seen is the table's state at that moment.
+// check, computed from the broker's response alone, because a range check is only sound for rows from one moment. If
+// all checks hold at commit, everything that the transaction has seen is the table's state at that moment.
 
 import type { Frame } from '../../wire/index.ts'
 import { compareKeys, type KeyRange } from '../../wire/tables.ts'

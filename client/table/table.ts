@@ -1,72 +1,31 @@
 // A table handle: linearizable reads and idempotent writes of single rows, and range reads (docs/tables.md).
 
 import type { Frame } from '../../wire/index.ts'
-import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
-import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
 import { retryOnConflict } from './attempt.ts'
-import {
-  type CommitRequest,
-  type ExpiryOptions,
-  putOf,
-  type TableCommit,
-  type Write,
-} from './commit-request.ts'
+import { type CommitRequest, putOf, type TableCommit, type Write } from './commit-request.ts'
 import { type TableContext, tableContexts } from './context.ts'
-import { lookup, type Page, pagesOf, type RowRange, rowRangeOptions, scanOf } from './lookup.ts'
+import { lookup, type Page, pagesOf, scanOf } from './lookup.ts'
 import { encodeKey, type Row } from './row.ts'
+import {
+  type DeleteOptions,
+  deleteOptions,
+  type GetOptions,
+  getOptions,
+  type ListOptions,
+  listOptions,
+  type PutOptions,
+  putOptions,
+  type UpdateOptions,
+  updateOptions,
+} from './table-options.ts'
 import { type TableState, type WatchOptions, watchTable } from './watch.ts'
-
-/** Options of {@link Client.table}. */
-export type TableOptions = DecodeOptions
-
-export const tableOptions: KnownOptions<TableOptions> = { call: 'table', names: decodeOptionNames }
-
-export interface GetOptions {
-  /** Aborts the wait. A write that was already sent may still take effect. */
-  readonly signal?: AbortSignal
-}
-
-export interface ListOptions<K = string> extends RowRange<K>, GetOptions {}
-
-export interface DeleteOptions extends GetOptions {
-  /** Fails with CONFLICT unless the row has this revision. `null` means that the row must not exist. */
-  readonly ifRevision?: number | null
-}
-
-export interface PutOptions extends DeleteOptions, ExpiryOptions {}
-
-export interface UpdateOptions extends GetOptions, ExpiryOptions {}
-
-const getOptions: KnownOptions<GetOptions> = { call: 'get', names: { signal: true } }
-const listOptions: KnownOptions<ListOptions> = {
-  ...rowRangeOptions,
-  names: { ...rowRangeOptions.names, signal: true },
-}
-const writeHints = {
-  critical: ['ifRevision', 'ttlMs', 'lease'],
-  aliases: { revision: 'ifRevision', ifmatch: 'ifRevision', ttl: 'ttlMs' },
-}
-const deleteOptions: KnownOptions<DeleteOptions> = {
-  call: 'delete',
-  names: { ifRevision: true, signal: true },
-  ...writeHints,
-}
-const putOptions: KnownOptions<PutOptions> = {
-  call: 'put',
-  names: { ifRevision: true, ttlMs: true, lease: true, signal: true },
-  ...writeHints,
-}
-const updateOptions: KnownOptions<UpdateOptions> = {
-  call: 'update',
-  names: { ttlMs: true, lease: true, signal: true },
-  ...writeHints,
-}
 
 /**
  * A table with values of type `V` and keys of type `K`. Get one from {@link Client.table}.
@@ -78,14 +37,16 @@ const updateOptions: KnownOptions<UpdateOptions> = {
  * OUTCOME_UNKNOWN, or TIMEOUT with `details.outcome` set to `'unknown'`, they may or may not have.
  */
 export class Table<V = string, K = string> {
-  readonly name: string
   readonly #context: TableContext<V, K>
 
   /** Use {@link Client.table} instead. */
   constructor(context: TableContext<V, K>) {
-    this.name = context.name
     this.#context = context
     tableContexts.set(this, context)
+  }
+
+  get name(): string {
+    return this.#context.name
   }
 
   /** Returns the key's row, or undefined if there is none. */

@@ -19,6 +19,14 @@ import {
 } from '../../client/producer/producer-options.ts'
 import { queueOptions, queueRunOptions, queueSettings } from '../../client/queue/queue-options.ts'
 import { readOptions, readSettings } from '../../client/reader/read-options.ts'
+import {
+  deleteOptions,
+  getOptions,
+  listOptions,
+  putOptions,
+  tableOptions,
+  updateOptions,
+} from '../../client/table/table-options.ts'
 import { transactionOptions } from '../../client/transaction.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -76,6 +84,7 @@ describe('exports in docs/sdk.md', () => {
     'look',
     'closeEarly',
     'complete',
+    'sendAtomic',
   ])
 
   it('are the classes of the SDK', () => {
@@ -117,6 +126,12 @@ describe('options in docs/sdk.md', () => {
     runOptions,
     queueOptions,
     queueRunOptions,
+    tableOptions,
+    getOptions,
+    listOptions,
+    putOptions,
+    deleteOptions,
+    updateOptions,
     newTopicFields,
     newTokenFields,
     newScopedTokenFields,

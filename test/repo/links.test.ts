@@ -14,7 +14,9 @@ const pages = [
   'UPGRADING.md',
   'examples/browser/README.md',
   'examples/docker/README.md',
+  'examples/inventory/README.md',
   'examples/kubernetes/README.md',
+  'examples/replicated-object/README.md',
   ...docs.filter(name => name.endsWith('.md')).map(name => `docs/${name}`),
 ]
 

@@ -1,0 +1,58 @@
+// The options of a table handle and of its methods.
+
+import type { KnownOptions } from '../base/check-options.ts'
+import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
+import type { ExpiryOptions } from './commit-request.ts'
+import { type RowRange, rowRangeOptions } from './lookup.ts'
+
+/** Options of {@link Client.table}. */
+export type TableOptions = DecodeOptions
+
+export const tableOptions: KnownOptions<TableOptions> = { call: 'table', names: decodeOptionNames }
+
+export interface GetOptions {
+  /** Aborts the wait. A write that was already sent may still take effect. */
+  readonly signal?: AbortSignal
+}
+
+export interface ListOptions<K = string> extends RowRange<K>, GetOptions {}
+
+export interface DeleteOptions extends GetOptions {
+  /** Fails with CONFLICT unless the row has this revision. `null` means that the row must not exist. */
+  readonly ifRevision?: number | null
+}
+
+export interface PutOptions extends DeleteOptions, ExpiryOptions {}
+
+export interface UpdateOptions extends GetOptions, ExpiryOptions {}
+
+export const getOptions: KnownOptions<GetOptions> = { call: 'table.get', names: { signal: true } }
+
+export const listOptions: KnownOptions<ListOptions> = {
+  ...rowRangeOptions,
+  call: 'table.list',
+  names: { ...rowRangeOptions.names, signal: true },
+}
+
+const writeHints = {
+  critical: ['ifRevision', 'ttlMs', 'lease'],
+  aliases: { revision: 'ifRevision', ifmatch: 'ifRevision', ttl: 'ttlMs' },
+}
+
+export const deleteOptions: KnownOptions<DeleteOptions> = {
+  call: 'table.delete',
+  names: { ifRevision: true, signal: true },
+  ...writeHints,
+}
+
+export const putOptions: KnownOptions<PutOptions> = {
+  call: 'table.put',
+  names: { ifRevision: true, ttlMs: true, lease: true, signal: true },
+  ...writeHints,
+}
+
+export const updateOptions: KnownOptions<UpdateOptions> = {
+  call: 'table.update',
+  names: { ttlMs: true, lease: true, signal: true },
+  ...writeHints,
+}
