@@ -7,6 +7,7 @@ import { setMaxListeners } from 'node:events'
 import { lastSegment } from '../loglets/chain.ts'
 import type { Lsn } from '../loglets/contract.ts'
 import { backendOf } from '../loglets/durability.ts'
+import type { Clock, Random } from '../loglets/ports/ports.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
@@ -63,7 +64,7 @@ import { TailTimeout } from './engine/tail-timeout.ts'
 import type { TimedOffset } from './engine/time-search.ts'
 import { type VerifyResult, verifyLog } from './engine/verify-log.ts'
 import { WallClock } from './engine/wall-clock.ts'
-import { BackgroundJobs, type JobName, jobDone } from './host/background-jobs.ts'
+import { BackgroundJobs, type Job, jobDone } from './host/background-jobs.ts'
 import { type BrokerHealth, type Finding, summarizeHealth, unavailable } from './host/health.ts'
 import { LogThrottle } from './host/log-throttle.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
@@ -71,6 +72,7 @@ import { Maintenance } from './maintenance/maintenance.ts'
 import type { TieringState } from './maintenance/tiering/tiering.ts'
 import { packImage, type SnapshotImage } from './snapshot/image.ts'
 import { copyState } from './snapshot/state-copy.ts'
+import type { ApplicationMachine, StateApplication } from './state/application.ts'
 import { TrackedStore } from './state/checkpoints/tracked-store.ts'
 import type { Command } from './state/commands.ts'
 import { coordinatorOf } from './state/coordinator.ts'
@@ -390,7 +392,7 @@ export class Broker {
   }
 
   /** Failures per background job since startup. */
-  get jobFailures(): ReadonlyMap<JobName, number> {
+  get jobFailures(): ReadonlyMap<string, number> {
     return this.jobs.failures
   }
 
@@ -432,10 +434,33 @@ export class Broker {
       )
     this.logOperations.onProposal()
     try {
-      return this.proposer.propose(this.levels.admit(command))
+      return this.proposer.propose(this.levels.admit(this.machine.applications.markInline(command)))
     } catch (error) {
       return Promise.reject(error)
     }
+  }
+
+  /** The state of an application. Call {@link fresh} first for a linearizable read. */
+  machineOf<M extends ApplicationMachine>(application: StateApplication<M>): M {
+    return this.machine.applications.machineOf(application)
+  }
+
+  /** Runs an application's job until the broker closes. A read-only broker runs none. */
+  startJob(job: Job): void {
+    if (!this.isReadOnly) this.loops.push(this.jobs.add(job))
+  }
+
+  get isReadOnly(): boolean {
+    return this.options.readOnly !== undefined
+  }
+
+  /** Applications use this clock and {@link random}, so that they can be simulated. */
+  get clock(): Clock {
+    return this.options.clock
+  }
+
+  get random(): Random {
+    return this.options.random
   }
 
   /** The `unfinishedMax` for `acquireRecords`; undefined while an older broker counts delayed records as locked. */
@@ -997,6 +1022,7 @@ export class Broker {
     this.memberWatch.wake(this.machine.groups.touched)
     this.shareWatch.wake(this.machine.shares.touched)
     this.machine.security.registry.notify()
+    this.machine.applications.afterApply()
     for (const listeners of this.machine.touched.take(this.listeners))
       for (const listener of listeners) listener()
     this.persister.scheduleCommit()

@@ -249,9 +249,9 @@ export class Applier {
 
   private progress(): void {
     const { machine, onProgress } = this.options
-    const { touched, groups, shares, security } = machine
+    const { touched, groups, shares, security, applications } = machine
     const isTouched = !touched.isEmpty || groups.touched.size > 0 || shares.touched.size > 0
-    if (isTouched || security.registry.hasChanges) onProgress()
+    if (isTouched || security.registry.hasChanges || applications.hasChanges) onProgress()
     if (this.waiters.length === 0) return
     const ready = this.waiters.filter(w => w.target <= machine.applied)
     if (ready.length === 0) return

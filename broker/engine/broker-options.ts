@@ -4,6 +4,7 @@ import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { Finding } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import type { StateApplication } from '../state/application.ts'
 import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
 import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
@@ -106,6 +107,8 @@ export interface BrokerOptions {
   readonly defer: (fn: () => void) => void
   readonly log: VirtualLog
   readonly store: StateStore
+  /** All brokers of a log must have the same ones. */
+  readonly applications?: readonly StateApplication[]
   readonly checkpointsDir: string
   /** Lets tests reach incremental checkpoints with a small state. */
   readonly checkpointSizes?: CheckpointSizes

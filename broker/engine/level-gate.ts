@@ -67,6 +67,10 @@ export class LevelGate {
   admit(proposed: Command): Command {
     // The hot path. Once the newest level is finalized, each member reads all forms of this command.
     if (proposed.type === 'produce' && this.has(featureLevel)) return proposed
+    if (proposed.type === 'application') {
+      const { type, level } = this.options.machine.applications.specOf(proposed)
+      this.require(type, level)
+    }
     const command = this.has(integrityLevel) ? proposed : withoutLeaderEpochs(proposed)
     const needed = levelOf(command)
     if (needed <= baseLevel) return atLevel(command, this.options.sessions())

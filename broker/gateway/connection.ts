@@ -22,7 +22,7 @@ import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { helloReply } from './hello.ts'
 import { InboundFlow, type MessageHandler } from './inbound.ts'
-import { operations } from './operations.ts'
+import type { SessionOperation } from './operations.ts'
 import { Output } from './output.ts'
 import { preserveByteStrings } from './parse/byte-strings.ts'
 import { Session, type SessionConnection } from './session.ts'
@@ -55,6 +55,7 @@ export class Connection
   private readonly openedAt = Date.now()
   private closedAt = 0
   private readonly context: GatewayContext
+  private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly socket: ServerSocket
   private readonly inbound: InboundFlow
   private readonly peer: SocketMonitor
@@ -65,12 +66,14 @@ export class Connection
   /** `onDisconnect` is called once, when the socket has closed. `offeredToken` comes from the subprotocol header. */
   constructor(
     context: GatewayContext,
+    operations: ReadonlyMap<string, SessionOperation>,
     socket: ServerSocket,
     onDisconnect: (connection: Connection) => void,
     offeredToken?: string,
   ) {
     this.offeredToken = offeredToken
     this.context = context
+    this.operations = operations
     this.socket = socket
     this.output = new Output(socket, context.settings, context.load.budget)
     this.inbound = new InboundFlow(context, socket, this)
@@ -270,7 +273,7 @@ export class Connection
       this.send({ id: null, error: error.toWire() })
       return
     }
-    const operation = typeof op === 'string' ? operations.get(op) : undefined
+    const operation = typeof op === 'string' ? this.operations.get(op) : undefined
     if (operation === undefined) {
       const error = new LogloomError('UNKNOWN_OP', `unknown operation ${describe(op)}`)
       this.send({ id, error: error.toWire() })

@@ -35,6 +35,7 @@ import { JoinBatcher } from '../service/join-batcher.ts'
 import { SharedReads } from '../service/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
+import { type Application, type Services, startApplications } from './application.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { eventSubprotocol, isEventPath, parseEventRequest } from './cloud-events/event-request.ts'
 import { EventSocket } from './cloud-events/event-socket.ts'
@@ -45,6 +46,7 @@ import { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf } from './http/request.ts'
 import { KafkaListener, type ProtocolAdapter } from './kafka-listener.ts'
 import { listenOn, withTls } from './listen-on.ts'
+import type { SessionOperation } from './operations.ts'
 import { Pipelining } from './pipelining.ts'
 import { routeByProtocol } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection } from './request-checks.ts'
@@ -53,6 +55,8 @@ import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
 
 export interface GatewayOptions {
   readonly broker: Broker
+  /** The broker must have been opened with their state. */
+  readonly applications?: readonly Application[]
   readonly settings: Settings
   readonly version: string
   readonly serverId: string
@@ -88,6 +92,8 @@ const disconnectLogIntervalMs = 1000
 const reauthorizeDelayMs = 50
 
 export class Gateway {
+  readonly services: Services
+  private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly options: GatewayOptions
   private readonly context: GatewayContext
   private readonly load: LoadControl
@@ -127,7 +133,11 @@ export class Gateway {
     this.denials = new DenialLog(logger, (ms, fn) => this.timers.after(ms, fn))
     this.stopListening = broker.security.onChange(this.onSecurityChange)
     const converter = new BatchConverter()
+    const services = (): Services => this.services
     this.context = {
+      get applications() {
+        return services()
+      },
       broker,
       settings,
       version,
@@ -168,8 +178,11 @@ export class Gateway {
           'internal error while handling a request',
         ),
     }
+    this.services = startApplications(options.applications ?? [], this.context)
+    this.operations = new Map(Object.entries(this.services.operations))
     this.httpApi = new HttpApi(
       this.context,
+      this.services,
       options.certificate !== undefined || settings.tlsTerminatedUpstream,
       this.requests,
     )
@@ -231,6 +244,7 @@ export class Gateway {
     const { host, port } = this.options.settings
     const bound = await listenOn(this.http, port, host)
     await this.kafka?.listen()
+    for (const job of this.services.jobs) this.options.broker.startJob(job)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     this.forEachPeriodically(connectionCheckMs, connection =>
       connection.checkOutput(performance.now()),
@@ -308,7 +322,9 @@ export class Gateway {
     const token = offeredToken(request.headers['sec-websocket-protocol'])
     const events = parseEventRequest(request)
     const reader = events && new EventSocket(socket, events)
-    this.register(new Connection(this.context, reader ?? socket, this.unregister, token))
+    this.register(
+      new Connection(this.context, this.operations, reader ?? socket, this.unregister, token),
+    )
     reader?.start(bearerOf(request) ?? token)
   }
 

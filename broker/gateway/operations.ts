@@ -9,7 +9,7 @@ import { parsers } from './parse/parsers.ts'
 import type { Session } from './session.ts'
 import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subscribe.ts'
 
-interface FrameOperation<R> extends Operation<R, Session> {
+export interface FrameOperation<R> extends Operation<R, Session> {
   /** @throws INVALID_REQUEST */
   readonly parse: (frame: Frame) => R
 }

@@ -32,6 +32,18 @@ const consequences = {
 
 export type JobName = keyof typeof consequences
 
+/** A periodic job of an application. */
+export interface Job {
+  /** A metric label value. */
+  readonly name: string
+  /** The impact of its failure, for `health`. */
+  readonly consequence: string
+  /** The time between the end of one run and the start of the next. */
+  readonly intervalMs: number
+  /** `signal` is aborted when the broker stops, which waits for the result. */
+  run(signal: AbortSignal): Promise<unknown>
+}
+
 /** The result of a job that need not run again. */
 export const jobDone: unique symbol = Symbol('job done')
 
@@ -53,17 +65,25 @@ const jobRetryMs = 1000
 
 export class BackgroundJobs {
   /** Failures of each job since the process started. */
-  readonly failures = new Map(Object.keys(consequences).map(job => [job as JobName, 0]))
+  readonly failures = new Map(Object.keys(consequences).map(job => [job, 0]))
+  private readonly consequences = new Map<string, string>(Object.entries(consequences))
   private readonly clock: Clock
   private readonly logger: BrokerLogger | undefined
   private readonly signal: AbortSignal
-  private readonly failing = new Map<JobName, FailureState>()
+  private readonly failing = new Map<string, FailureState>()
 
   /** `signal` stops all jobs. Later errors are caused by the shutdown and are not reported. */
   constructor(clock: Clock, logger: BrokerLogger | undefined, signal: AbortSignal) {
     this.clock = clock
     this.logger = logger
     this.signal = signal
+  }
+
+  /** Runs the job as {@link every} does. */
+  add(job: Job): Promise<void> {
+    this.consequences.set(job.name, job.consequence)
+    this.failures.set(job.name, 0)
+    return this.every(job.name as JobName, job.intervalMs, () => job.run(this.signal))
   }
 
   /**
@@ -100,7 +120,7 @@ export class BackgroundJobs {
   findings(): readonly Finding[] {
     return [...this.failing].map(([job, { error, count }]) =>
       degraded(
-        `${consequences[job]}: the background job ${job} ` +
+        `${this.consequences.get(job)}: the background job ${job} ` +
           `failed ${pluralize(count, 'time')} in a row (${error.message})`,
       ),
     )

@@ -4,6 +4,7 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { GatewayContext } from './context.ts'
 
 /** The request's fields; empty if it could not be parsed. */
 export type Subject = Readonly<Record<string, unknown>>
@@ -64,12 +65,18 @@ const rejectedEarly: ReadonlySet<string> = new Set([
   'LIMIT_EXCEEDED',
 ])
 
-export function isAudited(op: string): boolean {
-  return audited.has(op)
+function selectorOf({ applications }: GatewayContext, op: string): FieldSelector | undefined {
+  const keys = applications.operations[op]?.auditedFields
+  return keys === undefined ? audited.get(op) : fields(...keys)
+}
+
+export function isAudited(context: GatewayContext, op: string): boolean {
+  return selectorOf(context, op) !== undefined
 }
 
 /** The log line for a request that returned `reply` or failed with `error`. */
 export function auditLine(
+  context: GatewayContext,
   op: string,
   request: Subject,
   error: LogloomError | undefined,
@@ -78,7 +85,7 @@ export function auditLine(
   const idField = createdIdFields.get(op)
   const includesId = idField === undefined || error === undefined || mayExist(error)
   const subject =
-    audited.get(op)?.(includesId ? request : { ...request, [idField]: undefined }) ?? {}
+    selectorOf(context, op)?.(includesId ? request : { ...request, [idField]: undefined }) ?? {}
   const outcome = error?.code ?? noOpOutcomes.get(op)?.(reply) ?? 'ok'
   return { audit: true, op, subject: JSON.stringify(subject), outcome }
 }

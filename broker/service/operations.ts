@@ -103,6 +103,8 @@ export interface Operation<R, C extends Caller = Caller> {
    * it holds no views of mutable data.
    */
   readonly isListing?: boolean
+  /** For an application's `admin` operation that changes something: the request's fields for the audit log. */
+  readonly auditedFields?: readonly string[]
 }
 
 /** Operations that register the caller as a member of a group. */

@@ -148,11 +148,11 @@ export class RequestPipeline<C extends Caller> {
     op: string,
     subject: Subject,
   ): ((error: LogloomError | undefined, reply: Frame | undefined) => void) | undefined {
-    if (!isAudited(op)) return undefined
+    if (!isAudited(this.context, op)) return undefined
     const { principal, address, name } = this.caller
     const identity = { ...identityOf(principal), address, client: name }
     return (error, reply) =>
-      this.context.onAudit({ ...identity, ...auditLine(op, subject, error, reply) })
+      this.context.onAudit({ ...identity, ...auditLine(this.context, op, subject, error, reply) })
   }
 }
 
@@ -180,7 +180,7 @@ export function reportDenied(
     address,
     client,
     op,
-    audit: isAudited(op),
+    audit: isAudited(context, op),
     ...(typeof operation === 'string' ? { operation } : {}),
     ...(typeof resource === 'string' ? { resource } : {}),
     ...(typeof name === 'string' ? { name } : {}),

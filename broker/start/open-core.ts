@@ -6,6 +6,7 @@ import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { applications as registered } from '../applications/index.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
@@ -21,6 +22,7 @@ import { findStandaloneLog } from '../cluster/standalone-log.ts'
 import { claimAsCache } from '../cluster/storage-directory.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
+import type { Application } from '../gateway/application.ts'
 import { checkAddress } from '../gateway/listen-on.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -51,6 +53,8 @@ export interface CoreOptions {
   /** Undefined for a broker that keeps nothing on disk. */
   readonly directory: DataDirectory | undefined
   readonly backends: OpenBackends
+  /** By default, the registered ones. */
+  readonly applications?: readonly Application[]
   /** The admin token, if all nodes are expected to share it. */
   readonly sharedToken?: AdminToken | undefined
   /** See the same option of `ClusterNodeOptions`. */
@@ -148,6 +152,7 @@ export async function openCore(
     defer: fn => setImmediate(fn),
     log,
     store,
+    applications: (more.applications ?? registered).map(({ state }) => state),
     checkpointsDir,
     ...(cluster === undefined
       ? {}

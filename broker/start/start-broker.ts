@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import type { Engines } from '../../loglets/backends.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
@@ -13,6 +14,7 @@ import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
+import type { Application } from '../gateway/application.ts'
 import { Gateway } from '../gateway/gateway.ts'
 import { type Membership, noCluster, readOnlyOwner } from '../host/cluster-file.ts'
 import { type DataDirectory, openDataDirectory } from '../host/data-directory.ts'
@@ -74,9 +76,17 @@ const fencedDrainMs = 1000
  * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST
  */
 export function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
+  return startBrokerWith(registered, options)
+}
+
+/** Like {@link startBroker}, for tests that add an application. */
+export function startBrokerWith(
+  applications: readonly Application[],
+  options: StartBrokerOptions,
+): Promise<RunningBroker> {
   const lastRun: LastRun = {}
   return startWithRestarts(
-    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }, lastRun),
+    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }, applications, lastRun),
     options.onFatal ?? throwLater,
     options.logger ?? silent,
   )
@@ -89,6 +99,7 @@ interface LastRun {
 
 async function startOnce(
   options: StartBrokerOptions & Pick<Callbacks, 'onFatal'>,
+  applications: readonly Application[],
   lastRun: LastRun,
 ): Promise<RunningBroker> {
   const {
@@ -123,7 +134,7 @@ async function startOnce(
       if (settings.readOnly) await resetReadOnlyDirectory(directory)
       else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
     }
-    const callbacks = { logger, onFatal, onCertificates, prepare, lastRun }
+    const callbacks = { logger, onFatal, onCertificates, prepare, applications, lastRun }
     return await start(settings, config, directory, backends, callbacks, cleanups)
   } catch (error) {
     // Release the data directory last, because another process may lock it immediately.
@@ -143,6 +154,7 @@ interface Callbacks
   extends Required<Pick<StartBrokerOptions, 'logger' | 'onFatal' | 'onCertificates'>> {
   /** Prepares the data directory and the bucket, once the secrets and certificates are known to be valid. */
   readonly prepare: () => Promise<void>
+  readonly applications: readonly Application[]
   readonly lastRun: LastRun
 }
 
@@ -151,7 +163,7 @@ async function start(
   config: ClusterConfig | undefined,
   directory: DataDirectory | undefined,
   backends: OpenBackends,
-  { logger, onFatal, onCertificates, prepare, lastRun }: Callbacks,
+  { logger, onFatal, onCertificates, prepare, applications, lastRun }: Callbacks,
   /** Cleanup functions to run if startup fails. */
   cleanups: (() => Promise<void>)[],
 ): Promise<RunningBroker> {
@@ -174,15 +186,20 @@ async function start(
   }
   onCertificates(reloadCertificates)
   await prepare()
+  let services: Gateway['services'] | undefined
   const core = await openCore(
     {
       settings,
       config: settings.readOnly ? undefined : config,
       directory,
       backends,
+      applications,
       sharedToken,
       previousIncarnation: lastRun.incarnation,
-      findings: () => certificate?.findings(Date.now()) ?? [],
+      findings: () => [
+        ...(certificate?.findings(Date.now()) ?? []),
+        ...(services?.findings() ?? []),
+      ],
       onCluster: async node => {
         peerCertificate = node.certificate
         lastRun.incarnation = node.incarnation
@@ -207,6 +224,7 @@ async function start(
   const canary = new CanaryStats()
   const gateway = new Gateway({
     broker,
+    applications,
     settings,
     version,
     serverId: `${nodeId}-${randomBytes(4).toString('hex')}`,
@@ -250,6 +268,7 @@ async function start(
       return metrics.render(names)
     },
   })
+  services = gateway.services
   const port = await gateway.listen()
   const stopping = new AbortController()
   const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster })

@@ -1,5 +1,6 @@
-// Applies `produce` and `publish`. A publish is atomic across its batches, expected offsets and consumed input.
+// Applies `produce` and `publish`. A publish is atomic across its batches, conditions and consumed input.
 
+import type { OpenedBatch } from './applications.ts'
 import type { SummarizedBatch } from './batch-summary.ts'
 import type {
   Decision,
@@ -42,21 +43,27 @@ export class AppendMachine {
       this.checkExists(command) ??
       (offset === undefined ? undefined : this.checkExpected({ topicId, partition, offset }))
     if (rejection !== undefined) return rejection
-    const offsets = [this.appendBatch(command, batchStarts[0] as number, context)]
+    const opened = this.deps.applications.openBatches(command, [command])
+    if ('ok' in opened) return opened
+    const offsets = [this.appendBatch(command, batchStarts[0] as number, opened[0], context)]
     return { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets }
   }
 
   /** Appends all batches or none: everything is validated against one state before anything changes. */
   publish(command: Of<'publish'>, batchStarts: readonly number[], context: ApplyContext): Decision {
-    const { ack, batches, commit, expect, maps = [] } = command
+    const { ack, batches, commit, conditions, expect, maps = [] } = command
+    const { applications } = this.deps
     const rejection =
       firstRejection(maps, ([topicId, count]) => this.checkPartitionCount(topicId, count)) ??
       this.checkConsumed(command) ??
       firstRejection(batches, batch => this.checkExists(batch)) ??
-      firstRejection(expect, expectation => this.checkExpected(expectation))
+      firstRejection(expect, expectation => this.checkExpected(expectation)) ??
+      (conditions && applications.checkConditions(conditions, context))
     if (rejection !== undefined) return rejection
+    const opened = applications.openBatches(command, batches)
+    if ('ok' in opened) return opened
     const offsets = batches.map((batch, i) =>
-      this.appendBatch(batch, batchStarts[i] as number, context),
+      this.appendBatch(batch, batchStarts[i] as number, opened[i], context),
     )
     if (commit !== undefined) this.deps.groups.commit(commit, context)
     if (ack !== undefined) this.deps.shares.applyAck(ack, context.time)
@@ -67,8 +74,10 @@ export class AppendMachine {
   private appendBatch(
     { topicId, partition, header, batch }: PartitionBatch<SummarizedBatch>,
     start: number,
-    { time, effectLsn, entryLsn }: ApplyContext,
+    opened: OpenedBatch | undefined,
+    context: ApplyContext,
   ): PartitionOffset {
+    const { time, effectLsn, entryLsn } = context
     const { topics, touched, transactions } = this.deps
     const state = topics.partition(topicId, partition) as PartitionState
     const base = state.next
@@ -85,6 +94,7 @@ export class AppendMachine {
       maxTimestamp: Math.max(state.maxTimestamp, header.maxTimestamp),
     })
     touched.add(state)
+    opened?.(base, context)
     return { topicId, partition, offset: base }
   }
 

@@ -2,7 +2,7 @@
 //
 //   command:  0 u8 type   1 u8 flags   2 u16 zero   4 u32 payload length   8 payload
 //             flags: bit 0: has an expected offset (produce) or a producer (publish); bit 1: joins a transaction;
-//             bit 2: detached
+//             bit 2: detached; bit 3: inline, so never detached
 //
 // Payloads:
 //
@@ -12,12 +12,13 @@
 //             24 expectations { u32 topic id, u32 partition, u64 offset } …
 //             then batches { u32 topic id, u32 partition, u32 length, batch } …
 //   publish with an offset commit (type 23):   0 u32 length   4 msgpack map of the commit, then as publish
-//   publish with partition counts (type 41) or an acknowledgment (type 50):
-//             0 u32 length   4 msgpack map { maps, commit, ack }, then as publish
+//   publish with partition counts (type 41), an acknowledgment (type 50) or conditions (type 91):
+//             0 u32 length   4 msgpack map { maps, commit, ack, conditions }, then as publish
 //   relocate: 0 u32 moves
 //             4 { u32 topic id, u32 partition, u64 base offset, u64 old LSN, u32 old start, u32 length, batch } …
 //   restoreBatches (type 60):   0 u32 topic id   4 u32 partition   8 u64 preceding offset   16 u32 batches
 //             20 { u64 offset, u64 next offset, u64 append time, u32 length, batch } …
+//   commands of applications (types from 128):   msgpack map { payload, producer }
 //   others:   one msgpack map; acquireRecords with `unfinishedMax` has type 67
 //
 // The batches of a detached command are in the entry's body. In its payload, a summary (batch-summary.ts) replaces each
@@ -29,6 +30,7 @@ import type { CommandType } from './commands.ts'
 export const flagPresent = 1
 export const flagJoins = 2
 export const flagDetached = 4
+export const flagInline = 8
 export const commandHeaderBytes = 8
 export const produceHeaderBytes = 16
 export const publishHeaderBytes = 24
@@ -43,10 +45,15 @@ export const mappedProduceCode = 40
 export const mappedPublishCode = 41
 /** A publish that acknowledges records of a share group. */
 export const ackPublishCode = 50
+/** A publish with conditions. Its own code stops brokers that would ignore them. */
+export const conditionalPublishCode = 91
+export const firstApplicationCode = 128
 /** An acquire that excludes delayed records from the lock limit. Its own code stops brokers that would count them. */
 export const delayingAcquireCode = 67
 
-export const typeCodes: Readonly<Record<CommandType, number>> = {
+type CoreType = Exclude<CommandType, 'application'>
+
+export const typeCodes: Readonly<Record<CoreType, number>> = {
   produce: 1,
   publish: 2,
   createTopic: 3,
@@ -104,12 +111,13 @@ export const typeCodes: Readonly<Record<CommandType, number>> = {
   finalizeLevel: 90,
 }
 export const typeNames = new Map(
-  Object.entries(typeCodes).map(([name, code]) => [code, name as CommandType]),
+  Object.entries(typeCodes).map(([name, code]) => [code, name as CoreType]),
 )
 typeNames.set(publishCommitCode, 'publish')
 typeNames.set(mappedProduceCode, 'produce')
 typeNames.set(mappedPublishCode, 'publish')
 typeNames.set(ackPublishCode, 'publish')
+typeNames.set(conditionalPublishCode, 'publish')
 typeNames.set(delayingAcquireCode, 'acquireRecords')
 
 /** An entry that this version cannot read: the node must stop rather than diverge. */

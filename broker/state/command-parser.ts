@@ -8,7 +8,9 @@ import { readSummary, type SummarizedBatch, summaryBytes } from './batch-summary
 import {
   commandHeaderBytes,
   EntryFormatError,
+  firstApplicationCode,
   flagDetached,
+  flagInline,
   flagJoins,
   flagPresent,
   mappedProduceCode,
@@ -52,10 +54,19 @@ export class CommandParser {
     const command = this.payload(code, end)
     if (this.at !== end)
       throw new EntryFormatError(`a command ends at byte ${this.at} instead of ${end}`)
-    return { command, batchStarts: this.batchStarts }
+    if (!this.has(flagInline)) return { command, batchStarts: this.batchStarts }
+    if (this.has(flagDetached)) throw new EntryFormatError('an inline command is detached')
+    return { command: { ...command, inline: true } as ParsedCommand, batchStarts: this.batchStarts }
   }
 
   private payload(code: number, end: number): ParsedCommand {
+    // The state machine knows which of these codes exist.
+    if (code >= firstApplicationCode)
+      return {
+        ...unpackTrusted(this.bytes(end - this.at)),
+        type: 'application',
+        code,
+      } as ParsedCommand
     const type = typeNames.get(code)
     if (type === undefined)
       throw new EntryFormatError(`command type ${code} is newer than this broker supports`)

@@ -5,8 +5,10 @@ import { type BatchSummary, summaryBytes, writeSummary } from './batch-summary.t
 import {
   ackPublishCode,
   commandHeaderBytes,
+  conditionalPublishCode,
   delayingAcquireCode,
   flagDetached,
+  flagInline,
   flagJoins,
   flagPresent,
   mappedProduceCode,
@@ -41,8 +43,13 @@ export function batchesOf(command: Command): readonly CommandBatch[] {
   return command.type === 'restoreBatches' ? command.items : []
 }
 
+export function isInline(command: Command): boolean {
+  return (command as { readonly inline?: true }).inline === true
+}
+
 /** The bytes that a command would move to the entry's body; 0 if its batches should stay in the head. */
 export function detachableBytes(command: Command): number {
+  if (isInline(command)) return 0
   const batches = batchesOf(command)
   let bytes = 0
   for (const { batch } of batches) bytes += batch.length
@@ -124,7 +131,7 @@ function writeHeader(
   const change = body === undefined ? 0 : summariesBytes(command) - detachableBytes(command)
   writer.reserve(commandHeaderBytes)
   writer.u8(code)
-  writer.u8(body === undefined ? flags : flags + flagDetached)
+  writer.u8(flags + (body === undefined ? 0 : flagDetached) + (isInline(command) ? flagInline : 0))
   writer.u16(0)
   writer.u32(commandBytes(command) + change - commandHeaderBytes)
 }
@@ -213,19 +220,21 @@ function writeRestored(
   })
 }
 
-function publishCode({ maps, commit, ack }: Of<'publish'>): number {
+function publishCode({ maps, commit, ack, conditions }: Of<'publish'>): number {
+  if (conditions !== undefined) return conditionalPublishCode
   if (ack !== undefined) return ackPublishCode
   if (maps !== undefined) return mappedPublishCode
   return commit === undefined ? typeCodes.publish : publishCommitCode
 }
 
 /** The prefix of a publish that carries more than batches: u32 length, msgpack map. */
-function publishPrefix({ maps, commit, ack }: Of<'publish'>): Uint8Array | undefined {
-  if (maps === undefined && commit === undefined && ack === undefined) return undefined
-  const isCommitOnly = maps === undefined && ack === undefined
-  const fields: Record<string, unknown> = isCommitOnly
-    ? { ...commit }
-    : definedFields({ maps, commit, ack })
+function publishPrefix(command: Of<'publish'>): Uint8Array | undefined {
+  const code = publishCode(command)
+  if (code === typeCodes.publish) return undefined
+  const { maps, commit, ack, conditions: all } = command
+  const conditions = all && { application: all.application, payload: all.payload }
+  const fields: Record<string, unknown> =
+    code === publishCommitCode ? { ...commit } : definedFields({ maps, commit, ack, conditions })
   const map = packFrame(fields)
   const bytes = new Uint8Array(4 + map.length)
   new DataView(bytes.buffer).setUint32(0, map.length)
@@ -234,12 +243,15 @@ function publishPrefix({ maps, commit, ack }: Of<'publish'>): Uint8Array | undef
 }
 
 function controlCode(command: Command): number {
+  if (command.type === 'application') return command.code
   const isDelaying = command.type === 'acquireRecords' && command.unfinishedMax !== undefined
   return isDelaying ? delayingAcquireCode : typeCodes[command.type]
 }
 
 /** The msgpack fields of a control command: everything but its type. */
 function controlFields(command: Command): Record<string, unknown> {
+  if (command.type === 'application')
+    return definedFields({ payload: command.payload, producer: command.producer })
   const { type: _type, ...fields } = command
   return definedFields(fields)
 }

@@ -71,6 +71,23 @@ export interface Expectation {
 /** The partition count that the client used to choose partitions. */
 export type PartitionMap = readonly [topicId: number, partitions: number]
 
+/** A command of an application; `commandOf` in application.ts builds it. */
+export interface ApplicationCommand {
+  readonly type: 'application'
+  readonly code: number
+  /** Its fields, as a msgpack map. */
+  readonly payload: Uint8Array
+  readonly producer?: ProducerIdentity
+  /** How many rows it reads or writes. Only the proposer uses this, so it is not encoded. */
+  readonly rows?: number
+}
+
+/** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */
+export interface Conditions extends Pick<ApplicationCommand, 'payload' | 'rows'> {
+  /** The application's prefix. */
+  readonly application: number
+}
+
 /** A command as apply sees it. Its type hides the records, which may not have been read from the log. */
 export type ParsedCommand = Command<SummarizedBatch>
 
@@ -82,6 +99,8 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly partitions?: number
       /** Implicitly adds the partition to the batch's transaction, and begins one if none is open. */
       readonly joins?: boolean
+      /** Keeps the batch in the entry's head, because an application reads it in apply. `Broker.propose` sets it. */
+      readonly inline?: true
     } & PartitionBatch<B>)
   | {
       readonly type: 'publish'
@@ -94,6 +113,9 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly commit?: GroupCommit
       /** Share group records, acknowledged atomically with the batches. */
       readonly ack?: ShareAck
+      readonly conditions?: Conditions
+      /** As in a produce, for all its batches. */
+      readonly inline?: true
     }
   | {
       readonly type: 'createTopic'
@@ -153,6 +175,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       /** Limit on the batches deleted across all partitions. Requires feature level 12. */
       readonly batchesMax?: number
     }
+  | ApplicationCommand
   | GroupCommand
   | ShareCommand
   | SecurityCommand

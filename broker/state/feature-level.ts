@@ -69,6 +69,7 @@ export interface NodeLevel {
 }
 
 const levels: Partial<Record<CommandType, number>> = {
+  application: applicationsLevel,
   relocate: cleaningLevel,
   compacted: cleaningLevel,
   compacting: integrityLevel,
@@ -93,6 +94,8 @@ const levels: Partial<Record<CommandType, number>> = {
 
 /** The level that a broker needs to read the command. */
 export function levelOf(command: Command): number {
+  if ('inline' in command || (command.type === 'publish' && command.conditions !== undefined))
+    return applicationsLevel
   if (command.type === 'produce') {
     if (command.header.kafka !== undefined) return kafkaLevel
     return command.partitions === undefined ? firstFeatureLevel : partitionsLevel

@@ -24,6 +24,7 @@
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
 //   24                               progress of the index migration (index-migration.ts)
+//   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
 //
 // topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.

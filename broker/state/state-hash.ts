@@ -1,6 +1,8 @@
 // A rolling hash of the state's logical changes (architecture.md 5.2). Brokers that applied the same log prefix have
 // the same value, and so does a state rebuilt from a checkpoint. It detects divergence, but is not cryptographic.
 
+import { getU32 } from '../../wire/bytes/u64.ts'
+
 /** Changes whenever the hashed content changes its meaning; hashes of different versions are not comparable. */
 export const stateVersion = 1
 
@@ -24,6 +26,13 @@ export class StateHash {
   string(value: string): void {
     this.word(value.length)
     for (let i = 0; i < value.length; i++) this.word(value.charCodeAt(i))
+  }
+
+  bytes(value: Uint8Array): void {
+    this.word(value.length)
+    let at = 0
+    for (; at + 4 <= value.length; at += 4) this.word(getU32(value, at) | 0)
+    for (; at < value.length; at++) this.word(value[at] as number)
   }
 
   /** Mixes in the names and values of a flat object, whatever the order of its keys. */

@@ -8,6 +8,8 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import { AppendMachine } from './append-machine.ts'
+import type { StateApplication } from './application.ts'
+import { Applications } from './applications.ts'
 import type { Command, Decision, LocatedCommand, ParsedEntry } from './commands.ts'
 import { coordinatorOf } from './coordinator.ts'
 import {
@@ -95,6 +97,7 @@ export class StateMachine {
   readonly security: SecurityMachine
   readonly restores: RestoreMachine
   readonly transactions: TransactionMachine
+  readonly applications: Applications
   readonly meter: LogMeter
   /** Changed partitions. The caller clears it. */
   readonly touched = new TouchedPartitions()
@@ -109,13 +112,20 @@ export class StateMachine {
   private finalized: number = baseLevel
 
   /** Loads the state from the store. */
-  constructor(store: StateStore) {
+  constructor(store: StateStore, registered: readonly StateApplication[] = []) {
     const { hash, touched } = this
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel)
     const producers = new Producers(store)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
     const shares = new ShareMachine(new ShareRegistry(store), topics, hash)
-    const common = { topics, producers, groups, shares, hash, touched }
+    const applications = new Applications(registered, {
+      store,
+      topics,
+      hash,
+      level: () => this.level,
+    })
+    const common = { topics, producers, groups, shares, applications, hash, touched }
+    this.applications = applications
     this.topics = topics
     this.producers = producers
     this.groups = groups
@@ -132,15 +142,14 @@ export class StateMachine {
     this.appendMachine = new AppendMachine({ ...common, transactions })
     this.topicMachine = new TopicMachine({ ...common, transactions, restores, meter })
     const meta = store.get(metaKey)
-    if (meta === undefined) return
-    const row = unpackTrusted(meta)
-    const level = row.version === unfinalizedVersion ? baseLevel : (row.version as number)
-    if (!(level >= baseLevel && level <= featureLevel)) throw newerState(level)
-    this.finalized = level
-    this.load(row)
+    if (meta !== undefined) this.load(unpackTrusted(meta))
+    applications.load()
   }
 
   private load(row: Frame): void {
+    const level = row.version === unfinalizedVersion ? baseLevel : (row.version as number)
+    if (!(level >= baseLevel && level <= featureLevel)) throw newerState(level)
+    this.finalized = level
     this.appliedLsn = row.applied as number
     this.time = row.time as number
     // Absent in older states. It is then set when this broker opens its session.
@@ -194,6 +203,7 @@ export class StateMachine {
   /** Applies the entry at `lsn`, which MUST be `applied`. */
   apply(lsn: number, entry: ParsedEntry): ApplyResult {
     this.expectPosition(lsn)
+    this.applications.requireKnown(entry)
     this.appliedLsn = lsn + 1
     this.meter.add(lsn, entry.bytes)
     if (entry.header.session < 0) return this.open(lsn, entry)
@@ -246,14 +256,15 @@ export class StateMachine {
 
   /**
    * Like {@link takeChanges}, but one row at a time. Nothing may be applied between the first step and the last. The
-   * steps that it returns encode the batch index, the lanes and the transaction history, which are most of a commit.
-   * Apply may continue during those.
+   * steps that it returns encode the batch index, the lanes, the transaction history and the applications' rows, which
+   * are most of a commit. Apply may continue during those.
    */
   *gatherChanges(): Steps<Steps<MachineChanges>> {
     const ops: StoreOp[] = []
     const batches = yield* this.topics.takeChanges(ops)
     const lanes = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
     const pending = [batches, lanes, ...(yield* this.transactions.takeChanges(ops))]
+    pending.push(...this.applications.takeChanges())
     yield* this.sessions.takeChanges(ops)
     yield* this.groups.registry.takeChanges(ops)
     yield* this.shares.registry.takeChanges(ops)
@@ -360,7 +371,11 @@ export class StateMachine {
 
   private perform(located: LocatedCommand, context: ApplyContext): Decision {
     const { command, batchStarts } = located
+    const vetoed = this.applications.checkChange(command)
+    if (vetoed !== undefined) return vetoed
     switch (command.type) {
+      case 'application':
+        return toDecision(this.applications.apply(command, context), context)
       case 'produce':
         return this.appendMachine.produce(command, batchStarts, context)
       case 'publish':

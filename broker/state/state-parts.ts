@@ -1,3 +1,4 @@
+import type { Applications } from './applications.ts'
 import type { GroupMachine } from './groups/group-machine.ts'
 import type { Producers } from './producers.ts'
 import type { ShareMachine } from './share/share-machine.ts'
@@ -11,6 +12,7 @@ export interface StateParts {
   readonly producers: Producers
   readonly groups: GroupMachine
   readonly shares: ShareMachine
+  readonly applications: Applications
   readonly hash: StateHash
   readonly touched: TouchedPartitions
 }

@@ -151,6 +151,7 @@ export class TopicMachine {
     this.deps.groups.topicDeleted(topic, context.time)
     this.deps.shares.topicDeleted(topic)
     this.deps.transactions.topicDeleted(topic)
+    this.deps.applications.topicDeleted(topic)
     this.deps.touched.addAll(topic.partitions)
     return accepted(context, { topic: topic.name, topicId: topic.id })
   }

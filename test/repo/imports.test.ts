@@ -112,6 +112,7 @@ describe('folders', () => {
     'kafka',
     'cluster',
     'metrics',
+    'applications',
     'start',
     'index.ts',
   ]

@@ -7,6 +7,7 @@ import { anonymous } from '../../security/principal.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
+import type { Services } from '../application.ts'
 import { HttpCaller } from './http-caller.ts'
 import { errorBody, invalid, sendError } from './http-error.ts'
 import type { InFlightRequests } from './in-flight-requests.ts'
@@ -16,17 +17,27 @@ import { bearerOf, HttpRequest } from './request.ts'
 import { type Route, type RouteContext, routes } from './routes.ts'
 import { sessionTokenOf } from './session.ts'
 
-const patterns = routes.map(route => ({
+const withPattern = (route: Route): { readonly route: Route; readonly pattern: RegExp } => ({
   route,
   pattern: new RegExp(`^${route.path.replaceAll(/\{\w+\}/g, '([^/]+)')}$`),
-}))
+})
 
 export class HttpApi {
   private readonly context: GatewayContext
   private readonly requests: InFlightRequests
   private readonly routeContext: RouteContext
+  private readonly patterns: readonly ReturnType<typeof withPattern>[]
+  private readonly openApi: () => string
 
-  constructor(context: GatewayContext, isSecure: boolean, requests: InFlightRequests) {
+  constructor(
+    context: GatewayContext,
+    services: Services,
+    isSecure: boolean,
+    requests: InFlightRequests,
+  ) {
+    const all = [...routes, ...services.routes]
+    this.patterns = all.map(withPattern)
+    this.openApi = () => openApi(context.version, all, services.schemas)
     this.context = context
     this.requests = requests
     this.routeContext = { publisher: new IdempotentPublisher(context), isSecure }
@@ -36,7 +47,7 @@ export class HttpApi {
   tryHandle(message: IncomingMessage, response: ServerResponse): boolean {
     const path = (message.url ?? '/').split('?')[0] ?? '/'
     const isOpenApi = path === '/openapi.json'
-    const found = patterns.filter(({ pattern }) => pattern.test(path))
+    const found = this.patterns.filter(({ pattern }) => pattern.test(path))
     if (found.length === 0 && !isOpenApi) return false
     const { origin } = message.headers
     // Disallowed origins have already been rejected.
@@ -73,7 +84,7 @@ export class HttpApi {
     }
     if (match === undefined) {
       response.writeHead(200, { 'content-type': 'application/json' })
-      response.end(openApi(this.context.version))
+      response.end(this.openApi())
       return true
     }
     void this.dispatch(message, response, match.route, match.pattern.exec(path)?.slice(1) ?? [])

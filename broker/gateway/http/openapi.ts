@@ -1,6 +1,6 @@
 // Generates /openapi.json (OpenAPI 3.1) from the route table.
 
-import { type Route, routes } from './routes.ts'
+import type { Route } from './routes.ts'
 
 const value = {
   description:
@@ -98,7 +98,11 @@ const content = (schema: string): object => ({
   'application/json': { schema: { $ref: `#/components/schemas/${schema}` } },
 })
 
-export function openApi(version: string): string {
+export function openApi(
+  version: string,
+  routes: readonly Route[],
+  moreSchemas: Readonly<Record<string, object>>,
+): string {
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
     paths[route.path] ??= {}
@@ -110,7 +114,7 @@ export function openApi(version: string): string {
     openapi: '3.1.0',
     info,
     paths,
-    components: { schemas, securitySchemes },
+    components: { schemas: { ...schemas, ...moreSchemas }, securitySchemes },
     security: [{}, { token: [] }],
   })
 }

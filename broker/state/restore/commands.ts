@@ -105,6 +105,8 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly partition: number
       readonly after: number
       readonly items: readonly RestoredBatch<B>[]
+      /** As in a produce. */
+      readonly inline?: true
     }
   | {
       readonly type: 'restoreState'

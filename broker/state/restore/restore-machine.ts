@@ -110,11 +110,13 @@ export class RestoreMachine {
 
   /** Skips batches that have already been restored. */
   private restoreBatches(
-    { topicId, partition: number, after, items }: Of<'restoreBatches'>,
+    command: Of<'restoreBatches'>,
     batchStarts: readonly number[],
-    { time, effectLsn, entryLsn }: ApplyContext,
+    context: ApplyContext,
   ): Outcome {
-    const { topics, hash } = this.deps
+    const { topicId, partition: number, after, items } = command
+    const { time, effectLsn, entryLsn } = context
+    const { topics, applications, hash } = this.deps
     const topic = topics.byId.get(topicId)
     const partition = topic?.partitions[number]
     if (topic === undefined || partition === undefined)
@@ -130,6 +132,11 @@ export class RestoreMachine {
         `${topic.name}[${number}] is restored up to ${next}, but the batches start at ${after}`,
         { expected: next, actual: after },
       )
+    const opened = applications.openBatches(
+      command,
+      items.map(({ batch }) => ({ topicId, batch })),
+    )
+    if ('ok' in opened) return opened
     const { end } = rangeOf(topic, number)
     let taken = 0
     items.forEach(({ offset, next: to, timestamp, batch, header, removed }, i) => {
@@ -151,6 +158,7 @@ export class RestoreMachine {
         timestamp: Math.min(timestamp, time),
         maxTimestamp: Math.max(partition.maxTimestamp, header?.maxTimestamp ?? 0),
       })
+      opened[i]?.(offset, context)
     })
     hash.number(partition.next)
     return { ok: true, result: { next: partition.next, taken } }
@@ -313,6 +321,7 @@ export class RestoreMachine {
       topics.delete(topic)
       groups.topicDeleted(topic, time)
       shares.topicDeleted(topic)
+      this.deps.applications.topicDeleted(topic)
       hash.number(topic.id)
     }
     return { ok: true, result: { topics: hidden.length } }

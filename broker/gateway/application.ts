@@ -1,0 +1,69 @@
+// The service side of an application (architecture.md 5.6): what it adds to the gateway. Its operations pass through
+// the same request pipeline as the built-in ones, so they are authorized, admitted, audited and measured alike.
+
+import type { Job } from '../host/background-jobs.ts'
+import type { Finding } from '../host/health.ts'
+import type { GatewayContext, TopicServiceHooks } from '../service/context.ts'
+import type { StateApplication } from '../state/application.ts'
+import type { Route } from './http/routes.ts'
+import {
+  operations as builtInOperations,
+  type FrameOperation,
+  type SessionOperation,
+} from './operations.ts'
+
+export interface Application {
+  readonly state: StateApplication
+  /** Called once for each broker, before it accepts clients. */
+  start(context: GatewayContext): ApplicationService
+}
+
+export interface ApplicationService extends Partial<TopicServiceHooks> {
+  /** WebSocket operations, by name. */
+  readonly operations?: Readonly<Record<string, ApplicationOperation>>
+  /** HTTP routes. They are listed in /openapi.json. */
+  readonly routes?: readonly Route[]
+  /** The OpenAPI schemas that its routes refer to, by name. */
+  readonly schemas?: Readonly<Record<string, object>>
+  /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
+  readonly jobs?: readonly Job[]
+  /** For `health`. */
+  findings?(): readonly Finding[]
+}
+
+/** A {@link FrameOperation} with any request type. */
+export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse'> {
+  readonly parse: FrameOperation<unknown>['parse']
+}
+
+/** The services of all applications together. `operations` includes the built-in ones. */
+export interface Services extends Required<ApplicationService> {
+  readonly operations: Readonly<Record<string, SessionOperation>>
+}
+
+/** Starts the applications and combines their services. @throws if two operations have the same name */
+export function startApplications(
+  applications: readonly Application[],
+  context: GatewayContext,
+): Services {
+  const services = applications.map(application => application.start(context))
+  const operations: Record<string, SessionOperation> = Object.fromEntries(builtInOperations)
+  for (const [name, operation] of services.flatMap(each => Object.entries(each.operations ?? {}))) {
+    if (name in operations) throw new Error(`the operation ${name} already exists`)
+    operations[name] = operation as SessionOperation
+  }
+  return {
+    operations,
+    routes: services.flatMap(({ routes = [] }) => routes),
+    schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
+    jobs: services.flatMap(({ jobs = [] }) => jobs),
+    findings: () => services.flatMap(service => service.findings?.() ?? []),
+    prepareBatch: (topic, batch) => {
+      for (const service of services) {
+        const prepared = service.prepareBatch?.(topic, batch)
+        if (prepared !== undefined) return prepared
+      }
+      return undefined
+    },
+  }
+}

@@ -1,0 +1,96 @@
+// The state side of an application (architecture.md 5.6): a deterministic state machine that shares the log with the
+// topics. It keeps its state in `Rows`, so it needs no code to store, load, hash or checkpoint it.
+//
+// Everything here runs inside apply. It must be synchronous, use only log time, and reject bad input instead of
+// throwing. The details of a rejection are hashed as JSON, so they may hold only numbers and strings.
+
+import { type Frame, packFrame } from '../../wire/frames/frame.ts'
+import type { ApplicationCommand, Conditions, ParsedCommand } from './commands.ts'
+import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
+import type { ProducerIdentity } from './producer-identity.ts'
+import type { Rows } from './rows/rows.ts'
+import type { TopicState } from './topics.ts'
+
+export type { Rows }
+
+export interface StateApplication<M extends ApplicationMachine = ApplicationMachine> {
+  readonly name: string
+  /** The first byte of its keys in the store, from 32 to 127. It never changes. */
+  readonly prefix: number
+  /** By command type. Codes are from 128 to 255, and never change. `level` is the feature level that added it. */
+  readonly commands: Readonly<Record<string, { readonly code: number; readonly level: number }>>
+  /** Called whenever a state has been loaded. It must not write rows. */
+  open(host: ApplicationHost): M
+}
+
+export interface ApplicationHost {
+  readonly rows: Rows
+  readonly topics: TopicView
+  /** The machine of an application that this one depends on. */
+  machine<N extends ApplicationMachine>(other: StateApplication<N>): N
+}
+
+export interface TopicView {
+  /** Includes topics that are being restored. */
+  readonly byId: ReadonlyMap<number, TopicState>
+  readonly byName: ReadonlyMap<string, TopicState>
+}
+
+export interface ApplicationMachine {
+  /** A rejection undoes the command's changes to rows, but not to the machine's own fields. */
+  apply?(command: { readonly type: string }, context: ApplyContext): Outcome
+  readonly topics?: TopicHooks
+  /** Called after a run of entries that involved an application, to notify listeners. It must not change the state. */
+  afterApply?(): void
+}
+
+const topicChanges = [
+  'createTopic',
+  'restoreTopic',
+  'alterTopic',
+  'addPartitions',
+  'deleteRecords',
+] as const
+const topicChangeTypes: ReadonlySet<string> = new Set(topicChanges)
+
+/** The commands that set a topic's configuration or change what it may hold. */
+export type TopicChange = Extract<ParsedCommand, { readonly type: (typeof topicChanges)[number] }>
+
+export function isTopicChange(command: ParsedCommand): command is TopicChange {
+  return topicChangeTypes.has(command.type)
+}
+
+/** For an application whose state is derived from records. Hooks are called from `applicationsLevel` on. */
+export interface TopicHooks<Opened = unknown> {
+  /** Must not change during the life of a topic. */
+  owns(topic: TopicState): boolean
+  /** Called for all topics, owned or not. `topic` is undefined for a command that creates one. */
+  checkChange?(command: TopicChange, topic: TopicState | undefined): Rejection | undefined
+  /** Tests the value given to {@link conditionsOf}, before the publish changes anything. */
+  checkConditions?(conditions: unknown, context: ApplyContext): Rejection | undefined
+  /** Decodes a batch. All batches of a command are opened before anything changes. `Opened` has no field `ok`. */
+  open(topic: TopicState, batch: Uint8Array): Opened | Rejection
+  /** Called for each batch that is produced, published or restored, but not for one that is relocated. */
+  appended(topic: TopicState, baseOffset: number, opened: Opened, context: ApplyContext): void
+  /** Must take bounded time, however large the topic is. */
+  deleted(topic: TopicState): void
+}
+
+/**
+ * Builds the proposal for a command of an application. All brokers decode it from the same bytes, so a field that is
+ * undefined reaches `apply` as null. `rows` is the number of rows that it reads or writes, if that can be large.
+ */
+export function commandOf<C extends { readonly type: string }>(
+  application: StateApplication,
+  { type, ...fields }: C,
+  options: { readonly producer?: ProducerIdentity; readonly rows?: number } = {},
+): ApplicationCommand {
+  const code = application.commands[type]?.code
+  if (code === undefined) throw new Error(`${application.name} has no command ${type}`)
+  return { type: 'application', code, payload: packFrame(fields as Frame), ...options }
+}
+
+/** Builds the `conditions` of a publish. `rows` is the number of rows that they cover. See {@link commandOf}. */
+export function conditionsOf(application: StateApplication, value: object, rows = 0): Conditions {
+  return { application: application.prefix, payload: packFrame(value as Frame), rows }
+}

@@ -1,0 +1,216 @@
+// Runs the applications inside the state machine (application.ts): routes commands and topic hooks to their machines,
+// and owns their rows.
+
+import {
+  type ApplicationMachine,
+  isTopicChange,
+  type StateApplication,
+  type TopicHooks,
+  type TopicView,
+} from './application.ts'
+import type { SummarizedBatch } from './batch-summary.ts'
+import { EntryFormatError, firstApplicationCode } from './command-format.ts'
+import type {
+  ApplicationCommand,
+  Command,
+  Conditions,
+  ParsedCommand,
+  ParsedEntry,
+  PartitionBatch,
+} from './commands.ts'
+import { type ApplyContext, type Outcome, type Rejection, rejected } from './decisions.ts'
+import { applicationsLevel } from './feature-level.ts'
+import { StoredRows } from './rows/rows.ts'
+import type { StateHash } from './state-hash.ts'
+import type { PendingCommit } from './steps.ts'
+import type { StateStore } from './store.ts'
+import type { TopicState } from './topics.ts'
+import { unpackTrusted } from './trusted-frame.ts'
+
+export interface ApplicationsDependencies {
+  readonly store: StateStore
+  readonly topics: TopicView
+  readonly hash: StateHash
+  readonly level: () => number
+}
+
+interface CommandSpec {
+  readonly application: StateApplication
+  readonly type: string
+  readonly level: number
+}
+
+/** A batch that its topic's owner has accepted. Call it once the batch is appended. */
+export type OpenedBatch = (baseOffset: number, context: ApplyContext) => void
+
+const prefixMin = 32
+const prefixMax = 127
+
+export class Applications {
+  /** Whether an application was involved since the last {@link afterApply}. */
+  hasChanges = false
+  private readonly deps: ApplicationsDependencies
+  private readonly list: readonly StateApplication[]
+  private readonly specs = new Map<number, CommandSpec>()
+  /** By prefix. */
+  private readonly rows = new Map<number, StoredRows>()
+  private readonly machines = new Map<StateApplication, ApplicationMachine>()
+  private readonly hooks = new Map<number, TopicHooks>()
+
+  /** @throws if a prefix or a command code is out of range or used twice */
+  constructor(list: readonly StateApplication[], deps: ApplicationsDependencies) {
+    this.deps = deps
+    this.list = list
+    for (const application of list) {
+      const { name, prefix, commands } = application
+      if (prefix < prefixMin || prefix > prefixMax || this.rows.has(prefix))
+        throw new Error(`${name}: prefix ${prefix} is out of range or in use`)
+      this.rows.set(prefix, new StoredRows(deps.store, prefix, deps.hash))
+      for (const [type, { code, level }] of Object.entries(commands)) {
+        if (code < firstApplicationCode || code > 0xff || this.specs.has(code))
+          throw new Error(`${name}: command code ${code} is out of range or in use`)
+        this.specs.set(code, { application, type, level })
+      }
+    }
+  }
+
+  /** Must be called once the topics are loaded. */
+  load(): void {
+    for (const application of this.list) {
+      const { topics } = this.machineOf(application)
+      if (topics !== undefined) this.hooks.set(application.prefix, topics)
+    }
+  }
+
+  machineOf<M extends ApplicationMachine>(application: StateApplication<M>): M {
+    const known = this.machines.get(application)
+    if (known !== undefined) return known as M
+    if (!this.list.includes(application))
+      throw new Error(`the application ${application.name} is not registered`)
+    const machine = application.open({
+      rows: this.rows.get(application.prefix) as StoredRows,
+      topics: this.deps.topics,
+      machine: other => this.machineOf(other),
+    })
+    this.machines.set(application, machine)
+    return machine
+  }
+
+  /** See {@link StoredRows.writtenBytes}. */
+  get writtenBytes(): number {
+    let bytes = 0
+    for (const rows of this.rows.values()) bytes += rows.writtenBytes
+    return bytes
+  }
+
+  /** @throws EntryFormatError */
+  specOf({ code }: ApplicationCommand): CommandSpec {
+    const spec = this.specs.get(code)
+    if (spec !== undefined) return spec
+    throw new EntryFormatError(`command type ${code} is newer than this broker supports`)
+  }
+
+  /** Stops the node at an entry for an unknown application, before any of it is applied. @throws EntryFormatError */
+  requireKnown({ commands }: ParsedEntry): void {
+    for (const { command } of commands) {
+      if (command.type === 'application') this.specOf(command)
+      const prefix = command.type === 'publish' ? command.conditions?.application : undefined
+      if (prefix !== undefined && this.hooks.get(prefix)?.checkConditions === undefined)
+        throw new EntryFormatError(
+          `conditions of type ${prefix} are newer than this broker supports`,
+        )
+    }
+  }
+
+  /** Marks a proposal as inline if apply needs its records. */
+  markInline(command: Command): Command {
+    if (command.type === 'produce' || command.type === 'restoreBatches')
+      return this.isOwned(command.topicId) ? { ...command, inline: true } : command
+    if (command.type === 'publish' && command.batches.some(({ topicId }) => this.isOwned(topicId)))
+      return { ...command, inline: true }
+    return command
+  }
+
+  apply(command: ApplicationCommand, context: ApplyContext): Outcome {
+    const { application, type } = this.specOf(command)
+    const machine = this.machineOf(application)
+    if (machine.apply === undefined) throw new Error(`${application.name} cannot apply ${type}`)
+    this.hasChanges = true
+    // A machine may call those that depend on it, and they write their own rows.
+    for (const rows of this.rows.values()) rows.beginCommand()
+    const outcome = machine.apply({ ...unpackTrusted(command.payload), type }, context)
+    for (const rows of this.rows.values()) rows.endCommand(outcome.ok)
+    return outcome
+  }
+
+  checkChange(command: ParsedCommand): Rejection | undefined {
+    if (!isTopicChange(command)) return undefined
+    const topic = 'topicId' in command ? this.deps.topics.byId.get(command.topicId) : undefined
+    if (!this.isEnabled || ('topicId' in command && topic === undefined)) return undefined
+    for (const hooks of this.hooks.values()) {
+      const rejection = hooks.checkChange?.(command, topic)
+      if (rejection !== undefined) return rejection
+    }
+    return undefined
+  }
+
+  checkConditions(
+    { application, payload }: Conditions,
+    context: ApplyContext,
+  ): Rejection | undefined {
+    return this.hooks.get(application)?.checkConditions?.(unpackTrusted(payload), context)
+  }
+
+  /** Opens the batches of owned topics; the result has holes for the others. Has no side effects. */
+  openBatches(
+    { inline }: { readonly inline?: true },
+    batches: readonly Pick<PartitionBatch<SummarizedBatch>, 'topicId' | 'batch'>[],
+  ): readonly (OpenedBatch | undefined)[] | Rejection {
+    const all: OpenedBatch[] = []
+    for (const [i, { topicId, batch }] of batches.entries()) {
+      const topic = this.deps.topics.byId.get(topicId)
+      const owner = topic && this.ownerOf(topic)
+      if (topic === undefined || owner === undefined || batch.length === 0) continue
+      // Decided by the flag, because the proposer has the records even if other brokers do not.
+      if (inline !== true)
+        return rejected('INVALID_RECORD', `a batch for ${topic.name} must be inline`, { topicId })
+      const opened = owner.open(topic, batch as Uint8Array)
+      if ((opened as Partial<Rejection> | undefined)?.ok === false) return opened as Rejection
+      all[i] = (baseOffset, context) => {
+        this.hasChanges = true
+        owner.appended(topic, baseOffset, opened, context)
+      }
+    }
+    return all
+  }
+
+  topicDeleted(topic: TopicState): void {
+    const owner = this.ownerOf(topic)
+    this.hasChanges ||= owner !== undefined
+    owner?.deleted(topic)
+  }
+
+  afterApply(): void {
+    if (!this.hasChanges) return
+    this.hasChanges = false
+    for (const machine of this.machines.values()) machine.afterApply?.()
+  }
+
+  takeChanges(): readonly PendingCommit[] {
+    return [...this.rows.values()].map(rows => rows.takeChanges())
+  }
+
+  private get isEnabled(): boolean {
+    return this.deps.level() >= applicationsLevel
+  }
+
+  private isOwned(topicId: number): boolean {
+    const topic = this.deps.topics.byId.get(topicId)
+    return topic !== undefined && this.ownerOf(topic) !== undefined
+  }
+
+  private ownerOf(topic: TopicState): TopicHooks | undefined {
+    for (const hooks of this.hooks.values()) if (hooks.owns(topic) && this.isEnabled) return hooks
+    return undefined
+  }
+}
