@@ -44,6 +44,8 @@ export function time(ms: number): string {
   return new Date(ms).toISOString().replace('T', ' ').slice(0, 23)
 }
 
+export const utf8 = (value: string): Uint8Array => new TextEncoder().encode(value)
+
 const text = new TextDecoder('utf-8', { fatal: true })
 /** Tab, line feed and carriage return count as text. */
 const isControl = (byte: number): boolean => byte < 32 && ![9, 10, 13].includes(byte)

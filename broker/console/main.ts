@@ -10,11 +10,13 @@ import { connectionsView } from './views/connections.ts'
 import { groupsView } from './views/groups.ts'
 import { logView } from './views/log.ts'
 import { overviewView } from './views/overview.ts'
+import { tablesView } from './views/tables.ts'
 import { topicsView } from './views/topics.ts'
 
 const views: Readonly<Record<string, { readonly title: string; readonly show: View }>> = {
   overview: { title: 'Overview', show: overviewView },
   topics: { title: 'Topics', show: topicsView },
+  tables: { title: 'Tables', show: tablesView },
   groups: { title: 'Groups', show: groupsView },
   log: { title: 'Log', show: logView },
   connections: { title: 'Connections', show: connectionsView },

@@ -35,6 +35,14 @@ export const topicView: View = (context, topic) => {
         ...Object.entries(found.config),
         ...(found.owner === undefined ? [] : [['Owner', found.owner] as const]),
       ]),
+      found.table === true &&
+        h(
+          'p',
+          {},
+          'This topic is the changelog of a ',
+          h('a', { href: `#/tables/${encodeURIComponent(topic)}` }, 'table'),
+          '.',
+        ),
     )
     for (let p = partition.options.length - 1; p < found.partitions.length; p++)
       partition.append(h('option', { value: p }, p))
