@@ -57,7 +57,10 @@ function usageOf(error: CommanderError): UsageError | undefined {
 /** The requested output format, even if the arguments are invalid. */
 function formatOf(args: readonly string[]): Format {
   const at = args.lastIndexOf('--format')
-  const isJson = args.includes('--format=json') || (at >= 0 && args[at + 1] === 'json')
+  const isJson =
+    args.includes('--format=json') ||
+    (at >= 0 && args[at + 1] === 'json') ||
+    (args.includes('table') && args.includes('--json'))
   return isJson ? 'json' : 'table'
 }
 

@@ -26,6 +26,7 @@ import { addProduceCommand } from './produce/produce-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
 import { addStartCommand } from './start/start-command.ts'
+import { addTableCommand } from './table/table-command.ts'
 
 export function buildProgram(version: string, format: Format): Command {
   const program = new Command('logloom')
@@ -55,6 +56,7 @@ export function buildProgram(version: string, format: Format): Command {
   addTopicCommand(program)
   addProduceCommand(program)
   addConsumeCommand(program)
+  addTableCommand(program)
   addLogCommand(program)
   addGroupCommand(program)
   addSnapshotCommand(program)

@@ -3,6 +3,7 @@
 import { mapSliced, nextSlice } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { tableConfigKey } from '../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import { clusterName } from '../security/grant.ts'
@@ -192,6 +193,7 @@ export async function listTopics(
     // Deleted records of the first batch are still stored in it.
     records: sum(topic, p => Math.min(p.records, p.next - p.start)),
     bytes: sum(topic, p => p.bytes),
+    ...(topic.config[tableConfigKey] === 'true' && { table: true }),
   }))
   return { topics: topics.sort((a, b) => (a.topic < b.topic ? -1 : 1)) }
 }
@@ -217,6 +219,7 @@ export async function describeTopic(
     topic: topic.name,
     topicId: topic.id,
     config: settableConfig(topic.config),
+    ...(topic.config[tableConfigKey] === 'true' && { table: true }),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
     createdAt: topic.createdAt,
     epochs: topic.epochs.map(epoch => ({ ...epoch })),

@@ -36,6 +36,8 @@ export interface TopicListing {
   readonly partitions: number
   readonly records: number
   readonly bytes: number
+  /** Set if the topic is a table's changelog. */
+  readonly table?: true
 }
 
 export interface CreatedTable {
@@ -57,6 +59,8 @@ export interface TopicDescription {
   readonly topic: string
   readonly topicId: number
   readonly config: Readonly<Record<string, string>>
+  /** Set if the topic is a table's changelog. */
+  readonly table?: true
   /**
    * The principal that created the topic and whose quota it counts against, if any. Visible only to callers that may
    * describe the cluster.

@@ -1,7 +1,9 @@
 // `logloom topic …`: create, list, describe, delete, alter and trim topics.
 
 import type { Command } from 'commander'
+import type { TopicDescription } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
@@ -56,7 +58,7 @@ export function addTopicCommand(program: Command): void {
     .description("show a topic's settings and partition offsets")
     .argument('<name>')
     .addHelpText('after', examples('logloom topic describe orders'))
-    .action((name: string, _, command: Command) => describe(name, globalsOf(command)))
+    .action((name: string, _, command: Command) => describeTopic(name, globalsOf(command)))
   topic
     .command('delete')
     .description('delete topics and their records; if any is missing, none is deleted')
@@ -114,18 +116,31 @@ function list(o: GlobalOptions): Promise<void> {
     const topics = await client.admin().listTopics()
     if (o.format === 'json') return writeJson({ topics })
     const rows = topics.map(t => [t.topic, t.partitions, t.records, formatBytes(t.bytes)])
-    return writeText(formatTable(['NAME', 'PARTITIONS', 'RECORDS', 'SIZE'], rows))
+    const header = ['NAME', 'PARTITIONS', 'RECORDS', 'SIZE']
+    if (!topics.some(t => t.table)) return writeText(formatTable(header, rows))
+    const typed = rows.map((row, i) => [...row, topics[i]?.table ? 'table' : 'topic'])
+    return writeText(formatTable([...header, 'TYPE'], typed))
   })
 }
 
-function describe(name: string, o: GlobalOptions): Promise<void> {
+/** With `isTable`, the topic must be a table. @throws UNKNOWN_TOPIC, NOT_A_TABLE */
+export function describeTopic(
+  name: string,
+  o: GlobalOptions,
+  { isTable = false } = {},
+): Promise<void> {
   return withBroker(o.url, async client => {
     const topic = await client.admin().describeTopic(name)
-    if (o.format === 'json') return writeJson(topic)
+    if (isTable) requireTable(topic)
+    const tables = topic.table ? await client.admin().listTables() : []
+    const size = tables.find(({ table }) => table === name)
+    if (o.format === 'json')
+      return writeJson({ ...topic, ...(size && { rows: size.rows, rowBytes: size.bytes }) })
     const config = Object.entries(topic.config).map(([key, value]) => `${key}=${value}`)
     const fields = formatFields({
       NAME: topic.topic,
       ID: topic.topicId,
+      ...(size && { TABLE: `${pluralize(size.rows, 'row')}, ${formatBytes(size.bytes)}` }),
       PARTITIONS: topic.partitions.length,
       CREATED: new Date(topic.createdAt).toISOString(),
       RETENTION: describeRetention(topic.config),
@@ -138,6 +153,13 @@ function describe(name: string, o: GlobalOptions): Promise<void> {
     const header = ['PARTITION', 'START', 'END', 'RECORDS', 'SIZE']
     return writeText(`${fields}\n${formatTable(header, rows)}`)
   })
+}
+
+/** @throws NOT_A_TABLE */
+export function requireTable({ topic, table }: TopicDescription): void {
+  if (table === true) return
+  const hint = 'use `logloom topic` for other topics'
+  throw new LogloomError('NOT_A_TABLE', `topic ${topic} is not a table`, { table: topic }, { hint })
 }
 
 /** The broker reports only a topic's overrides, so an inherited retention is named rather than shown. */

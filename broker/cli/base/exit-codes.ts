@@ -6,6 +6,10 @@ export const exitCodes = {
   ok: 0,
   error: 1,
   usage: 2,
+  /** `table get`: no such row. */
+  noRow: 3,
+  /** `table put` and `remove`: the condition is false. */
+  conflict: 4,
   /** `health`: a broker is unhealthy or unreachable. */
   unhealthy: 10,
   /** Same as timeout(1). */
@@ -25,8 +29,13 @@ export class UsageError extends Error {
   }
 }
 
+const byErrorCode: Readonly<Record<string, number>> = {
+  UNKNOWN_ROW: exitCodes.noRow,
+  CONFLICT: exitCodes.conflict,
+  TIMEOUT: exitCodes.timeout,
+}
+
 export function exitCodeOf(error: unknown): number {
   if (error instanceof UsageError) return exitCodes.usage
-  if (error instanceof LogloomError && error.code === 'TIMEOUT') return exitCodes.timeout
-  return exitCodes.error
+  return (error instanceof LogloomError ? byErrorCode[error.code] : undefined) ?? exitCodes.error
 }

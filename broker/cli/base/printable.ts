@@ -1,6 +1,8 @@
 // Sanitizes untrusted text for the terminal, so that names, descriptions and messages cannot inject escape sequences or
 // spoof other output.
 
+import { isUtf8 } from 'node:buffer'
+
 /** C0 and C1 controls except LF and tab, DEL, bidirectional controls, and Unicode line and paragraph separators. */
 const controlCharacters =
   // oxlint-disable-next-line no-control-regex
@@ -16,6 +18,17 @@ export function printable(text: string): string {
 /** For text that must stay on one line, such as a table cell. */
 export function printableLine(text: string): string {
   return printable(text).replace(/[\n\t]/g, '?')
+}
+
+/** Bytes as one line, with `\xNN` for control characters, and for all non-ASCII bytes unless they are UTF-8. */
+export function printableBytes(bytes: Uint8Array): string {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const escape = (text: string, encoding: BufferEncoding): string =>
+    Buffer.from(text, encoding).toString('hex').replaceAll(/../g, String.raw`\x$&`)
+  const text = isUtf8(buffer)
+    ? buffer.toString().replace(controlCharacters, each => escape(each, 'utf8'))
+    : buffer.toString('latin1').replace(/[^ -~\n\t]+/g, each => escape(each, 'latin1'))
+  return text.replaceAll('\n', String.raw`\n`).replaceAll('\t', String.raw`\t`)
 }
 
 /** Serializes to terminal-safe JSON. `JSON.stringify` already escapes C0. */

@@ -14,7 +14,7 @@ import { wordsOf } from './shell-words.ts'
 const timeoutMs = 1000
 const candidatesMax = 1000
 
-type Kind = 'topics' | 'groups' | 'profiles' | 'files' | readonly string[]
+type Kind = 'topics' | 'tables' | 'groups' | 'profiles' | 'files' | readonly string[]
 type Candidate = readonly [value: string, description?: string | undefined]
 
 const offsetKeywords = ['beginning', 'end']
@@ -32,6 +32,7 @@ const optionKinds: Readonly<Record<string, Kind>> = {
 }
 const argumentKinds: Readonly<Record<string, Kind>> = {
   topic: 'topics',
+  table: 'tables',
   group: 'groups',
   path: 'files',
   file: 'files',
@@ -153,14 +154,15 @@ function optionOf(command: Command, flag: string): Option | undefined {
     .find(({ long, short }) => flag === long || flag === short)
 }
 
-function kindOfOption({ argChoices, long = '' }: Option): Kind {
+function kindOfOption({ argChoices, flags, long = '' }: Option): Kind {
+  if (flags.endsWith('<key>')) return []
   return argChoices ?? optionKinds[long] ?? (long.endsWith('-file') ? 'files' : [])
 }
 
 function kindOfArgument(command: Command, argument: Argument): Kind {
   const name = argument.name()
-  if (name !== 'name') return argumentKinds[name] ?? []
-  return creatingCommands.has(command.name()) ? [] : (nameKinds[command.parent?.name() ?? ''] ?? [])
+  if (creatingCommands.has(command.name()) && (name === 'name' || name === 'table')) return []
+  return (name === 'name' ? nameKinds[command.parent?.name() ?? ''] : argumentKinds[name]) ?? []
 }
 
 async function valuesOf(program: Command, kind: Kind): Promise<readonly Candidate[] | 'files'> {
@@ -170,6 +172,10 @@ async function valuesOf(program: Command, kind: Kind): Promise<readonly Candidat
   if (kind === 'topics')
     return queryBroker(program, async client =>
       (await client.admin().listTopics()).map(({ topic }) => [topic]),
+    )
+  if (kind === 'tables')
+    return queryBroker(program, async client =>
+      (await client.admin().listTables()).map(({ table }) => [table]),
     )
   if (kind === 'groups')
     return queryBroker(program, async client =>

@@ -28,6 +28,13 @@ export const writeRecordWithJson: RecordWriter = (record, sink) => {
   sink.byte(10)
 }
 
+/** A key or value as terminal-safe JSON. With `isEmbedded`, see {@link writeRecordWithJson}. */
+export function valueJson(bytes: Uint8Array | null, isEmbedded: boolean): string {
+  const value = jsonBytes(bytes)
+  const source = isEmbedded && typeof value === 'string' ? sourceOf(value) : undefined
+  return printableSource(source ?? JSON.stringify(value))
+}
+
 function jsonOf(record: FormattableRecord, value: JsonBytes): { readonly value: JsonBytes } {
   const { topic, partition, offset, timestamp, key } = record
   return {

@@ -19,7 +19,11 @@ export async function checkReadable(files: readonly string[]): Promise<void> {
 }
 
 /** Reads a file, or stdin for `-`. Undefined if a signal interrupted it. @throws INVALID_REQUEST, MESSAGE_TOO_LARGE */
-export async function readWhole(file: string, bytesMax: number): Promise<Buffer | undefined> {
+export async function readWhole(
+  file: string,
+  bytesMax: number,
+  limitName?: string,
+): Promise<Buffer | undefined> {
   const stream = file === '-' ? process.stdin : createReadStream(file)
   const chunks: Buffer[] = []
   let length = 0
@@ -42,7 +46,7 @@ export async function readWhole(file: string, bytesMax: number): Promise<Buffer 
     return file === '-' && !process.stdin.readableEnded ? undefined : Buffer.concat(chunks, length)
   throw new LogloomError(
     'MESSAGE_TOO_LARGE',
-    `${file === '-' ? 'stdin' : file} exceeds ${bytesMax} bytes`,
+    `${file === '-' ? 'stdin' : file} exceeds ${bytesMax} bytes${limitName === undefined ? '' : ` (${limitName})`}`,
     { limit: bytesMax },
     { hint: 'the file is too large for a record: store a reference to it instead' },
   )
