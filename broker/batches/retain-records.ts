@@ -8,15 +8,13 @@ import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
-  attribute,
   declaredTimestamps,
-  kafkaCodecs,
   recordsOf,
   wrapperBytes,
 } from '../../wire/kafka/kafka-batch.ts'
 import { walkRecords } from '../../wire/kafka/kafka-records.ts'
 import { rebuild } from './convert.ts'
-import { readStoredHeader, setMaxTimestamp, storedHeaderBytes } from './stored-batch.ts'
+import { readStoredHeader, setMaxTimestamp, withKafkaRecords } from './stored-batch.ts'
 
 /** Keeps only the offset deltas in `kept`, which MUST match a record. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export async function retainRecords(
@@ -55,14 +53,9 @@ async function retainKafkaRecords(
   // The broker can decompress all of Kafka's codecs, but gzip is the only one that it can compress on every runtime.
   const compressed = header.codec === 'none' ? plain : await compress('gzip', plain)
   const isCompressed = compressed.length < plain.length
-  const result = Buffer.concat([
-    stored.subarray(0, storedHeaderBytes),
-    isCompressed ? compressed : plain,
-  ])
-  const batch = result.subarray(wrapperBytes)
-  const codec = kafkaCodecs.indexOf(isCompressed ? 'gzip' : 'none')
-  batch.writeInt16BE((batch.readInt16BE(at.attributes) & ~attribute.codec) | codec, at.attributes)
-  batch.writeInt32BE(batch.length - 12, at.length)
-  batch.writeInt32BE(kept.size, at.count)
+  const result = isCompressed
+    ? withKafkaRecords(stored, compressed, 'gzip')
+    : withKafkaRecords(stored, plain, 'none')
+  result.writeInt32BE(kept.size, wrapperBytes + at.count)
   return setMaxTimestamp(result, maxTimestamp)
 }

@@ -20,6 +20,9 @@ import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
+  attribute,
+  type KafkaCodec,
+  kafkaCodecs,
   declaredTimestamps,
   isKafkaBatch,
   kafkaHeaderBytes,
@@ -111,6 +114,16 @@ export function wrapInPlace(memory: Uint8Array, start: number, length: number): 
   if (length >= combineBytesMin)
     rememberCrc(stored, combineCrc(crc32(stored.subarray(0, wrapperBytes)), crc, length))
   return stored
+}
+
+/** A copy of a stored Kafka batch with other records. The caller updates its CRCs with {@link setMaxTimestamp}. */
+export function withKafkaRecords(stored: Uint8Array, records: Uint8Array, codec: KafkaCodec): Buffer {
+  const result = Buffer.concat([stored.subarray(0, storedHeaderBytes), records])
+  const batch = result.subarray(wrapperBytes)
+  const others = batch.readInt16BE(at.attributes) & ~attribute.codec
+  batch.writeInt16BE(others | kafkaCodecs.indexOf(codec), at.attributes)
+  batch.writeInt32BE(batch.length - 12, at.length)
+  return result
 }
 
 /** Sets the maximum timestamp of a stored Kafka batch in place, and updates both CRCs for this and other changes. */

@@ -125,7 +125,11 @@ export async function compressBatch(
   if (codec === 'none' || readBatchHeader(batch).codec !== 'none') return batch
   requireCodec(codec)
   const body = await compress(codec, batch.subarray(batchHeaderBytes), gzipLevel)
-  if (body.length >= batch.length - batchHeaderBytes) return batch
+  return body.length < batch.length - batchHeaderBytes ? withBody(batch, body, codec) : batch
+}
+
+/** A copy of the batch in which `body` holds the same records in another codec. */
+export function withBody(batch: Uint8Array, body: Uint8Array, codec: Codec): Uint8Array {
   const result = new Uint8Array(batchHeaderBytes + body.length)
   result.set(batch.subarray(0, batchHeaderBytes))
   result.set(body, batchHeaderBytes)
@@ -364,7 +368,8 @@ export function verifyBatch(batch: Uint8Array): BatchHeader {
   return header
 }
 
-function decompressionFailed(codec: Codec, rawLength: number, cause: Error): never {
+/** @throws BATCH_CORRUPT */
+export function decompressionFailed(codec: Codec, rawLength: number, cause: Error): never {
   throw new LogloomError(
     'BATCH_CORRUPT',
     `${codec} body does not decompress to ${rawLength} bytes: ${cause.message}`,
@@ -381,7 +386,8 @@ function checkDecompressible(codec: Codec, { rawLength }: BatchHeader): number {
   return rawLength
 }
 
-function requireCodec(codec: Codec): void {
+/** @throws UNSUPPORTED_CODEC */
+export function requireCodec(codec: Codec): void {
   if (!supportedCodecs.includes(codec))
     throw new LogloomError('UNSUPPORTED_CODEC', `this runtime does not support ${codec}`, { codec })
 }

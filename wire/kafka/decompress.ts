@@ -14,6 +14,17 @@ export class OutputLimitError extends Error {
   override readonly name = 'OutputLimitError'
 }
 
+/** The largest allowed output, and a function that throws the error for a larger one. */
+export interface OutputLimit {
+  readonly bytesMax: number
+  readonly exceeded: () => never
+}
+
+const rawLimit: OutputLimit = {
+  bytesMax: wireLimits.batchRawBytesMax,
+  exceeded: () => corrupt(`it decompresses to more than ${wireLimits.batchRawBytesMax} bytes`),
+}
+
 export const decompressGzip: Decompressor = (bytes, bytesMax) => decompress('gzip', bytes, bytesMax)
 
 /** Bounds the total memory of decompressed bodies in use. */
@@ -26,20 +37,20 @@ const dropFromBytes = 1 << 20
 
 /**
  * Calls `use` with the decompressed `bytes`, which are valid only until its promise settles.
- * @throws BATCH_CORRUPT, also if the output exceeds `batchRawBytesMax`, and any error from `use`
+ * @throws BATCH_CORRUPT, the error of `limit` if the output exceeds it, and any error from `use`
  */
 export async function withOutput<T>(
   decompressor: Decompressor,
   bytes: Uint8Array,
   use: (body: Uint8Array) => Promise<T>,
+  { bytesMax: limit, exceeded }: OutputLimit = rawLimit,
 ): Promise<T> {
   const attempt = (bytesMax: number): Promise<T | typeof limitExceeded> =>
     decompressionMemory.run(bytesMax, () => tryDecompress(decompressor, bytes, bytesMax, use))
-  const limit = wireLimits.batchRawBytesMax
   const first = await attempt(Math.min(expectedRatio * bytes.length + smallBytes, limit))
   if (first !== limitExceeded) return first
   const second = await attempt(limit)
-  return second === limitExceeded ? corrupt(`it decompresses to more than ${limit} bytes`) : second
+  return second === limitExceeded ? exceeded() : second
 }
 
 const limitExceeded = Symbol('output limit exceeded')

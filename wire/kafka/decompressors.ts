@@ -1,6 +1,6 @@
 // The broker's decompressors for Kafka batches. Unlike the SDK, it loads them at startup, so a read cannot fail on one.
 
-import { type Decompressor, decompressGzip, withOutput } from './decompress.ts'
+import { type Decompressor, decompressGzip, type OutputLimit, withOutput } from './decompress.ts'
 import type { KafkaCodec } from './kafka-batch.ts'
 import { decompressLz4 } from './lz4.ts'
 import { decompressSnappy } from './snappy.ts'
@@ -18,6 +18,7 @@ export function withDecompressed<T>(
   codec: KafkaCodec,
   bytes: Uint8Array,
   use: (body: Uint8Array) => Promise<T>,
+  limit?: OutputLimit,
 ): Promise<T> {
-  return codec === 'none' ? use(bytes) : withOutput(decompressors[codec], bytes, use)
+  return codec === 'none' ? use(bytes) : withOutput(decompressors[codec], bytes, use, limit)
 }
