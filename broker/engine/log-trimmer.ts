@@ -86,7 +86,8 @@ export class LogTrimmer {
         let offset = partition.start
         const deleteBefore = (): void => {
           const target = { topicId: id, partition: partition.partition, before: offset }
-          if (offset > partition.start) pending.push(propose({ type: 'deleteRecords', ...target }))
+          if (offset > partition.start)
+            pending.push(propose({ type: 'deleteRecords', ...target, forced: true }))
         }
         for (const entry of topics.entriesFrom(partition, partition.start)) {
           // Same rule as `startPast`.

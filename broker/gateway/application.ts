@@ -3,7 +3,8 @@
 
 import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
-import type { GatewayContext, TopicServiceHooks } from '../service/context.ts'
+import type { GatewayContext } from '../service/context.ts'
+import type { TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { Route } from './http/routes.ts'
 import {
@@ -18,7 +19,9 @@ export interface Application {
   start(context: GatewayContext): ApplicationService
 }
 
-export interface ApplicationService extends Partial<TopicServiceHooks> {
+export interface ApplicationService {
+  /** For an application that owns topics. */
+  readonly topics?: TopicServiceHooks
   /** WebSocket operations, by name. */
   readonly operations?: Readonly<Record<string, ApplicationOperation>>
   /** HTTP routes. They are listed in /openapi.json. */
@@ -37,7 +40,8 @@ export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse
 }
 
 /** The services of all applications together. `operations` includes the built-in ones. */
-export interface Services extends Required<ApplicationService> {
+export interface Services extends Required<Omit<ApplicationService, 'topics'>> {
+  readonly topics: readonly TopicServiceHooks[]
   readonly operations: Readonly<Record<string, SessionOperation>>
 }
 
@@ -58,12 +62,6 @@ export function startApplications(
     schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
     jobs: services.flatMap(({ jobs = [] }) => jobs),
     findings: () => services.flatMap(service => service.findings?.() ?? []),
-    prepareBatch: (topic, batch) => {
-      for (const service of services) {
-        const prepared = service.prepareBatch?.(topic, batch)
-        if (prepared !== undefined) return prepared
-      }
-      return undefined
-    },
+    topics: services.flatMap(({ topics }) => topics ?? []),
   }
 }

@@ -2,6 +2,7 @@
 // docs/kafka.md lists which can be changed.
 
 import { configSources } from '../../wire/kafka/messages/configs.ts'
+import { tableConfigKey } from '../../wire/tables.ts'
 import type { Settings } from '../config/settings.ts'
 
 /** Kafka's config type codes. */
@@ -94,6 +95,9 @@ const topicConfigs: Readonly<Record<string, ConfigDef>> = {
   'unclean.leader.election.enable': define('boolean', 'false'),
 }
 
+/** Shown only for tables. It is read-only, which also keeps MirrorMaker from copying it to a Kafka cluster. */
+const tableDef = define('boolean', 'false', 'The topic is a Logloom table. Set only at creation.')
+
 /** Broker settings under Kafka's names, all read-only: type, value, and the name of the Logloom setting. */
 const brokerConfigs: Readonly<
   Record<string, readonly [keyof typeof configTypes, (settings: Settings) => string, string]>
@@ -142,7 +146,9 @@ export function describeTopicConfigs(
   settings: Settings,
   config: Readonly<Record<string, string>>,
 ): readonly DescribedConfig[] {
-  return Object.entries(topicConfigs).map(([name, { default: defaultValue, doc, type }]) => {
+  const defs =
+    tableConfigKey in config ? { ...topicConfigs, [tableConfigKey]: tableDef } : topicConfigs
+  return Object.entries(defs).map(([name, { default: defaultValue, doc, type }]) => {
     const override = config[name]
     const fallback = typeof defaultValue === 'string' ? defaultValue : defaultValue(settings)
     const value = override ?? fallback
@@ -150,7 +156,7 @@ export function describeTopicConfigs(
       name,
       // In Kafka's order.
       value: name === 'cleanup.policy' ? value.split(',').sort().join(',') : value,
-      readOnly: false,
+      readOnly: name === tableConfigKey,
       isSensitive: false,
       source: override === undefined ? configSources.default : configSources.topic,
       type: configTypes[type],

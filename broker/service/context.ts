@@ -13,12 +13,11 @@ import type { Authenticator } from '../security/authenticator.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
-import type { WholeBatch } from '../state/batch-summary.ts'
-import type { TopicState } from '../state/topics.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import type { JoinBatcher } from './join-batcher.ts'
 import type { SharedReads } from './shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
+import type { TopicServiceHooks } from './topic-hooks.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -83,15 +82,10 @@ export interface OpenConnection {
   disconnect(reason: string): void
 }
 
-/** Lets applications check requests for the topics that they own, before they are proposed. */
-export interface TopicServiceHooks {
-  /** Returns the batch as apply needs it, or undefined for a topic without an owner. @throws LogloomError */
-  prepareBatch(topic: TopicState, batch: WholeBatch): Promise<WholeBatch> | undefined
-}
-
 export interface GatewayContext {
   /** The hooks of all applications. Not available until they have started. */
-  readonly applications: TopicServiceHooks & {
+  readonly applications: {
+    readonly topics: readonly TopicServiceHooks[]
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
   }
   readonly cordon: Cordon | undefined

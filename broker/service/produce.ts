@@ -12,6 +12,7 @@ import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
 import type { ProduceRequest } from './requests.ts'
+import { hooksOf, prepareBatch } from './topic-hooks.ts'
 
 export function produce(
   context: GatewayContext,
@@ -39,12 +40,13 @@ async function produceTo(
   const slot =
     producerId === 0 ? undefined : caller.enterLane(`${producerId}/${topic.id}/${partition}`)
   try {
-    const keyCheck = checkKeys(topic, header, batch)
+    const hooks = hooksOf(context, topic)
+    const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck
     const ownerCheck =
       producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)
     if (ownerCheck !== undefined) await ownerCheck
-    const command: Command = {
+    const command: Command & { readonly type: 'produce' } = {
       type: 'produce',
       topicId: topic.id,
       partition,
@@ -55,7 +57,8 @@ async function produceTo(
     }
     const predecessors = slot?.waitForPredecessors()
     if (predecessors !== undefined) await predecessors
-    const proposed = context.broker.propose(command)
+    const prepared = hooks === undefined ? command : prepareBatch(hooks, command)
+    const proposed = context.broker.propose(prepared instanceof Promise ? await prepared : prepared)
     slot?.markProposed()
     const decision = await proposed
     call.decidedAt = performance.now()

@@ -246,6 +246,8 @@ export interface Requests {
   readonly openSnapshot: {
     readonly holdMs?: number | undefined
     readonly security?: boolean | undefined
+    /** Takes the snapshot even if it lacks rows of a table. */
+    readonly force?: boolean | undefined
   }
   readonly readSnapshot: { readonly snapshot: string; readonly page: number }
   readonly renewSnapshot: { readonly snapshot: string; readonly holdMs?: number | undefined }

@@ -17,6 +17,7 @@ import {
   parseTopics,
   RowsError,
 } from '../snapshot/rows.ts'
+import type { RestoredBatch, SnapshotCommand } from '../state/restore/commands.ts'
 import { isHidden, type TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { checkPartitions } from './produce.ts'
@@ -28,16 +29,19 @@ import type {
   RestoreTopicRequest,
 } from './requests.ts'
 import { topicConfigOf } from './topic-config.ts'
+import { checkTopicChange, hooksOf, type TopicServiceHooks } from './topic-hooks.ts'
 
 /** Default and maximum duration of a hold. The client renews it. */
 const holdMsDefault = 60_000
 const holdMsMax = 600_000
 const restoreIdLengthMax = 64
 const restoreRowsMax = 1000
+/** Records per command for an application's topic. Apply opens them all without yielding. */
+const ownedRecordsMax = 10_000
 
 export async function openSnapshot(
   context: GatewayContext,
-  { holdMs, security = false }: Requests['openSnapshot'],
+  { holdMs, security = false, force = false }: Requests['openSnapshot'],
 ): Promise<Frame> {
   const { broker, settings, snapshots, version } = context
   const ms = boundedHold(holdMs)
@@ -49,6 +53,7 @@ export async function openSnapshot(
   try {
     // Include everything that any broker acknowledged before the request.
     await broker.fresh()
+    if (!force) for (const hooks of context.applications.topics) hooks.checkSnapshot()
     const image = await broker.captureImage(security)
     snapshots.add(id, image, ms)
     const { position, time, nextProducerId, openForMs, pages } = image
@@ -111,7 +116,7 @@ export async function restoreTopic(
   if (row === undefined) throw invalid('page', 'contains no topic')
   const config = topicConfigOf(context, { ...row.config }, 'stored')
   checkPartitions(context, row.ranges.length)
-  const decision = await proposeOrThrow(context, {
+  const command = {
     type: 'restoreTopic',
     restore,
     index,
@@ -120,7 +125,9 @@ export async function restoreTopic(
     createdAt: row.createdAt,
     epochs: row.epochs,
     ranges: packPairs(row.ranges),
-  })
+  } as const
+  checkTopicChange(context, command)
+  const decision = await proposeOrThrow(context, command)
   return { ...decision.result }
 }
 
@@ -130,21 +137,53 @@ export async function restoreBatches(
 ): Promise<Frame> {
   const { index, after } = request
   const restore = checkId(request.restore, 'restore')
-  const items = parseOrReject(() => parseItems(request.items, context.settings.batchBytesMax))
+  const known = context.broker.restoredTopics(restore).get(index)
+  const hooks = known && hooksOf(context, known)
+  // An application may have stored its batches decompressed, and applies its own limit.
+  const bytesMax = hooks === undefined ? context.settings.batchBytesMax : request.items.length
+  const items = parseOrReject(() => parseItems(request.items, bytesMax))
   const last = items.at(-1)
   if (last === undefined) throw invalid('items', 'is empty')
   const topic = restoredTopic(context, restore, index)
   const { partition, next } = context.topics.partition(topic, request.partition)
   // Offsets only grow, so these records have already been restored.
   if (last.next <= next || !isHidden(topic)) return { next, taken: 0 }
-  const decision = await proposeOrThrow(context, {
-    type: 'restoreBatches',
-    topicId: topic.id,
-    partition,
-    after,
-    items,
-  })
-  return { ...decision.result }
+  const command = { type: 'restoreBatches', topicId: topic.id, partition, after, items } as const
+  if (hooks !== undefined) return restoreOwned(context, hooks, command)
+  return { ...(await proposeOrThrow(context, command)).result }
+}
+
+/** Restores batches of an application's topic. The commands are proposed together, ahead of the next request's. */
+async function restoreOwned(
+  context: GatewayContext,
+  hooks: TopicServiceHooks,
+  command: SnapshotCommand & { readonly type: 'restoreBatches' },
+): Promise<Frame> {
+  const { items, topicId } = command
+  const batches = items.flatMap(({ batch, header }) => (header ? [{ topicId, batch, header }] : []))
+  const prepared = await hooks.prepareBatches(batches, false)
+  const parts: RestoredBatch[][] = []
+  let [next, records] = [0, Number.POSITIVE_INFINITY]
+  for (const item of items) {
+    const count = item.header?.count ?? 0
+    if (records + count > ownedRecordsMax) {
+      parts.push([])
+      records = 0
+    }
+    records += count
+    parts.at(-1)?.push(item.header ? { ...item, ...prepared[next++] } : item)
+  }
+  const decisions = await Promise.all(
+    parts.map((part, i) =>
+      proposeOrThrow(context, {
+        ...command,
+        after: parts[i - 1]?.at(-1)?.next ?? command.after,
+        items: part,
+      }),
+    ),
+  )
+  const taken = decisions.reduce((sum, { result }) => sum + Number(result?.taken), 0)
+  return { ...decisions.at(-1)?.result, taken }
 }
 
 export async function restoreState(

@@ -8,6 +8,7 @@ import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import { clusterName } from '../security/grant.ts'
 import type { Quota } from '../security/quota.ts'
+import type { Command } from '../state/commands.ts'
 import { epochAt } from '../state/past.ts'
 import { cleanupPolicy } from '../state/topic-policy.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
@@ -28,6 +29,7 @@ import type {
   Requests,
 } from './requests.ts'
 import { topicConfigOf } from './topic-config.ts'
+import { checkTopicChange, hooksOf } from './topic-hooks.ts'
 import { checkTopicQuota, ownerKey, ownerOf, ownership, settableConfig } from './topic-quota.ts'
 import { checkMemberId } from './validation.ts'
 
@@ -38,10 +40,17 @@ export async function createTopic(
 ): Promise<Frame> {
   const { topic, ifNotExists = false } = request
   if (context.broker.topicByName(topic) === undefined) checkNewTopicName(topic)
-  const partitions = checkPartitions(context, request.partitions ?? context.settings.numPartitions)
   const { principal } = caller
   const source = request.fromKafka === true ? 'kafka' : 'native'
-  const config = { ...topicConfigOf(context, request.config, source), ...ownership(principal) }
+  const given = topicConfigOf(context, request.config, source)
+  const defaults = hooksOf(context, { config: given })?.defaults
+  const config = { ...defaults?.config, ...given, ...ownership(principal) }
+  const partitions = checkPartitions(
+    context,
+    request.partitions ?? defaults?.partitions ?? context.settings.numPartitions,
+  )
+  const command = { type: 'createTopic', topic, partitions, config, ifNotExists } as const
+  checkTopicChange(context, command)
   const { broker, load } = context
   const quotaOf = (name: string): Quota => load.accounts.quotaOf(name)
   if (broker.topicByName(topic) === undefined)
@@ -52,14 +61,7 @@ export async function createTopic(
     throw new LogloomError('TOPIC_EXISTS', `topic ${topic} already exists`, { topic })
   }
   return runOnLane(context, request, caller, noPreparation, async producer => {
-    const decision = await proposeOrThrow(context, {
-      type: 'createTopic',
-      ...producer,
-      topic,
-      partitions,
-      config,
-      ifNotExists,
-    })
+    const decision = await proposeOrThrow(context, { ...command, ...producer })
     return resultOf(decision, {
       matching: { topic },
       required: ['topicId', 'partitions', 'created'],
@@ -86,21 +88,11 @@ export async function alterTopic(
   request: AlterTopicRequest,
   caller: Caller,
 ): Promise<Frame> {
-  const { topic, partitions, unset = [] } = request
+  const { topic, partitions } = request
   const prepare = (): Promise<Change> => changeOf(context, request)
   if (request.dryRun === true) return { topic, config: (await prepare()).config }
-  return runOnLane(context, request, caller, prepare, async (producer, { topicId, config }) => {
-    const change = {
-      ...producer,
-      topicId,
-      config,
-      ...(unset.length === 0 ? {} : { unset: unset.filter(key => key !== ownerKey) }),
-    }
-    const decision = await context.broker.propose(
-      partitions === undefined
-        ? { type: 'alterTopic', ...change }
-        : { type: 'addPartitions', ...change, partitions },
-    )
+  return runOnLane(context, request, caller, prepare, async (producer, command) => {
+    const decision = await context.broker.propose({ ...command, ...producer })
     // Adding many partitions blocks the event loop, so yield before continuing.
     if (partitions !== undefined) await nextSlice()
     context.broker.enforceRetention()
@@ -113,10 +105,7 @@ export async function alterTopic(
   })
 }
 
-interface Change {
-  readonly topicId: number
-  readonly config: Readonly<Record<string, string>>
-}
+type Change = Command & { readonly type: 'alterTopic' | 'addPartitions' }
 
 /** Validates an `alterTopic` request. @throws INVALID_PARTITIONS, INVALID_CONFIG, QUOTA_EXCEEDED */
 async function changeOf(context: GatewayContext, request: AlterTopicRequest): Promise<Change> {
@@ -132,8 +121,18 @@ async function changeOf(context: GatewayContext, request: AlterTopicRequest): Pr
       {},
       { hint: 'specify at least one key=value, or a partition count' },
     )
+  const change = {
+    topicId,
+    config,
+    ...(unset.length === 0 ? {} : { unset: unset.filter(key => key !== ownerKey) }),
+  }
+  const command: Change =
+    partitions === undefined
+      ? { type: 'alterTopic', ...change }
+      : { type: 'addPartitions', ...change, partitions }
+  checkTopicChange(context, command, context.broker.topicById(topicId))
   if (partitions !== undefined) checkPartitionQuota(context, topicId, partitions)
-  return { topicId, config }
+  return command
 }
 
 /** Partitions count against the quota of the topic's creator. @throws QUOTA_EXCEEDED */
@@ -156,6 +155,8 @@ export async function deleteRecords(
 ): Promise<Frame> {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
+  const command = { type: 'deleteRecords', topicId: topic.id, partition } as const
+  checkTopicChange(context, { ...command, before: request.before }, topic)
   const policy = cleanupPolicy(topic)
   // The last value of a key may be the oldest record.
   if (policy.compact && !policy.delete)
@@ -166,7 +167,6 @@ export async function deleteRecords(
       { topic: topic.name },
     )
   const { broker } = context
-  const command = { type: 'deleteRecords', topicId: topic.id, partition } as const
   // A command is applied without yielding, so deleting many small batches takes several commands.
   for (let step = broker.stepBelow(topic.id, partition, request.before); step !== undefined; ) {
     await proposeOrThrow(context, { ...command, before: step })

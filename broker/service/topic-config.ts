@@ -1,6 +1,7 @@
 // Topic config validation: the known keys and their allowed values.
 
 import { LogloomError } from '../../wire/errors.ts'
+import { tableConfigKey } from '../../wire/tables.ts'
 import { quantities } from '../../wire/text/units.ts'
 import type { Settings } from '../config/settings.ts'
 import type { GatewayContext } from './context.ts'
@@ -16,6 +17,7 @@ const configKeys: Readonly<Record<string, ConfigKey>> = {
   'min.cleanable.dirty.ratio': { min: 0, max: () => 1, isRatio: true },
   'delete.retention.ms': { min: 0, max: unlimited },
   'min.compaction.lag.ms': { min: 0, max: unlimited },
+  [tableConfigKey]: { values: ['true'] },
 }
 
 export const topicConfigKeys: readonly string[] = Object.keys(configKeys)

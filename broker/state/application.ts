@@ -54,9 +54,10 @@ const topicChanges = [
 const topicChangeTypes: ReadonlySet<string> = new Set(topicChanges)
 
 /** The commands that set a topic's configuration or change what it may hold. */
-export type TopicChange = Extract<ParsedCommand, { readonly type: (typeof topicChanges)[number] }>
+export type TopicChange = ConfigChange | { readonly type: 'addToTransaction' }
+type ConfigChange = Extract<ParsedCommand, { readonly type: (typeof topicChanges)[number] }>
 
-export function isTopicChange(command: ParsedCommand): command is TopicChange {
+export function isTopicChange(command: ParsedCommand): command is ConfigChange {
   return topicChangeTypes.has(command.type)
 }
 
@@ -64,7 +65,7 @@ export function isTopicChange(command: ParsedCommand): command is TopicChange {
 export interface TopicHooks<Opened = unknown> {
   /** Must not change during the life of a topic. */
   owns(topic: TopicState): boolean
-  /** Called for all topics, owned or not. `topic` is undefined for a command that creates one. */
+  /** Called for all topics, owned or not. For a command that creates one, `topic` has its name already. */
   checkChange?(command: TopicChange, topic: TopicState | undefined): Rejection | undefined
   /** Tests the value given to {@link conditionsOf}, before the publish changes anything. */
   checkConditions?(conditions: unknown, context: ApplyContext): Rejection | undefined

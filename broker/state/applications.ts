@@ -5,6 +5,7 @@ import {
   type ApplicationMachine,
   isTopicChange,
   type StateApplication,
+  type TopicChange,
   type TopicHooks,
   type TopicView,
 } from './application.ts'
@@ -144,14 +145,22 @@ export class Applications {
   }
 
   checkChange(command: ParsedCommand): Rejection | undefined {
-    if (!isTopicChange(command)) return undefined
-    const topic = 'topicId' in command ? this.deps.topics.byId.get(command.topicId) : undefined
-    if (!this.isEnabled || ('topicId' in command && topic === undefined)) return undefined
-    for (const hooks of this.hooks.values()) {
-      const rejection = hooks.checkChange?.(command, topic)
-      if (rejection !== undefined) return rejection
-    }
+    if (!(isTopicChange(command) || command.type === 'addToTransaction') || !this.isEnabled)
+      return undefined
+    for (const topic of this.topicsOf(command))
+      for (const hooks of this.hooks.values()) {
+        const rejection = hooks.checkChange?.(command, topic)
+        if (rejection !== undefined) return rejection
+      }
     return undefined
+  }
+
+  /** The topics that a command changes. A new topic is undefined, unless its name is taken. */
+  private topicsOf(command: ParsedCommand & TopicChange): readonly (TopicState | undefined)[] {
+    const { byId, byName } = this.deps.topics
+    if ('topic' in command) return [byName.get(command.topic)]
+    const ids = 'topicId' in command ? [command.topicId] : command.partitions.map(([id]) => id)
+    return ids.flatMap(id => byId.get(id) ?? [])
   }
 
   checkConditions(

@@ -165,6 +165,8 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       readonly topicId: number
       readonly partition: number
       readonly before: number
+      /** The records are lost or about to be, so an application that owns the topic cannot reject this. */
+      readonly forced?: true
     }
   /** Deletes records that are past their retention. `ms` and `bytes` are the defaults for topics without their own. */
   | {

@@ -46,3 +46,11 @@ export function archivedLoss(
     [offset + 1, next],
   ]
 }
+
+/**
+ * Whether a partition whose `lost` gaps have this many offsets in total has batches that were applied and then became
+ * unreadable. Positions that apply has skipped took no effect, and always account for a multiple of `lostOffsets`.
+ */
+export function hasUnreadableBatches(offsets: number): boolean {
+  return offsets % lostOffsets !== 0
+}

@@ -22,6 +22,7 @@ import type { RestoreOptions, RestoreResult } from './snapshot-restore.ts'
 interface CreateFlags extends GlobalOptions {
   readonly security: boolean
   readonly holdMs?: number
+  readonly force?: boolean
 }
 
 interface RestoreFlags extends GlobalOptions {
@@ -45,6 +46,7 @@ export function addSnapshotCommand(program: Command): void {
       duration('ms', 1000, 600_000),
     )
     .option('--no-security', 'omit API key hashes, ACLs and quotas')
+    .option('--force', 'write the snapshot even if it lacks rows of a damaged table')
     .addHelpText(
       'after',
       examples(
@@ -116,6 +118,7 @@ async function create(path: string, o: CreateFlags): Promise<void> {
   await withConnection(o.url, async connection => {
     const created = await createSnapshot(connection, path, {
       security: o.security,
+      force: o.force === true,
       ...(o.holdMs === undefined ? {} : { holdMs: o.holdMs }),
       onProgress: (done, all) => bar.show('reading', { done, total: all, unit: 'records' }),
     }).finally(() => bar.end())

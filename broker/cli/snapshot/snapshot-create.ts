@@ -11,6 +11,7 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bin, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
+import { tableConfigKey } from '../../../wire/tables.ts'
 import { ArchiveWriter } from '../../snapshot/archive-writer.ts'
 import {
   ArchiveCheck,
@@ -21,12 +22,15 @@ import {
 import { archiveSuffix, type ChunkType, chunkTypes, partialSuffix } from '../../snapshot/format.ts'
 import { PartitionChunks } from '../../snapshot/partition-chunks.ts'
 import { parseTopics, type TopicRow } from '../../snapshot/rows.ts'
+import { hasUnreadableBatches } from '../../state/lost-ranges.ts'
 
 export interface CreateOptions {
   /** Includes the hashes of API keys, ACLs and quotas; default true. */
   readonly security?: boolean
   /** How long retention stays paused after the last renewal of the hold, in ms. */
   readonly holdMs?: number
+  /** Writes the snapshot even if it lacks rows of a table. */
+  readonly force?: boolean
   readonly onProgress?: (completed: number, total: number) => void
 }
 
@@ -88,7 +92,7 @@ async function attemptSnapshot(
   const holdMs = o.holdMs ?? holdMsDefault
   const opened = await connection.call(
     'openSnapshot',
-    { holdMs, security: o.security ?? true },
+    { holdMs, security: o.security ?? true, force: o.force ?? false },
     { timeoutMs: requestTimeoutMs },
   )
   const head = headOf(opened)
@@ -99,7 +103,7 @@ async function attemptSnapshot(
     writer = await ArchiveWriter.create(target, randomBytes(6).toString('hex'))
     const copier = new SnapshotCopier(connection, writer, head, hold)
     const pages = await copier.readPages(uint(opened, 'pages'))
-    await copier.readBatches(pages, o.onProgress ?? (() => {}))
+    await copier.readBatches(pages, o)
     // If the hold can still be renewed, nothing was deleted.
     await hold.renew()
     const { bytes, sha256 } = await writer.finish({ ...copier.totals })
@@ -211,6 +215,8 @@ interface PartitionRange {
   readonly partition: number
   readonly start: number
   readonly end: number
+  /** A table that lacks a batch would be restored with outdated or deleted rows. */
+  readonly needsAllBatches: boolean
 }
 
 class SnapshotCopier {
@@ -261,13 +267,14 @@ class SnapshotCopier {
 
   async readBatches(
     topics: readonly TopicRow[],
-    onProgress: (completed: number, total: number) => void,
+    { force = false, onProgress = () => {} }: CreateOptions,
   ): Promise<void> {
-    const partitionRanges = topics.flatMap(({ createdAt, ranges, topic }, index) =>
-      ranges.flatMap(([start, end], partition): PartitionRange[] =>
-        start < end ? [{ createdAt, index, topic, partition, start, end }] : [],
-      ),
-    )
+    const partitionRanges = topics.flatMap(({ config, createdAt, ranges, topic }, index) => {
+      const needsAllBatches = !force && tableConfigKey in config
+      return ranges.flatMap(([start, end], partition): PartitionRange[] =>
+        start < end ? [{ createdAt, index, topic, partition, start, end, needsAllBatches }] : [],
+      )
+    })
     const total = partitionRanges.reduce((sum, { start, end }) => sum + end - start, 0)
     let completed = 0
     const prefetched = new Map<PartitionRange, Promise<Frame>>()
@@ -299,6 +306,7 @@ class SnapshotCopier {
     const { createdAt, index, partition, start, end } = range
     const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
     let response: Promise<Frame> = first
+    const lostBefore = this.totals.lostOffsets
     for (let next = start; next < end; ) {
       const frame = await response
       this.hold.check()
@@ -324,6 +332,13 @@ class SnapshotCopier {
       for (const pieces of chunks.take(next >= end)) await this.writer.chunk('batches', pieces)
       onProgress(next - start)
     }
+    if (range.needsAllBatches && hasUnreadableBatches(this.totals.lostOffsets - lostBefore))
+      throw new LogloomError(
+        'LOG_LOST',
+        `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,
+        { topic: range.topic },
+        { hint: 'run `logloom log verify` and retry once the rows are rewritten, or use --force' },
+      )
   }
 
   private async fetch(range: PartitionRange, from: number, maxBytes: number): Promise<Frame> {

@@ -69,7 +69,11 @@ export function initProducer(frame: Frame): InitProducerRequest {
 }
 
 export function openSnapshot(frame: Frame): Requests['openSnapshot'] {
-  return { holdMs: optUint(frame, 'holdMs'), security: optBool(frame, 'security') }
+  return {
+    holdMs: optUint(frame, 'holdMs'),
+    security: optBool(frame, 'security'),
+    force: optBool(frame, 'force'),
+  }
 }
 
 export function readSnapshot(frame: Frame): Requests['readSnapshot'] {

@@ -8,6 +8,7 @@ import {
   addPartitionsToTxn as addPartitionsApi,
 } from '../../../wire/kafka/messages/transactions.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { checkTopicChange } from '../../service/topic-hooks.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
 import { kafkaError } from '../errors.ts'
@@ -80,7 +81,7 @@ export const addOffsetsToTxn = defineHandler({
 })
 
 async function resolvePartition(
-  { caller, topics }: RequestContext,
+  { caller, context, topics }: RequestContext,
   name: string,
   index: number,
 ): Promise<ResolvedPartition> {
@@ -88,6 +89,7 @@ async function resolvePartition(
     caller.access?.require('topic', name, 'write')
     const topic = await topics.find(name)
     await topics.findPartition(topic, index)
+    checkTopicChange(context, { type: 'addToTransaction' }, topic)
     return { name, index, topicId: topic.id, errorCode: 0 }
   } catch (error) {
     return { name, index, topicId: 0, errorCode: groupCodeOf(error) }

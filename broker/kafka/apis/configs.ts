@@ -10,6 +10,7 @@ import {
   listConfigResources as listApi,
   resourceTypes,
 } from '../../../wire/kafka/messages/configs.ts'
+import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import {
   type DescribedConfig,
@@ -109,7 +110,7 @@ async function configsOf(
   throw new ApiError(kafkaError.invalidRequest, `unknown broker ${name.slice(0, 100)}`)
 }
 
-/** Resets all configs that are not in the request to their defaults. */
+/** Resets all configs that are not in the request to their defaults, except those that the topic's kind implies. */
 export const alterConfigs = defineHandler({
   api: alterApi,
   versions: [0, 2],
@@ -117,7 +118,8 @@ export const alterConfigs = defineHandler({
     const alter = async ({ configs, ...resource }: (typeof resources)[number]) => {
       return alterResource(ctx, resource, validateOnly, before => {
         const config = parseConfigEntries(configs)
-        return { config, unset: Object.keys(before).filter(name => config[name] === undefined) }
+        const kept = { ...hooksOf(ctx.context, { config: before })?.defaults.config, ...config }
+        return { config, unset: Object.keys(before).filter(name => kept[name] === undefined) }
       })
     }
     return { resources: await allSliced(resources, alter) }

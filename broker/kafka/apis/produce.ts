@@ -3,11 +3,12 @@
 // A request often has a hundred batches of one record each, so a batch is validated without promises unless it has to
 // wait: for the broker to catch up, or for its records to be decoded.
 
-import { allSliced, mapSliced } from '../../../wire/async/time-slice.ts'
+import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { messageBytesMax } from '../../service/produce.ts'
 import { rejectionError } from '../../service/propose.ts'
+import { hooksOf, prepareBatch, type TopicServiceHooks } from '../../service/topic-hooks.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topic-policy.ts'
 import type { TopicState } from '../../state/topics.ts'
@@ -41,6 +42,8 @@ type Produce = Command & { readonly type: 'produce' }
 interface ValidBatch {
   readonly command: Produce
   readonly topic: string
+  /** Of the application that owns the topic. */
+  readonly hooks: TopicServiceHooks | undefined
   readonly start: number
   readonly logAppendTimeMs: number
 }
@@ -83,7 +86,9 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
     )
     if (previous !== undefined) await previous
     results = await mapSliced(prepared, partitions =>
-      partitions.map(each => ('command' in each ? append(ctx, each) : each)),
+      partitions.some(each => 'command' in each && each.hooks !== undefined)
+        ? appendOwned(ctx, partitions)
+        : partitions.map(each => ('command' in each ? append(ctx, each) : each)),
     )
   } finally {
     release()
@@ -155,13 +160,21 @@ function validate(
   const bytesMax = messageBytesMax(ctx.context, topic)
   const now = Date.now()
   const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
-  const needsKeys = cleanupPolicy(topic).compact
+  const hooks = hooksOf(ctx.context, topic)
+  // An application checks each record itself.
+  const needsKeys = hooks === undefined && cleanupPolicy(topic).compact
   const accept = ({ batch, header }: ProducedBatch): ValidBatch | Promise<ValidBatch> => {
     const { producerEpoch, producerId } = header
     const plain: Produce = { type: 'produce', topicId: topic.id, partition: index, batch, header }
     const joins = ctx.version >= implicitAddSince && header.kafka?.transactional === true
     const command = joins ? { ...plain, joins } : plain
-    const valid = { command, topic: topic.name, start, logAppendTimeMs: isAppendTime ? now : -1 }
+    const valid = {
+      command,
+      topic: topic.name,
+      hooks,
+      start,
+      logAppendTimeMs: isAppendTime ? now : -1,
+    }
     const check = producerId === 0 ? undefined : ensureProducerOwner(ctx, producerId, producerEpoch)
     return check === undefined ? valid : check.then(() => valid)
   }
@@ -173,6 +186,33 @@ function validate(
   } catch (error) {
     return failureResult(ctx, index, error, start)
   }
+}
+
+/**
+ * Prepares and proposes the batches of an application's topic one at a time. This keeps their order, and a connection
+ * holds only one decompressed batch that is not yet counted in the proposer's backlog.
+ */
+async function appendOwned(
+  ctx: RequestContext,
+  partitions: readonly Prepared[],
+): Promise<(PartitionResult | Promise<PartitionResult>)[]> {
+  const results: (PartitionResult | Promise<PartitionResult>)[] = []
+  for (const each of partitions) {
+    if (!('command' in each)) {
+      results.push(each)
+      continue
+    }
+    try {
+      await yieldIfNeeded()
+      const { command, hooks } = each
+      results.push(
+        append(ctx, { ...each, command: hooks ? await prepareBatch(hooks, command) : command }),
+      )
+    } catch (error) {
+      results.push(appendFailure(ctx, each, error))
+    }
+  }
+  return results
 }
 
 function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {

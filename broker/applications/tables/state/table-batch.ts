@@ -27,16 +27,21 @@ export interface TableRecord {
 /** The records of an uncompressed batch in either stored format, or the reason to reject all of them. Never throws. */
 export function openTableBatch(batch: Uint8Array): readonly TableRecord[] | Rejection {
   try {
-    const header = readStoredHeader(batch)
-    checkTableBatchHeader(header)
-    const actual = batch.length - (header.kafka ? storedHeaderBytes : batchHeaderBytes)
-    if (actual > bodyBytesMax(header)) tooLarge('the batch', actual, 'bytes', 'tableBatchBytesMax')
-    return decodeStoredSync(batch).map(toTableRecord)
+    return decodeTableBatch(batch)
   } catch (error) {
     if (error instanceof LogloomError)
       return rejected(error.code as ErrorCode, error.message, error.details)
     return rejected('BATCH_CORRUPT', `the batch cannot be decoded: ${String(error)}`, {})
   }
+}
+
+/** Like {@link openTableBatch}. @throws INVALID_RECORD, MESSAGE_TOO_LARGE, BATCH_CORRUPT, UNSUPPORTED_CODEC */
+export function decodeTableBatch(batch: Uint8Array): readonly TableRecord[] {
+  const header = readStoredHeader(batch)
+  checkTableBatchHeader(header)
+  const actual = batch.length - (header.kafka ? storedHeaderBytes : batchHeaderBytes)
+  if (actual > bodyBytesMax(header)) tooLarge('the batch', actual, 'bytes', 'tableBatchBytesMax')
+  return decodeStoredSync(batch).map(toTableRecord)
 }
 
 /** The checks that need no decompression. @throws INVALID_RECORD, MESSAGE_TOO_LARGE */
@@ -50,7 +55,7 @@ export const noKafkaTransactions =
   'a table cannot be written in a Kafka transaction: use a producer without transactional.id'
 
 /** Compaction adds an offset to each record that it keeps, and a restore must accept the result. */
-export function bodyBytesMax({ count, span }: StoredHeader): number {
+function bodyBytesMax({ count, span }: StoredHeader): number {
   return tableLimits.tableBatchBytesMax * (span === count ? 1 : 2)
 }
 

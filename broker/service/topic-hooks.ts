@@ -1,0 +1,79 @@
+// The service's hooks for an application that owns topics. They run before a command is proposed, so that bad input
+// never reaches the log; apply repeats the checks that depend on the state.
+
+import type { Broker } from '../broker.ts'
+import type { TopicChange } from '../state/application.ts'
+import type { PartitionBatch } from '../state/commands.ts'
+import type { TopicState } from '../state/topics.ts'
+
+export type OwnedBatch = Pick<PartitionBatch, 'topicId' | 'batch' | 'header'>
+
+export interface TopicServiceHooks {
+  owns(topic: Pick<TopicState, 'config'>): boolean
+  /** For a new topic that it owns. */
+  readonly defaults: { readonly partitions: number; readonly config: TopicState['config'] }
+  /** Called for all topics, so that it can reject a change of owner. @throws the reason to reject the command */
+  checkChange(command: TopicChange, topic?: TopicState): void
+  /**
+   * Validates the batches that one request has for its topics, and returns them as they must be stored, in the same
+   * order. Synchronous unless a batch has Kafka's format and is compressed. With `isAtomic`, they go into one command.
+   */
+  prepareBatches(
+    batches: readonly OwnedBatch[],
+    isAtomic: boolean,
+  ): readonly OwnedBatch[] | Promise<readonly OwnedBatch[]>
+  /** @throws if a snapshot of the current state would lack some of the application's data */
+  checkSnapshot(): void
+}
+
+interface WithHooks {
+  readonly broker: Pick<Broker, 'topicById'>
+  readonly applications: { readonly topics: readonly TopicServiceHooks[] }
+}
+
+/** The hooks of the application that owns the topic, if there is one. */
+export function hooksOf(
+  { applications }: WithHooks,
+  topic: Pick<TopicState, 'config'>,
+): TopicServiceHooks | undefined {
+  for (const hooks of applications.topics) if (hooks.owns(topic)) return hooks
+  return undefined
+}
+
+/** @throws if an application rejects the command */
+export function checkTopicChange(
+  { applications }: WithHooks,
+  command: TopicChange,
+  topic?: TopicState,
+): void {
+  for (const hooks of applications.topics) hooks.checkChange(command, topic)
+}
+
+/** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */
+export function prepareBatch<B extends OwnedBatch>(
+  hooks: TopicServiceHooks,
+  batch: B,
+): B | Promise<B> {
+  const merge = ([prepared]: readonly OwnedBatch[]): B => ({ ...batch, ...prepared })
+  const preparing = hooks.prepareBatches([batch], true)
+  return preparing instanceof Promise ? preparing.then(merge) : merge(preparing)
+}
+
+/** Prepares those batches of an atomic write that are for topics of an application. The order is kept. */
+export async function prepareOwned(
+  { broker, applications }: WithHooks,
+  batches: readonly PartitionBatch[],
+): Promise<readonly PartitionBatch[]> {
+  let all = batches
+  for (const hooks of applications.topics) {
+    const owned = all.filter(({ topicId }) => {
+      const topic = broker.topicById(topicId)
+      return topic !== undefined && hooks.owns(topic)
+    })
+    if (owned.length === 0) continue
+    const prepared = await hooks.prepareBatches(owned, true)
+    const replacements = new Map(owned.map((batch, i) => [batch, { ...batch, ...prepared[i] }]))
+    all = all.map(batch => replacements.get(batch) ?? batch)
+  }
+  return all
+}
