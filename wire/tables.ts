@@ -16,7 +16,11 @@ export const tableLimits = {
   pageRowsMax: 1000,
   pageBytesMax: 1024 * kib,
   leaseTtlMsMin: 2000,
+  leaseTtlMsMax: 3_600_000,
   leasesMax: 100_000,
+  /** A principal's scoped tokens together count as a principal of their own. */
+  leasesPerPrincipalMax: 25_000,
+  leasesPerScopedTokenMax: 1000,
 } as const
 
 /** The topic setting that makes a topic a table. It is `true` from the topic's creation, or absent. */

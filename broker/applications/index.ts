@@ -1,7 +1,7 @@
 // The applications of this broker (architecture.md 5.6). Each is one folder here and one line in this list.
 
 import type { Application } from '../gateway/application.ts'
+import { leases } from './leases/index.ts'
+import { tables } from './tables/index.ts'
 
-export const applications: readonly Application[] = [
-  // One per line.
-]
+export const applications: readonly Application[] = [leases, tables]

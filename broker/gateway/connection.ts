@@ -240,7 +240,7 @@ export class Connection
     let frame: Frame
     try {
       frame = unpackFrame(bytes)
-      if (frame.op === 'publish' && frame.records !== undefined)
+      if (this.operations.get(frame.op as string)?.hasByteStrings?.(frame) === true)
         frame = preserveByteStrings(bytes, frame)
     } catch (error) {
       this.reject(

@@ -12,6 +12,8 @@ import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subs
 export interface FrameOperation<R> extends Operation<R, Session> {
   /** @throws INVALID_REQUEST */
   readonly parse: (frame: Frame) => R
+  /** Whether strings in the frame may be keys or values, which need not be UTF-8 (parse/byte-strings.ts). */
+  readonly hasByteStrings?: (frame: Frame) => boolean
 }
 
 /** The request type is erased; only the operation's own parser and handler know it. */
@@ -32,6 +34,13 @@ export const operations: ReadonlyMap<string, SessionOperation> = new Map([
         withParser(parsers[name], serviceOperations[name] as Operation<unknown, Session>),
       ] as const,
   ),
+  [
+    'publish',
+    {
+      ...withParser(parsers.publish, serviceOperations.publish),
+      hasByteStrings: ({ records }) => records !== undefined,
+    },
+  ],
   [
     'subscribe',
     withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),

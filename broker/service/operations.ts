@@ -98,6 +98,8 @@ export interface Operation<R, C extends Caller = Caller> {
   readonly clusterPermission?: AclOperation
   readonly rule: Rule<R>
   readonly handle: Handler<R, C>
+  /** For `produce`. A request without records is never shed: it frees resources, or only reads. Default: true. */
+  readonly hasRecords?: (request: R) => boolean
   /**
    * True if a large response may be encoded across time slices: its order relative to other frames does not matter, and
    * it holds no views of mutable data.
@@ -135,7 +137,12 @@ const clusterAdmin = <R>(clusterPermission: AclOperation, handle: Handler<R>): O
 export const operations: Operations = {
   // Both auto-create topics only with the create permission (topic-directory.ts).
   produce: { api: 'produce', rule: topic('write'), handle: produce },
-  publish: { api: 'produce', rule: mayPublish, handle: publish },
+  publish: {
+    api: 'produce',
+    rule: mayPublish,
+    handle: publish,
+    hasRecords: ({ batches }) => batches?.length !== 0,
+  },
   // Transactional ids belong to their principal: see producer-owner.ts.
   initProducer: admin(anyPrincipal, initProducer),
   fetch: { api: 'fetch', rule: topic('read'), handle: fetch },

@@ -9,6 +9,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type {
+  Conditions,
   Expectation,
   PartitionBatch,
   PartitionMap,
@@ -54,6 +55,21 @@ interface PreparedPublish {
   readonly results: readonly { readonly batch: number; readonly index: number }[]
 }
 
+/** What an application adds to a publish: batches that it has built and validated itself, and conditions. */
+export interface PublishAddition {
+  readonly batches: readonly PartitionBatch[]
+  readonly conditions: Conditions | undefined
+}
+
+export interface Published {
+  readonly response: Frame
+  /** The base offsets of the added batches, which the response does not include. */
+  readonly added: readonly PartitionOffset[]
+}
+
+type Add = () => PublishAddition | Promise<PublishAddition>
+
+const noAddition: PublishAddition = { batches: [], conditions: undefined }
 const utf8 = new TextEncoder()
 /** Keyless records of one request and topic go to the same partition, which rotates with every request. */
 let rotation = 0
@@ -63,13 +79,28 @@ export async function publish(
   request: PublishRequest,
   caller: Caller,
 ): Promise<Frame> {
+  const { batches, commit, ack } = request
+  if (batches?.length === 0 && commit === undefined && ack === undefined)
+    throw new LogloomError('INVALID_REQUEST', 'publish: field batches is empty', {
+      field: 'batches',
+    })
+  return (await publishWith(context, request, caller, () => noAddition)).response
+}
+
+/** Calls `add` once the request has its slot in the lane, so that waiting in `add` does not reorder the lane. */
+export async function publishWith(
+  context: GatewayContext,
+  request: PublishRequest,
+  caller: Caller,
+  add: Add,
+): Promise<Published> {
   const { producer } = request
-  if (producer === undefined) return publishInSlot(context, request, caller, noLane)
+  if (producer === undefined) return publishInSlot(context, request, caller, noLane, add)
   const slot = caller.enterLane(`${producer.id}/command`)
   try {
     const ownerCheck = checkProducerOwner(context.broker, caller, producer.id)
     if (ownerCheck !== undefined) await ownerCheck
-    return await publishInSlot(context, request, caller, slot)
+    return await publishInSlot(context, request, caller, slot, add)
   } finally {
     slot.release()
   }
@@ -80,15 +111,17 @@ async function publishInSlot(
   request: PublishRequest,
   caller: Caller,
   slot: LaneSlot,
-): Promise<Frame> {
+  add: Add,
+): Promise<Published> {
   const { batches, records = [], commit, ack, producer } = request
   const isRecords = batches === undefined
   let prepared = await (isRecords
     ? prepareRecords(context, records, caller)
-    : prepareBatches(context, batches, commit !== undefined || ack !== undefined))
+    : prepareBatches(context, batches))
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
+  const { batches: added, conditions } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   if (acknowledged !== undefined) {
@@ -98,8 +131,9 @@ async function publishInSlot(
   const propose = ({ batches: partitionBatches, maps }: PreparedPublish): Promise<ProposalResult> =>
     context.broker.propose({
       type: 'publish',
-      batches: partitionBatches,
+      batches: partitionBatches.concat(added),
       expect,
+      ...(conditions === undefined ? {} : { conditions }),
       ...(producer === undefined ? {} : { producer }),
       ...(maps.length === 0 ? {} : { maps }),
       ...(consumed === undefined ? {} : { commit: consumed }),
@@ -116,13 +150,15 @@ async function publishInSlot(
       outcome = await propose(prepared)
     }
   const decision = acceptedOrThrow(outcome)
-  const offsets = offsetsOf(decision, prepared.batches, isRecords)
+  const written = prepared.batches.concat(added)
+  const offsets = offsetsOf(decision, written, isRecords)
   // A duplicate has written nothing new.
-  const counted = decision.duplicate === true ? [] : prepared.batches
-  counted.forEach(({ header, batch }, i) => {
-    context.stats.produced((prepared.targets[i] as Target).topic.name, header.count, batch.length)
-  })
-  return {
+  if (decision.duplicate !== true)
+    for (const { topicId, header, batch } of written) {
+      const topic = context.broker.topicById(topicId)
+      if (topic !== undefined) context.stats.produced(topic.name, header.count, batch.length)
+    }
+  const response = {
     lsn: decision.lsn,
     timestamp: decision.timestamp,
     offsets: prepared.results.map(({ batch, index }) => {
@@ -132,6 +168,7 @@ async function publishInSlot(
     }),
     ...sealedAndRetried(decision),
   }
+  return { response, added: offsets.slice(prepared.batches.length) }
 }
 
 async function prepareRecords(
@@ -195,7 +232,6 @@ async function prepareRecords(
 async function prepareBatches(
   context: GatewayContext,
   requested: readonly ProduceRequest[],
-  hasCommitOrAck: boolean,
 ): Promise<PreparedPublish> {
   const batches: PartitionBatch[] = []
   // Keep all distinct counts of a topic, so that the state machine rejects the stale ones.
@@ -215,10 +251,6 @@ async function prepareBatches(
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }
-  if (batches.length === 0 && !hasCommitOrAck)
-    throw new LogloomError('INVALID_REQUEST', 'publish: field batches is empty', {
-      field: 'batches',
-    })
   return {
     batches,
     maps: [...maps.values()],

@@ -17,7 +17,6 @@ import { auditLine, isAudited, type Subject } from './audit.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import type { Operation } from './operations.ts'
-import type { PublishRequest } from './requests.ts'
 
 export interface IncomingRequest<R, C extends Caller> {
   /** Name of the operation, for logs. */
@@ -96,8 +95,8 @@ export class RequestPipeline<C extends Caller> {
       const request = parse()
       if (api === 'admin') audit = this.auditOf(op, request ?? {})
       if (caller.access !== undefined) operation.rule(caller.access, request)
-      if (api === 'produce' && hasRecords(request as WriteRequest)) {
-        this.admit(request as WriteRequest, heldBytes)
+      if (api === 'produce' && operation.hasRecords?.(request) !== false) {
+        this.admit(request as LaneBatch, heldBytes)
         isAdmitted = true
         context.stats.meter.writeStarted()
       }
@@ -114,7 +113,7 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Admits a write, or rejects it before it has any effect. @throws THROTTLED, OUT_OF_ORDER_SEQUENCE */
-  private admit(request: WriteRequest, heldBytes: number): void {
+  private admit(request: LaneBatch, heldBytes: number): void {
     const missing = this.shedLanes?.missingSequence(request)
     if (missing !== undefined)
       throw withoutStack(
@@ -195,12 +194,4 @@ export function toClientError(context: GatewayContext, error: unknown, op: strin
   if (isOutOfFiles(error)) return tooManyFiles(error)
   context.onInternalError(error, op)
   return new LogloomError('INTERNAL', `${op} failed due to an internal broker error`)
-}
-
-/** Common fields of write requests, for admission control. */
-type WriteRequest = LaneBatch & Partial<PublishRequest>
-
-/** Requests with only commits or acknowledgments are always admitted, because they free resources. */
-function hasRecords({ batches }: WriteRequest): boolean {
-  return batches === undefined || batches.length > 0
 }

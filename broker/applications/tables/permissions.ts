@@ -4,6 +4,21 @@
 import { compareKeys, type KeyRange, rangeOfKey, rangeOfPrefix } from '../../../wire/tables.ts'
 import type { Access } from '../../security/authorizer.ts'
 import { type Grant, splitRowName } from '../../security/grant.ts'
+import { mayPublish, type Rule } from '../../service/permissions.ts'
+import { allKeys, type LookupRequest, type TableCommitRequest } from './requests.ts'
+
+export const mayLookup: Rule<LookupRequest> = (access, { table, key, range = allKeys }) =>
+  requireRows(access, table, key ?? range, 'read')
+
+/** The outcome of a check reveals the rows that it covers, so it needs `read`. */
+export const mayCommitRows: Rule<TableCommitRequest> = (access, request) => {
+  for (const { table, checks = [], writes = [] } of request.tables) {
+    for (const check of checks)
+      requireRows(access, table, 'key' in check ? check.key : check, 'read')
+    for (const { key } of writes) requireRows(access, table, key, 'write')
+  }
+  mayPublish(access, request)
+}
 
 /**
  * Requires the operation on a key, or on all keys of a range. A range must lie within a single grant: it is rejected

@@ -1,7 +1,7 @@
 // Preserves request strings that are not valid UTF-8.
 //
 // Languages with byte strings (PHP, Lua, Python 2) encode binary keys and values as msgpack strings. Decoding those as
-// UTF-8 would insert replacement characters, and distinct keys could collide. So a `publish` that contains such strings
+// UTF-8 would insert replacement characters, and distinct keys could collide. So a request that contains such strings
 // is decoded again from a copy in which they are retagged as binary. Header names must be text: an invalid one becomes
 // `invalidUtf8Key`, which `publish` rejects.
 

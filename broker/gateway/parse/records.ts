@@ -30,12 +30,7 @@ export function produce(frame: Frame): ProduceRequest {
 export function publish(frame: Frame): PublishRequest {
   const commitFields = optMap(frame, 'commit')
   const ackFields = optMap(frame, 'ack')
-  const batches = optRows(frame, 'batches', row => ({
-    topic: str(row, 'topic'),
-    partition: uint(row, 'partition'),
-    batch: bin(row, 'batch'),
-    partitions: optUint(row, 'partitions'),
-  }))
+  const batches = publishedBatches(frame)
   return {
     batches,
     // Absent and nil mean the same. One of the two fields is required.
@@ -49,6 +44,15 @@ export function publish(frame: Frame): PublishRequest {
     ack: ackFields === undefined ? undefined : acknowledge({ op: 'publish', ...ackFields }),
     producer: producerOf(frame),
   }
+}
+
+export function publishedBatches(frame: Frame): PublishRequest['batches'] {
+  return optRows(frame, 'batches', row => ({
+    topic: str(row, 'topic'),
+    partition: uint(row, 'partition'),
+    batch: bin(row, 'batch'),
+    partitions: optUint(row, 'partitions'),
+  }))
 }
 
 function recordsOf(frame: Frame): readonly PublishedRecord[] {

@@ -1,0 +1,76 @@
+// `createTable` and `listTables` (protocol.md 14.1).
+
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { tableConfigKey } from '../../../wire/tables.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { anyPrincipal } from '../../service/permissions.ts'
+import type { NoParams } from '../../service/requests.ts'
+import { createTopic } from '../../service/topic-admin.ts'
+import { applicationsLevel } from '../../state/feature-level.ts'
+import { notATable } from './find-table.ts'
+import { type CreateTableRequest, parseCreateTable } from './requests.ts'
+import { tableState } from './state/table-machine.ts'
+import { isTable, tableConfig } from './state/topic-rules.ts'
+
+export const createTableOperation: FrameOperation<CreateTableRequest> = {
+  api: 'admin',
+  parse: parseCreateTable,
+  rule: (access, { table }) => access.requireCreate(table),
+  handle: createTable,
+  auditedFields: ['table', 'config'],
+}
+
+export const listTablesOperation: FrameOperation<NoParams> = {
+  api: 'admin',
+  parse: () => undefined,
+  rule: anyPrincipal,
+  handle: listTables,
+  isListing: true,
+}
+
+async function createTable(
+  context: GatewayContext,
+  { table, config, ifNotExists, producer }: CreateTableRequest,
+  caller: Caller,
+): Promise<Frame> {
+  const { broker } = context
+  broker.levels.require('tables', applicationsLevel)
+  const request = {
+    topic: table,
+    partitions: 1,
+    config: { ...tableConfig, ...config, [tableConfigKey]: 'true' },
+    ifNotExists,
+    producer,
+  }
+  const { topicId, created } = await createTopic(context, request, caller).catch(
+    (error: unknown) => {
+      const existing = broker.topicByName(table)
+      const isTaken = error instanceof LogloomError && error.code === 'TOPIC_EXISTS'
+      throw isTaken && existing !== undefined && !isTable(existing)
+        ? notATable(table, error.details)
+        : error
+    },
+  )
+  return { table, topicId, created }
+}
+
+async function listTables(
+  { broker }: GatewayContext,
+  _request: NoParams,
+  { access }: Caller,
+): Promise<Frame> {
+  await broker.fresh()
+  const machine = broker.machineOf(tableState)
+  const visible = [...broker.topics()].filter(
+    topic => isTable(topic) && (access?.mayDescribe('topic', topic.name) ?? true),
+  )
+  const tables = await mapSliced(visible, ({ id, name }) => {
+    const { rows, bytes } = machine.stats(id)
+    return { table: name, topicId: id, rows, bytes }
+  })
+  return { tables: tables.sort((a, b) => (a.table < b.table ? -1 : 1)) }
+}

@@ -1,0 +1,36 @@
+// Encodes writes to a table as one batch of its topic.
+
+import { readBatchHeader } from '../../../wire/batches/batch.ts'
+import {
+  BatchBuilder,
+  batchHeaderBytes,
+  type RecordInput,
+} from '../../../wire/batches/batch-builder.ts'
+import { expiresHeader, leaseHeader } from '../../../wire/tables.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
+import { requireLimit } from './limits.ts'
+import type { Write } from './requests.ts'
+
+/** Covers the builder's worst case for a record without headers, so that it rarely grows its buffer. */
+const recordOverheadBytes = 80
+
+/** `now` is the records' timestamp, and the start of their TTL. @throws LIMIT_EXCEEDED */
+export function tableBatch(topicId: number, writes: readonly Write[], now: number): PartitionBatch {
+  let bytes = batchHeaderBytes + 5
+  for (const { key, value } of writes)
+    bytes += recordOverheadBytes + key.length + (value?.length ?? 0)
+  const memory = new Uint8Array(bytes)
+  const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY, now, memory })
+  for (const write of writes) builder.tryAppend(recordOf(write, now))
+  const batch = builder.build()
+  requireLimit(batch.length - batchHeaderBytes, 'bytes of writes to a table', 'tableBatchBytesMax')
+  return { topicId, partition: 0, batch, header: readBatchHeader(batch) }
+}
+
+function recordOf(write: Write, now: number): RecordInput {
+  const { key, ttlMs, lease } = write
+  const value = write.value ?? null
+  if (lease !== undefined) return { key, value, headers: [[leaseHeader, lease]] }
+  if (ttlMs !== undefined) return { key, value, headers: [[expiresHeader, String(now + ttlMs)]] }
+  return { key, value }
+}

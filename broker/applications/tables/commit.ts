@@ -1,0 +1,174 @@
+// `commit`: checks and writes rows atomically, together with anything that `publish` can do (protocol.md 14.3). It
+// becomes one `publish` command, with a batch for each table and with conditions that apply tests.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { messageBytesMax } from '../../service/produce.ts'
+import { type PublishAddition, publishWith } from '../../service/publish.ts'
+import { conditionsOf } from '../../state/application.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
+import type { TopicState } from '../../state/topics.ts'
+import { tableBatch } from './build-batch.ts'
+import { tableNamed } from './find-table.ts'
+import { checkLease, checkWrite, requireLimit, throwIfRejected } from './limits.ts'
+import { mayCommitRows } from './permissions.ts'
+import { parseCommit, type TableCommit, type TableCommitRequest, type Write } from './requests.ts'
+import { checkTablesSize } from './size-limit.ts'
+import {
+  type Conditions,
+  checkConditionLimits,
+  checkedRows,
+  type TableChecks,
+} from './state/conditions.ts'
+import { tableState } from './state/table-machine.ts'
+import { isTable } from './state/topic-rules.ts'
+
+export const commitOperation: FrameOperation<TableCommitRequest> = {
+  api: 'produce',
+  parse: parseCommit,
+  rule: mayCommitRows,
+  hasByteStrings: () => true,
+  hasRecords,
+  handle: commit,
+}
+
+/** The caller has checked {@link mayCommitRows}. */
+export async function commit(
+  context: GatewayContext,
+  request: TableCommitRequest,
+  caller: Caller,
+): Promise<Frame> {
+  const { tables, batches = [], commit: consumed, ack, producer } = request
+  checkRequest(request)
+  // A lane has no gaps, so a request with a sequence number is logged even if it writes nothing.
+  if (!hasRecords(request) && (consumed ?? ack ?? producer) === undefined)
+    return testOnly(context, request)
+  let topics: readonly TopicState[] = []
+  const { response, added } = await publishWith(
+    context,
+    { batches, commit: consumed, ack, producer },
+    caller,
+    async () => {
+      if (!tables.every(element => isKnown(context, element))) await context.broker.fresh()
+      topics = tables.map(element => topicOf(context, element))
+      return prepare(context, request, topics)
+    },
+  )
+  const bases = new Map(added.map(({ topicId, offset }) => [topicId, offset]))
+  // The writes to one table share a batch, in the order of the request.
+  const revisions = tables.map(({ writes = [] }, i) => {
+    const { id } = topics[i] as TopicState
+    const revision = bases.get(id)
+    if (revision === undefined || writes.length === 0) return null
+    bases.set(id, revision + writes.length)
+    return revision
+  })
+  return { revisions, topicIds: topics.map(({ id }) => id), ...response }
+}
+
+/** Answers a commit that writes nothing, like a lookup. */
+async function testOnly(context: GatewayContext, request: TableCommitRequest): Promise<Frame> {
+  const { broker } = context
+  await broker.fresh()
+  const topics = request.tables.map(element => topicOf(context, element))
+  const conditions = conditionsFor(request, topics)
+  if (conditions !== undefined)
+    throwIfRejected(broker.machineOf(tableState).test(conditions, broker.now))
+  return {
+    lsn: broker.applied - 1,
+    timestamp: broker.now,
+    offsets: [],
+    revisions: topics.map(() => null),
+    topicIds: topics.map(({ id }) => id),
+  }
+}
+
+function hasRecords({ tables, batches = [] }: TableCommitRequest): boolean {
+  return batches.length > 0 || tables.some(({ writes = [] }) => writes.length > 0)
+}
+
+function checkRequest({ tables, leases = [] }: TableCommitRequest): void {
+  leases.forEach(checkLease)
+  requireLimit(tables.length, 'tables in a commit', 'commitTablesMax')
+  let count = 0
+  for (const { checks = [], writes = [] } of tables) {
+    // It would reveal that the table exists without needing any permission.
+    if (checks.length + writes.length === 0)
+      throw new LogloomError('INVALID_REQUEST', 'commit: each table needs checks or writes', {
+        field: 'tables',
+      })
+    count += writes.length
+    writes.forEach(checkWrite)
+  }
+  requireLimit(count, 'writes in a commit', 'commitWritesMax')
+}
+
+/** If not, the local state may be stale. */
+function isKnown({ broker }: GatewayContext, { table, topicId }: TableCommit): boolean {
+  const topic = broker.topicByName(table)
+  return topic !== undefined && isTable(topic) && (topicId ?? topic.id) === topic.id
+}
+
+function topicOf(
+  context: GatewayContext,
+  { table, topicId, checks = [] }: TableCommit,
+): TopicState {
+  const topic = tableNamed(context, table, checks.length === 0 ? topicId : undefined)
+  if ((topicId ?? topic.id) === topic.id) return topic
+  throw new LogloomError('CONFLICT', `table ${table} was created again after it was read`, {
+    table,
+  })
+}
+
+function prepare(
+  context: GatewayContext,
+  request: TableCommitRequest,
+  topics: readonly TopicState[],
+): PublishAddition {
+  const conditions = conditionsFor(request, topics)
+  const writesByTopic = new Map<TopicState, readonly Write[]>()
+  request.tables.forEach(({ writes = [] }, i) => {
+    const topic = topics[i] as TopicState
+    if (writes.length > 0)
+      writesByTopic.set(topic, writesByTopic.get(topic)?.concat(writes) ?? writes)
+  })
+  const batches: PartitionBatch[] = []
+  for (const [topic, writes] of writesByTopic) {
+    checkTablesSize(context, topic.id, writes)
+    const built = tableBatch(topic.id, writes, context.broker.now)
+    checkMessageBytes(context, topic, built.batch.length)
+    batches.push(built)
+  }
+  return {
+    batches,
+    conditions: conditions && conditionsOf(tableState, conditions, checkedRows(conditions)),
+  }
+}
+
+/** Undefined for an unconditional commit. @throws LIMIT_EXCEEDED */
+function conditionsFor(
+  request: TableCommitRequest,
+  topics: readonly TopicState[],
+): Conditions | undefined {
+  const tables: TableChecks[] = []
+  const leases = [...(request.leases ?? [])]
+  request.tables.forEach(({ checks = [], writes = [] }, i) => {
+    if (checks.length > 0) tables.push({ topicId: (topics[i] as TopicState).id, checks })
+    for (const { lease } of writes) if (lease !== undefined) leases.push(lease)
+  })
+  if (tables.length + leases.length === 0) return undefined
+  const conditions = { tables, leases: leases.length > 1 ? [...new Set(leases)] : leases }
+  throwIfRejected(checkConditionLimits(conditions))
+  return conditions
+}
+
+function checkMessageBytes(context: GatewayContext, topic: TopicState, actual: number): void {
+  const limit = messageBytesMax(context, topic)
+  if (actual <= limit) return
+  const name = limit === context.settings.batchBytesMax ? 'batchBytesMax' : 'max.message.bytes'
+  const message = `${actual} bytes of writes to ${topic.name}, the limit is ${limit} (${name})`
+  throw new LogloomError('MESSAGE_TOO_LARGE', message, { limit, actual })
+}

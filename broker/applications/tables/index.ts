@@ -1,0 +1,19 @@
+// Tables: a transactional key-value store on compacted topics (docs/tables.md, protocol.md 14).
+
+import type { Application } from '../../gateway/application.ts'
+import { createTableOperation, listTablesOperation } from './admin.ts'
+import { commitOperation } from './commit.ts'
+import { lookupOperation } from './lookup.ts'
+import { tableState } from './state/table-machine.ts'
+
+export const tables: Application = {
+  state: tableState,
+  start: () => ({
+    operations: {
+      createTable: createTableOperation,
+      listTables: listTablesOperation,
+      lookup: lookupOperation,
+      commit: commitOperation,
+    },
+  }),
+}

@@ -1,0 +1,78 @@
+// `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
+
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { tableLimits } from '../../../wire/tables.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Call, Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { checkListLimit } from '../../service/validation.ts'
+import type { PartitionState } from '../../state/topics.ts'
+import { tableNamed } from './find-table.ts'
+import { checkKey, checkRange } from './limits.ts'
+import { mayLookup } from './permissions.ts'
+import { allKeys, type LookupRequest, parseLookup } from './requests.ts'
+import { type Page, type Row, tableState } from './state/table-machine.ts'
+
+/** A row as clients see it. The id of its lease would let them end that lease. */
+export type ClientRow = Omit<Row, 'lease'> & { readonly leased?: true }
+
+export type LookupResponse = {
+  readonly topicId: number
+  /** The topic's next offset when the rows were read. */
+  readonly end: number
+  readonly rows: readonly ClientRow[]
+  readonly more?: true
+}
+
+const { pageBytesMax, pageRowsMax, rowKeyBytesMax, rowValueBytesMax } = tableLimits
+
+export const lookupOperation: FrameOperation<LookupRequest> = {
+  api: 'fetch',
+  parse: parseLookup,
+  hasByteStrings: () => true,
+  rule: mayLookup,
+  handle: lookup,
+}
+
+/** Reserves output for the response in `call`. The caller has checked {@link mayLookup}. */
+export async function lookup(
+  context: GatewayContext,
+  request: LookupRequest,
+  caller: Caller,
+  call: Call,
+): Promise<LookupResponse> {
+  const { broker } = context
+  const { key, range = allKeys, reverse = false, limit = pageRowsMax } = request
+  checkListLimit(limit, pageRowsMax, 'pageRowsMax')
+  if (key === undefined) checkRange(range)
+  else checkKey(key)
+  await broker.fresh()
+  const bytesMax = key === undefined ? pageBytesMax : rowKeyBytesMax + rowValueBytesMax
+  const reservation = caller.output.reserve(call, bytesMax)
+  if (reservation !== undefined) {
+    await reservation
+    if (caller.access !== undefined) mayLookup(caller.access, request)
+  }
+  const topic = tableNamed(context, request.table, request.topicId)
+  const machine = broker.machineOf(tableState)
+  const { rows, more } =
+    key === undefined
+      ? machine.range(topic.id, range, { reverse, limit, bytesMax })
+      : pageOf(machine.get(topic.id, key))
+  for (const row of rows) call.readBytes += row.key.length + row.value.length
+  caller.output.release(call, call.readBytes)
+  context.stats.fetched(topic.name, rows.length, call.readBytes)
+  const end = (topic.partitions[0] as PartitionState).next
+  const page = { topicId: topic.id, end, rows: rows.map(toClientRow) }
+  return more ? { ...page, more } : page
+}
+
+function pageOf(row: Row | undefined): Page {
+  return { rows: row === undefined ? [] : [row], more: false }
+}
+
+function toClientRow(row: Row): ClientRow {
+  if (row.lease === undefined) return row
+  const { lease: _, ...visible } = row
+  return { ...visible, leased: true }
+}

@@ -1,0 +1,147 @@
+// The requests of the table operations, and their parsers (protocol.md 14). The handlers check limits, because HTTP
+// calls them without these parsers.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { compareKeys, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
+import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
+import { commit } from '../../gateway/parse/groups.ts'
+import { publishedBatches } from '../../gateway/parse/records.ts'
+import { acknowledge } from '../../gateway/parse/share-groups.ts'
+import type { CreateTopicRequest, PublishRequest } from '../../service/requests.ts'
+import type { Check } from './state/conditions.ts'
+
+export interface CreateTableRequest
+  extends Pick<CreateTopicRequest, 'config' | 'ifNotExists' | 'producer'> {
+  readonly table: string
+}
+
+export interface TableRef {
+  readonly table: string
+  /** Guards against a table that was deleted and created again. */
+  readonly topicId?: number | undefined
+}
+
+export interface LookupRequest extends TableRef {
+  readonly key?: Uint8Array | undefined
+  /** Applies if there is no `key`. Default: all keys. */
+  readonly range?: KeyRange | undefined
+  readonly reverse?: boolean | undefined
+  readonly limit?: number | undefined
+}
+
+export interface Write {
+  readonly key: Uint8Array
+  /** Undefined deletes the row. */
+  readonly value?: Uint8Array | undefined
+  readonly ttlMs?: number | undefined
+  readonly lease?: string | undefined
+}
+
+export interface TableCommit extends TableRef {
+  readonly checks?: readonly Check[] | undefined
+  readonly writes?: readonly Write[] | undefined
+}
+
+export interface TableCommitRequest
+  extends Pick<PublishRequest, 'batches' | 'commit' | 'ack' | 'producer'> {
+  readonly tables: readonly TableCommit[]
+  readonly leases?: readonly string[] | undefined
+}
+
+export const allKeys: KeyRange = { from: new Uint8Array(0) }
+
+export function parseCreateTable(frame: Frame): CreateTableRequest {
+  return {
+    table: str(frame, 'table'),
+    config: optMap(frame, 'config'),
+    ifNotExists: optBool(frame, 'ifNotExists'),
+    producer: producerOf(frame),
+  }
+}
+
+export function parseLookup(frame: Frame): LookupRequest {
+  const key = optBytes(frame, 'key')
+  const range = parseRange(frame)
+  if (key !== undefined && range !== undefined)
+    throw invalid(frame, 'field key cannot be combined with prefix, from or to', 'key')
+  return {
+    table: str(frame, 'table'),
+    topicId: optUint(frame, 'topicId'),
+    key,
+    range,
+    reverse: optBool(frame, 'reverse'),
+    limit: optUint(frame, 'limit'),
+  }
+}
+
+/** The intersection of `prefix` and `[from, to)`; undefined without any of them. @throws INVALID_REQUEST */
+export function parseRange(frame: Frame): KeyRange | undefined {
+  const prefix = optBytes(frame, 'prefix')
+  const from = optBytes(frame, 'from') ?? allKeys.from
+  const to = optBytes(frame, 'to')
+  if (prefix === undefined)
+    return from === allKeys.from && to === undefined ? undefined : { from, to }
+  const end = rangeOfPrefix(prefix).to
+  return {
+    from: compareKeys(from, prefix) > 0 ? from : prefix,
+    to: to === undefined || (end !== undefined && compareKeys(end, to) < 0) ? end : to,
+  }
+}
+
+export function parseCommit(frame: Frame): TableCommitRequest {
+  const commitFields = optMap(frame, 'commit')
+  const ackFields = optMap(frame, 'ack')
+  // Ignoring these fields of `publish` would lose records or skip a condition.
+  for (const field of ['records', 'expect'])
+    if ((frame[field] ?? null) !== null)
+      throw invalid(frame, `field ${field} is not supported`, field)
+  return {
+    tables: rows(frame, 'tables', parseTableCommit),
+    leases: optStrings(frame, 'leases'),
+    batches: publishedBatches(frame),
+    commit: commitFields === undefined ? undefined : commit({ op: 'commit', ...commitFields }),
+    ack: ackFields === undefined ? undefined : acknowledge({ op: 'commit', ...ackFields }),
+    producer: producerOf(frame),
+  }
+}
+
+function parseTableCommit(row: Frame): TableCommit {
+  return {
+    table: str(row, 'table'),
+    topicId: optUint(row, 'topicId'),
+    checks: optRows(row, 'checks', parseCheck),
+    writes: optRows(row, 'writes', parseWrite),
+  }
+}
+
+function parseCheck(row: Frame): Check {
+  const key = optBytes(row, 'key')
+  if (key !== undefined) return { key, revision: optUint(row, 'revision') ?? null }
+  const from = bytes(row, 'from')
+  const to = optBytes(row, 'to')
+  const count = uint(row, 'count')
+  const newest = optUint(row, 'newest') ?? null
+  return to === undefined ? { from, count, newest } : { from, to, count, newest }
+}
+
+function parseWrite(row: Frame): Write {
+  return {
+    key: bytes(row, 'key'),
+    value: optBytes(row, 'value'),
+    ttlMs: optUint(row, 'ttlMs'),
+    lease: optStr(row, 'lease'),
+  }
+}
+
+function optBytes(frame: Frame, field: string): Uint8Array | undefined {
+  return frame[field] === undefined || frame[field] === null ? undefined : bytes(frame, field)
+}
+
+function bytes(frame: Frame, field: string): Uint8Array {
+  const value = frame[field]
+  if (value instanceof Uint8Array) return value
+  if (typeof value === 'string') return Buffer.from(value)
+  throw new LogloomError('INVALID_REQUEST', `field ${field} must be text or binary`, { field })
+}
