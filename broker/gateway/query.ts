@@ -12,11 +12,10 @@ export function parseQuery(
   known: readonly string[],
 ): Readonly<Record<string, string | undefined>> {
   const parameters = new URLSearchParams(query)
+  const remedy = known.length === 0 ? 'this route takes none' : `use ${known.join(', ')}, once each`
   for (const name of parameters.keys())
     if (!known.includes(name) || parameters.getAll(name).length > 1)
-      throw invalid(
-        `parameter ${name.slice(0, quotedLengthMax)}: use ${known.join(', ')}, once each`,
-      )
+      throw invalid(`parameter ${name.slice(0, quotedLengthMax)}: ${remedy}`)
   return Object.fromEntries(parameters)
 }
 

@@ -19,7 +19,9 @@ import { sessionTokenOf } from './session.ts'
 
 const withPattern = (route: Route): { readonly route: Route; readonly pattern: RegExp } => ({
   route,
-  pattern: new RegExp(`^${route.path.replaceAll(/\{\w+\}/g, '([^/]+)')}$`),
+  pattern: new RegExp(
+    `^${route.path.replaceAll(/\{\w+\}/g, '([^/]+)').replace(/\{\w+\+\}/, '(?<rest>.*)')}$`,
+  ),
 })
 
 export class HttpApi {
@@ -55,7 +57,7 @@ export class HttpApi {
       response.setHeader('access-control-allow-origin', origin)
       response.setHeader(
         'access-control-expose-headers',
-        `link, retry-after, idempotency-replayed, ${lostHeader}`,
+        `etag, expires-at, link, retry-after, idempotency-replayed, ${lostHeader}`,
       )
       response.setHeader('vary', 'origin')
       // Only for explicitly listed origins, never for `*` or localhost: the session cookie grants read access.
@@ -69,7 +71,7 @@ export class HttpApi {
         allow,
         'access-control-allow-methods': allow,
         'access-control-allow-headers':
-          'authorization, content-type, idempotency-key, last-event-id',
+          'authorization, content-type, idempotency-key, if-match, if-none-match, last-event-id',
         'access-control-max-age': '600',
       })
       response.end()
@@ -87,7 +89,7 @@ export class HttpApi {
       response.end(this.openApi())
       return true
     }
-    void this.dispatch(message, response, match.route, match.pattern.exec(path)?.slice(1) ?? [])
+    void this.dispatch(message, response, match.route, match.pattern.exec(path) as RegExpExecArray)
     return true
   }
 
@@ -95,7 +97,7 @@ export class HttpApi {
     message: IncomingMessage,
     response: ServerResponse,
     route: Route,
-    names: readonly string[],
+    match: RegExpExecArray,
   ): Promise<void> {
     const { authenticator, load } = this.context
     const { accounts } = load
@@ -111,13 +113,19 @@ export class HttpApi {
       account = accounts.connect(principal)
       const caller = new HttpCaller(this.context, principal, message, response, this.requests)
       const http = new HttpRequest(this.context, message, response, caller, account)
-      await route.run(http, names.map(decodeName), this.routeContext)
+      await route.run(http, namesOf(match), this.routeContext)
     } catch (error) {
       await sendError(message, response, toClientError(this.context, error, 'http'))
     } finally {
       if (account !== undefined) accounts.disconnect(account)
     }
   }
+}
+
+function namesOf(match: RegExpExecArray): readonly string[] {
+  const rest = match.groups?.['rest']
+  const segments = match.slice(1, rest === undefined ? undefined : -1).map(decodeName)
+  return rest === undefined ? segments : [...segments, rest]
 }
 
 function decodeName(text: string): string {

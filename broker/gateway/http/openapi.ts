@@ -94,9 +94,10 @@ const schemas: Readonly<Record<string, object>> = {
   },
 }
 
-const content = (schema: string): object => ({
-  'application/json': { schema: { $ref: `#/components/schemas/${schema}` } },
-})
+const content = (schema: string): object =>
+  schema === 'Bytes'
+    ? { 'application/octet-stream': {} }
+    : { 'application/json': { schema: { $ref: `#/components/schemas/${schema}` } } }
 
 export function openApi(
   version: string,
@@ -105,8 +106,9 @@ export function openApi(
 ): string {
   const paths: Record<string, Record<string, object>> = {}
   for (const route of routes) {
-    paths[route.path] ??= {}
-    ;(paths[route.path] as Record<string, object>)[route.method.toLowerCase()] = operationOf(route)
+    // OpenAPI has no syntax for a parameter that spans segments. Clients encode its slashes, which is equivalent.
+    const path = route.path.replace('+}', '}')
+    paths[path] = { ...paths[path], [route.method.toLowerCase()]: operationOf({ ...route, path }) }
   }
   const info = { title: 'Logloom', version }
   const securitySchemes = { token: { type: 'http', scheme: 'bearer' } }
@@ -119,23 +121,26 @@ export function openApi(
   })
 }
 
-function operationOf({ path, summary, parameters = {}, body, responseSchema }: Route): object {
+function operationOf(route: Route): object {
+  const { path, summary, parameters = {}, headers = {}, body, responseSchema, statuses } = route
+  const schema = { type: 'string' }
   const names = [...path.matchAll(/\{(\w+)\}/g)].map(([, name]) => name)
+  const described = (where: string, all: Readonly<Record<string, string>>): readonly object[] =>
+    Object.entries(all).map(([name, description]) => ({ name, in: where, description, schema }))
+  const responses = Object.entries({ 200: 'Success', ...statuses, default: 'Error' }).map(
+    ([status, description]) => {
+      const name = status.startsWith('2') ? responseSchema : 'Error'
+      return [status, { description, ...(status === '304' ? {} : { content: content(name) }) }]
+    },
+  )
   return {
     summary,
     parameters: [
-      ...names.map(name => ({ name, in: 'path', required: true, schema: { type: 'string' } })),
-      ...Object.entries(parameters).map(([name, description]) => ({
-        name,
-        in: 'query',
-        description,
-        schema: { type: 'string' },
-      })),
+      ...names.map(name => ({ name, in: 'path', required: true, schema })),
+      ...described('query', parameters),
+      ...described('header', headers),
     ],
     ...(body === undefined ? {} : { requestBody: { content: content(body) } }),
-    responses: {
-      200: { description: 'Success', content: content(responseSchema) },
-      default: { description: 'Error', content: content('Error') },
-    },
+    responses: Object.fromEntries(responses),
   }
 }

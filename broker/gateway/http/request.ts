@@ -65,7 +65,17 @@ export class HttpRequest {
     return this.run({ op, operation, parse: () => request, bytes })
   }
 
-  /** Like {@link call}, for any operation, such as an application's. */
+  /** Like {@link call}, for an application's operation, with the fields of its WebSocket frame. */
+  send<R>(
+    op: string,
+    operation: Operation<R> & { readonly parse: (frame: Frame) => R },
+    fields: object,
+    bytes = 0,
+  ): Promise<Frame> {
+    return this.run({ op, operation, parse: () => operation.parse({ op, ...fields }), bytes })
+  }
+
+  /** Runs a request through the pipeline, and waits out its throttle time. */
   async run<R>(request: IncomingRequest<R, HttpCaller>): Promise<Frame> {
     const { reply, error, throttleMs } = await new Promise<Outcome>(resolve =>
       this.pipeline.run(request, resolve),
@@ -174,7 +184,7 @@ export function respond(
   response: ServerResponse,
   status: number,
   contentType: string,
-  body: string | Buffer,
+  body: string | Uint8Array,
   headers: Readonly<Record<string, string>> = {},
 ): void {
   response.writeHead(status, {

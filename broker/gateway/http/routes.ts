@@ -21,13 +21,17 @@ export interface RouteContext {
 
 export interface Route {
   readonly method: 'GET' | 'POST' | 'PUT' | 'DELETE'
-  /** `{name}` matches one path segment. */
+  /** `{name}` matches one path segment. `{name+}` matches the rest of the path, and `run` gets it undecoded. */
   readonly path: string
   readonly summary: string
   readonly parameters?: Readonly<Record<string, string>>
-  /** Name of the body's schema in openapi.ts. */
+  /** Request headers, with their descriptions. */
+  readonly headers?: Readonly<Record<string, string>>
+  /** Name of the body's schema in openapi.ts. `Bytes` is not JSON. */
   readonly body?: string
   readonly responseSchema: string
+  /** Notable statuses besides 200, with their descriptions. */
+  readonly statuses?: Readonly<Record<number, string>>
   readonly run: (
     http: HttpRequest,
     names: readonly string[],
@@ -173,7 +177,7 @@ async function reply<Op extends GeneralOperation>(
 }
 
 /** The JSON object in the body; an empty body counts as an empty object. @throws INVALID_REQUEST */
-async function readJsonObject(http: HttpRequest): Promise<Record<string, unknown>> {
+export async function readJsonObject(http: HttpRequest): Promise<Record<string, unknown>> {
   const text = decodeText(await http.body(), 'the body').trim()
   if (text === '') return {}
   try {
@@ -186,7 +190,8 @@ async function readJsonObject(http: HttpRequest): Promise<Record<string, unknown
   throw invalid('the body is not a JSON object')
 }
 
-function rejectUnknownFields(others: object): void {
+/** @throws INVALID_REQUEST */
+export function rejectUnknownFields(others: object): void {
   const [name] = Object.keys(others)
   if (name !== undefined) throw invalid(`unknown field ${name.slice(0, 60)}`)
 }
