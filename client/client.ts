@@ -253,10 +253,9 @@ export class Client {
       this.#transactional.set(name, producer)
     }
     const run = (): Promise<readonly Ack[]> =>
-      retryOnConflict(this.#tables, signal, async attempt => {
+      retryOnConflict(this.#tables, signal, attempt => {
         const tx = new Transaction(attempt)
-        await work(tx)
-        return () => tx.complete(producer, options)
+        return { work: () => work(tx), commit: () => tx.complete(producer, options) }
       })
     const { tracing } = this.#connection
     return tracing === undefined ? run() : tracing.transaction(run)

@@ -5,7 +5,6 @@
 // the append, nothing is written. Readers never see a partial transaction, and no transaction markers are needed.
 // Offsets are fenced by the group generation, so a member that has lost its partition cannot commit.
 
-import type { Frame, LogloomError } from '../wire/index.ts'
 import { checkOptions, type KnownOptions } from './base/check-options.ts'
 import { invalidRequest } from './base/failures.ts'
 import { partitionKey } from './base/positions.ts'
@@ -20,16 +19,18 @@ import { checkRecord } from './producer/record-fields.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
-import {
-  type CommitRequest,
-  type ExpiryOptions,
-  isConditional,
-  putOf,
-} from './table/commit-request.ts'
+import { isConditional, putOf, type Write } from './table/commit-request.ts'
 import { requirements, type TableContext, tableContexts } from './table/context.ts'
 import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
 import { encodeKey } from './table/row.ts'
 import type { Table } from './table/table.ts'
+import {
+  type DeleteOptions,
+  type PutOptions,
+  requirementOf,
+  txDeleteOptions,
+  txPutOptions,
+} from './table/table-options.ts'
 import type { TransactionRow } from './table/table-view.ts'
 
 export interface TransactionOptions {
@@ -41,13 +42,6 @@ export interface TransactionOptions {
 export const transactionOptions: KnownOptions<TransactionOptions> = {
   call: 'transaction',
   names: { transactionalId: true, signal: true },
-}
-
-const putOptions: KnownOptions<ExpiryOptions> = {
-  call: 'tx.put',
-  names: { ttlMs: true, lease: true },
-  critical: ['ttlMs', 'lease'],
-  aliases: { ttl: 'ttlMs' },
 }
 
 /**
@@ -70,9 +64,7 @@ export class Transaction {
    * only if the row, or its absence, is unchanged.
    */
   async get<V, K>(table: Table<V, K>, key: NoInfer<K>): Promise<TransactionRow<V, K> | undefined> {
-    const { name, codec } = this.#contextOf(table)
-    const row = await this.#attempt.view(name).get(encodeKey(key))
-    return row && codec.decode(row)
+    return this.#attempt.get(this.#contextOf(table), encodeKey(key))
   }
 
   /**
@@ -84,36 +76,40 @@ export class Transaction {
     table: Table<V, K>,
     range: RowRange<NoInfer<K>> = {},
   ): AsyncGenerator<TransactionRow<V, K>, void, void> {
-    const { name, codec } = this.#contextOf(table)
+    const context = this.#contextOf(table)
     checkOptions(rowRangeOptions, range)
-    for await (const row of this.#attempt.view(name).list(scanOf(range))) {
+    const view = this.#attempt.view(context.name)
+    for await (const row of view.list(scanOf(range))) {
       this.#assertOpen()
-      yield codec.decode(row)
+      context.topicId = view.topicId
+      yield context.codec.decode(row)
     }
   }
 
-  /** Adds a put to the transaction. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  /**
+   * Adds a put to the transaction. `ifRevision` refers to the row before this transaction's writes. If it does not
+   * match, the transaction fails with CONFLICT and is not retried.
+   * @throws INVALID_REQUEST, LIMIT_EXCEEDED
+   */
   put<V, K>(
     table: Table<V, K>,
     key: NoInfer<K>,
     value: NoInfer<V>,
-    options: ExpiryOptions = {},
+    options: Omit<PutOptions, 'signal'> = {},
   ): void {
-    const { name, codec } = this.#contextOf(table)
-    checkOptions(putOptions, options)
-    rejectCondition('tx.put', options)
-    this.#attempt.view(name).write(putOf(encodeKey(key), codec.encodeValue(value), options))
+    const context = this.#contextOf(table)
+    checkOptions(txPutOptions, options)
+    this.#write(context, putOf(encodeKey(key), context.codec.encodeValue(value), options), options)
   }
 
-  /** Adds a delete to the transaction. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+  /** Like {@link put}, for a delete. */
   delete<V, K>(
     table: Table<V, K>,
     key: NoInfer<K>,
-    options: Readonly<Record<string, never>> = {},
+    options: Omit<DeleteOptions, 'signal'> = {},
   ): void {
-    const { name } = this.#contextOf(table)
-    rejectCondition('tx.delete', options)
-    this.#attempt.view(name).write({ key: encodeKey(key) })
+    checkOptions(txDeleteOptions, options)
+    this.#write(this.#contextOf(table), { key: encodeKey(key) }, options)
   }
 
   /** Makes the transaction fail, without a retry, unless the lock is still held when it commits. */
@@ -179,12 +175,8 @@ export class Transaction {
     const [acked, ...otherQueues] = this.#acked
     if (otherConsumers.length > 0 || otherQueues.length > 0)
       throw invalidRequest('a transaction can involve at most one consumer and one queue')
-    const isReadOnly =
-      this.#entries.length === 0 &&
-      !committed &&
-      !acked &&
-      !request?.tables.some(({ writes }) => writes)
-    if (request && isReadOnly) {
+    const isReadOnly = this.#entries.length === 0 && !committed && !acked
+    if (request && isReadOnly && request.tables.every(({ writes }) => writes === undefined)) {
       await committer.validate(request, signal)
       return []
     }
@@ -192,17 +184,8 @@ export class Transaction {
       if (request === undefined) return producer.sendBatch(this.#entries, all)
       // The producer's own lane keeps the order of transactions, and only that lane is fenced by the transactional ID.
       const isOwnLane = transactionalId !== undefined || !isConditional(request)
-      const wrap = (own: Publisher): Publisher => ({
-        run: (fields, { renew, ...rest }) =>
-          committer.commit(
-            withTables(fields, request),
-            {
-              ...rest,
-              ...(renew && { renew: (error: LogloomError) => withTables(renew(error), request) }),
-            },
-            isOwnLane ? own : undefined,
-          ),
-      })
+      const wrap = (own: Publisher): Publisher =>
+        committer.publisherOf(request, isOwnLane ? own : undefined)
       return committer.track(producer.sendAtomic(this.#entries, all, wrap))
     }
     const send = (more: SendBatchOptions): Promise<readonly Ack[]> => {
@@ -216,6 +199,13 @@ export class Transaction {
     return queue.acknowledgeWith([...records], ack => send({ ack }))
   }
 
+  #write<V, K>(context: TableContext<V, K>, write: Write, options: DeleteOptions): void {
+    const view = this.#attempt.view(context.name)
+    const requirement = requirementOf(context, write.key, options)
+    if (requirement) view.require(requirement)
+    view.write(write)
+  }
+
   #contextOf<V, K>(table: Table<V, K>): TableContext<V, K> {
     const context = tableContexts.get(table) as TableContext<V, K> | undefined
     if (context?.connection === this.#attempt.client.connection) return context
@@ -227,17 +217,4 @@ export class Transaction {
   #assertOpen(): void {
     this.#attempt.assertOpen()
   }
-}
-
-/** Turns the fields of a `publish` into those of a `commit`. */
-function withTables({ acks: _, batches, ...rest }: Frame, request: CommitRequest): CommitRequest {
-  return { ...rest, ...request, ...((batches as readonly unknown[]).length > 0 && { batches }) }
-}
-
-/** Ignoring the option would make the write unconditional. */
-function rejectCondition(call: string, options: object): void {
-  if ('ifRevision' in options)
-    throw invalidRequest(
-      `${call} has no option ifRevision: compare the revision from tx.get instead`,
-    )
 }

@@ -10,7 +10,7 @@ import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
 import { typeName } from './values.ts'
 
-/** Converts between values and bytes. Neither function is called for `null`, which marks a tombstone. */
+/** Converts between values and bytes. In a record, `null` is a tombstone, and neither function is called for it. */
 export interface TopicCodec<T> {
   readonly serialize: (value: T) => Uint8Array | string
   /** `bytes` may be a view into a larger buffer, so copy it if you retain it. */

@@ -9,9 +9,9 @@ import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { CommitRequest } from './commit-request.ts'
-import type { TableClient } from './context.ts'
+import type { TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
-import { TableView } from './table-view.ts'
+import { TableView, type TransactionRow } from './table-view.ts'
 
 const conflictBackoff = { baseMs: 2, maxMs: 250 }
 
@@ -39,6 +39,17 @@ export class Attempt {
     return view
   }
 
+  /** Reads a row through a handle, which notes the table that the revision belongs to. */
+  async get<V, K>(
+    context: TableContext<V, K>,
+    key: Uint8Array,
+  ): Promise<TransactionRow<V, K> | undefined> {
+    const view = this.view(context.name)
+    const row = await view.get(key)
+    context.topicId = view.topicId ?? context.topicId
+    return row && context.codec.decode(row)
+  }
+
   /** @throws INVALID_REQUEST if the attempt has ended */
   assertOpen(): void {
     if (this.#hasEnded)
@@ -58,11 +69,15 @@ export class Attempt {
     })
   }
 
-  /** Ends the attempt after its function has thrown. @throws CONFLICT if the rows that it has read have changed */
-  async abandon(): Promise<void> {
-    if (!this.hasRead) return
+  /** Ends the attempt after its function has thrown. @returns the error if its reads fail validation */
+  async abandon(): Promise<unknown> {
+    if (!this.hasRead) return undefined
     this.#hasEnded = true
-    await this.client.committer.validate(this.#request(false) as CommitRequest, this.#signal)
+    const validated = this.client.committer.validate(
+      this.#request(false) as CommitRequest,
+      this.#signal,
+    )
+    return validated.catch((error: unknown) => error)
   }
 
   /** Whether a commit or validation failed only because rows that the attempt has read have changed. */
@@ -95,34 +110,40 @@ export class Attempt {
   }
 }
 
-/**
- * Runs attempts until one commits. After the delivery timeout, it starts no more and throws the last CONFLICT.
- * @param work runs the application's function, and resolves with a function that commits the attempt
- */
-export async function retryOnConflict<R>(
+/** The two phases of an attempt. */
+export interface Phases<T, R> {
+  /** Runs the application's function. */
+  work(): T | PromiseLike<T>
+  commit(result: T): Promise<R>
+}
+
+/** Runs attempts until one commits. After the delivery timeout, it starts no more and throws the last CONFLICT. */
+export async function retryOnConflict<T, R>(
   client: TableClient,
   signal: AbortSignal | undefined,
-  work: (attempt: Attempt) => Promise<() => Promise<R>>,
+  start: (attempt: Attempt) => Phases<T, R>,
 ): Promise<R> {
   const { clock } = client.connection
   const { deliveryTimeoutMs, closed } = client.committer
   const deadlineMs = clock.nowMs() + deliveryTimeoutMs
   for (let retries = 0; ; retries++) {
     const attempt = new Attempt(client, signal)
-    let thrown: unknown
+    const phases = start(attempt)
+    let hasReturned = false
+    let failure: unknown
     try {
-      const commit = await work(attempt).catch((error: unknown) => void (thrown = error))
-      if (commit) return await commit()
-      await attempt.abandon()
+      const result = await phases.work()
+      hasReturned = true
+      return await phases.commit(result)
     } catch (error) {
-      const delayMs = fullJitterMs(retries, conflictBackoff, clock)
-      if (!attempt.canRetry(error) || clock.nowMs() + delayMs >= deadlineMs) throw error
-      await sleep(clock, delayMs, signal, closed)
-      signal?.throwIfAborted()
-      closed.throwIfAborted()
-      continue
+      // The function's own error is never retried, even if it is a CONFLICT.
+      failure = hasReturned ? error : await attempt.abandon()
+      if (failure === undefined) throw error
     }
-    // Outside the try block, because the function's own error is never retried, even if it is a CONFLICT.
-    throw thrown
+    const delayMs = fullJitterMs(retries, conflictBackoff, clock)
+    if (!attempt.canRetry(failure) || clock.nowMs() + delayMs >= deadlineMs) throw failure
+    await sleep(clock, delayMs, signal, closed)
+    signal?.throwIfAborted()
+    closed.throwIfAborted()
   }
 }

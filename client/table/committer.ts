@@ -11,7 +11,7 @@ import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CommandLane, type CommandOptions } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
-import { type Publisher, PublishMerger } from '../producer/publish-merger.ts'
+import { type Publisher, type PublishFields, PublishMerger } from '../producer/publish-merger.ts'
 import { SendWindow } from '../producer/send-window.ts'
 import {
   type CommitRequest,
@@ -89,6 +89,21 @@ export class Committer {
       return await this.track(this.#window.isBusy ? this.#wait(bytes, send, options) : send())
     } catch (error) {
       return explainUnknownOp(error)
+    }
+  }
+
+  /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
+  publisherOf(request: CommitRequest, via: Publisher | undefined): Publisher {
+    const extend = ({ acks: _, batches = [], ...rest }: PublishFields): CommitRequest => ({
+      ...rest,
+      ...request,
+      ...(batches.length > 0 && { batches }),
+    })
+    return {
+      run: (fields, { renew, ...options }) => {
+        const renewal = renew && { renew: (error: LogloomError) => extend(renew(error)) }
+        return this.commit(extend(fields), { ...options, ...renewal }, via)
+      },
     }
   }
 

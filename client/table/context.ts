@@ -25,12 +25,15 @@ export interface TableContext<V = unknown, K = unknown> extends TableClient {
 /** The context of each table handle. */
 export const tableContexts = new WeakMap<object, unknown>()
 
-/** A condition that `tx.require` adds to a transaction: a row still has a revision, and a lease is live. */
+/**
+ * A condition from `ifRevision` or `tx.require`: a row has a revision (or with null does not exist), and a lease is
+ * live. Unlike a read that has become stale, a failed requirement is not retried.
+ */
 export interface Requirement {
   readonly table: string
   readonly topicId: number | undefined
   readonly key: Uint8Array
-  readonly revision: number
+  readonly revision: number | null
   readonly lease?: string
 }
 

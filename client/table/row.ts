@@ -46,7 +46,9 @@ export function encodeBound(field: string, key: unknown): Uint8Array {
       hint: 'do not cut a string inside a surrogate pair, or pass the key as bytes',
     })
   const bytes = toBytes(field, key)
-  checkLimit('rowKeyBytesMax', bytes.length, `bytes in ${field}`)
+  // A bound may be the successor of the longest key.
+  const isSuccessor = field !== 'key' && bytes.length === tableLimits.rowKeyBytesMax + 1
+  if (!isSuccessor) checkLimit('rowKeyBytesMax', bytes.length, `bytes in ${field}`)
   return bytes
 }
 
@@ -81,8 +83,12 @@ export class RowCodec<V, K> {
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, or whatever the table's codec throws */
   encodeValue(value: V): Uint8Array {
     const serialized = value === undefined ? undefined : this.#serialize(value)
-    const hint = "to delete the row, call delete(); to store null, use as: 'json'"
-    const bytes = toBytes('value', serialized, hint)
+    if (serialized === undefined || serialized === null)
+      throw invalidRequest(`a row of ${this.#table} needs a value, but got ${typeName(value)}`, {
+        field: 'value',
+        hint: "to delete the row, call delete(); to store null, use as: 'json'",
+      })
+    const bytes = toBytes('value', serialized)
     checkLimit('rowValueBytesMax', bytes.length, 'bytes in value')
     return bytes
   }
@@ -108,10 +114,10 @@ export class RowCodec<V, K> {
   }
 }
 
-function toBytes(field: string, given: unknown, hint?: string): Uint8Array {
+function toBytes(field: string, given: unknown): Uint8Array {
   if (typeof given === 'string') return encoder.encode(given)
   const bytes = bytesOf(given)
   if (bytes !== undefined) return new Uint8Array(bytes)
   const message = `${field}: expected a string or bytes, got ${typeName(given)}`
-  throw invalidRequest(message, { field, hint })
+  throw invalidRequest(message, { field })
 }

@@ -1,8 +1,11 @@
 // The options of a table handle and of its methods.
 
 import type { KnownOptions } from '../base/check-options.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { nonNegativeInteger } from '../base/validate-number.ts'
 import { type DecodeOptions, decodeOptionNames } from '../reader/decoder.ts'
 import type { ExpiryOptions } from './commit-request.ts'
+import type { Requirement, TableContext } from './context.ts'
 import { type RowRange, rowRangeOptions } from './lookup.ts'
 
 /** Options of {@link Client.table}. */
@@ -55,4 +58,34 @@ export const updateOptions: KnownOptions<UpdateOptions> = {
   call: 'table.update',
   names: { ttlMs: true, lease: true, signal: true },
   ...writeHints,
+}
+
+export const txPutOptions: KnownOptions<Omit<PutOptions, 'signal'>> = {
+  call: 'tx.put',
+  names: { ifRevision: true, ttlMs: true, lease: true },
+  ...writeHints,
+}
+
+export const txDeleteOptions: KnownOptions<Omit<DeleteOptions, 'signal'>> = {
+  call: 'tx.delete',
+  names: { ifRevision: true },
+  ...writeHints,
+}
+
+/** The condition of `ifRevision`, if the options have one. @throws INVALID_REQUEST */
+export function requirementOf(
+  { name: table, topicId }: Pick<TableContext, 'name' | 'topicId'>,
+  key: Uint8Array,
+  options: DeleteOptions,
+): Requirement | undefined {
+  if (!('ifRevision' in options)) return undefined
+  const { ifRevision } = options
+  if (ifRevision === null) return { table, topicId: undefined, key, revision: null }
+  // Usually `row?.revision` of a missing row, which must not make the write unconditional.
+  if (ifRevision === undefined)
+    throw invalidRequest('ifRevision is undefined', {
+      field: 'ifRevision',
+      hint: 'null means that the row must not exist: write ifRevision: row?.revision ?? null',
+    })
+  return { table, topicId, key, revision: nonNegativeInteger('ifRevision', ifRevision) }
 }

@@ -42,6 +42,10 @@ export class TableView {
     this.#lookup = lookup
   }
 
+  get topicId(): number | undefined {
+    return this.#topicId
+  }
+
   get hasRead(): boolean {
     return this.#keyReads.size + this.#rangeReads.size > 0
   }

@@ -5,7 +5,6 @@ import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Offset } from '../base/positions.ts'
 import { type Ack, sealedAndRetriedOf } from '../base/records.ts'
-import { nonNegativeInteger } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { retryOnConflict } from './attempt.ts'
@@ -22,10 +21,14 @@ import {
   listOptions,
   type PutOptions,
   putOptions,
+  requirementOf,
   type UpdateOptions,
   updateOptions,
 } from './table-options.ts'
 import { type TableState, type WatchOptions, watchTable } from './watch.ts'
+
+type Change<V> = (value: V | undefined) => V | undefined | PromiseLike<V | undefined>
+type UpdatedRow<V, K> = Pick<Row<V, K>, 'key' | 'value' | 'revision'>
 
 /**
  * A table with values of type `V` and keys of type `K`. Get one from {@link Client.table}.
@@ -116,38 +119,46 @@ export class Table<V = string, K = string> {
    */
   async update(
     key: K,
-    change: (value: V | undefined) => V | undefined | PromiseLike<V | undefined>,
+    change: Change<V>,
     options: UpdateOptions = {},
-  ): Promise<Pick<Row<V, K>, 'key' | 'value' | 'revision'> | undefined> {
+  ): Promise<UpdatedRow<V, K> | undefined> {
     checkOptions(updateOptions, options)
     if (typeof change !== 'function')
       throw invalidRequest(`update expects a function, not ${typeName(change)}`)
-    const { name, codec, committer, updates, connection } = this.#context
-    const { signal } = options
+    const { name, committer, updates, connection } = this.#context
     const bytes = encodeKey(key)
     committer.assertOpen()
-    const run = () =>
-      retryOnConflict(this.#context, signal, async attempt => {
-        const view = attempt.view(name)
-        const found = await view.get(bytes)
-        const row = found && codec.decode(found)
-        const value = await change(row?.value)
-        if (value !== undefined) view.write(putOf(bytes, codec.encodeValue(value), options))
-        return async () => {
-          const request = attempt.end() as CommitRequest
-          if (value === undefined) {
-            await committer.validate(request, signal)
-            return row && { key, value: row.value, revision: row.revision as number }
-          }
-          return {
-            key,
-            value,
-            revision: this.#revisionOf(await committer.commit(request, { signal })),
-          }
-        }
-      })
-    const queued = () => updates.run(name, bytes, run, signal, committer.closed)
+    const run = (): Promise<UpdatedRow<V, K> | undefined> => this.#update(bytes, change, options)
+    const queued = (): Promise<UpdatedRow<V, K> | undefined> =>
+      updates.run(name, bytes, run, options.signal, committer.closed)
     return committer.track(connection.tracing?.transaction(queued) ?? queued())
+  }
+
+  #update(
+    key: Uint8Array,
+    change: Change<V>,
+    options: UpdateOptions,
+  ): Promise<UpdatedRow<V, K> | undefined> {
+    const { name, codec, committer } = this.#context
+    const { signal } = options
+    return retryOnConflict(this.#context, signal, attempt => ({
+      work: async () => {
+        const row = await attempt.get(this.#context, key)
+        const value = await change(row?.value)
+        if (value !== undefined)
+          attempt.view(name).write(putOf(key, codec.encodeValue(value), options))
+        return { row, value }
+      },
+      commit: async ({ row, value }) => {
+        const request = attempt.end() as CommitRequest
+        if (value === undefined) {
+          await committer.validate(request, signal)
+          return row as Row<V, K> | undefined
+        }
+        const revision = this.#revisionOf(await committer.commit(request, { signal }))
+        return { key: codec.decodeKey(key), value, revision }
+      },
+    }))
   }
 
   async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {
@@ -163,26 +174,17 @@ export class Table<V = string, K = string> {
   ): Promise<{ readonly revision: number }> {
     const { committer, connection } = this.#context
     committer.assertOpen()
-    const table = { table: this.name, ...this.#conditionOf(write.key, options), writes: [write] }
+    const required = requirementOf(this.#context, write.key, options)
+    const table: TableCommit = {
+      table: this.name,
+      ...(required?.topicId !== undefined && { topicId: required.topicId }),
+      ...(required && { checks: [{ key: write.key, revision: required.revision }] }),
+      writes: [write],
+    }
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
-    span?.end(sent.then(response => ackOf(response)))
+    span?.end(sent.then(ackOf))
     return { revision: this.#revisionOf(await sent) }
-  }
-
-  #conditionOf(key: Uint8Array, options: DeleteOptions): Omit<TableCommit, 'table'> {
-    if (!('ifRevision' in options)) return {}
-    const { ifRevision } = options
-    if (ifRevision === null) return { checks: [{ key, revision: null }] }
-    // Usually `row?.revision` of a missing row, which must not make the write unconditional.
-    if (ifRevision === undefined)
-      throw invalidRequest('ifRevision is undefined', {
-        field: 'ifRevision',
-        hint: 'null means that the row must not exist: write ifRevision: row?.revision ?? null',
-      })
-    const { topicId } = this.#context
-    const revision = nonNegativeInteger('ifRevision', ifRevision)
-    return { ...(topicId !== undefined && { topicId }), checks: [{ key, revision }] }
   }
 
   #revisionOf(response: Frame): number {

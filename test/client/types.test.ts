@@ -13,7 +13,7 @@ const home = mkdtempSync(join(tmpdir(), 'logloom-types-'))
 afterAll(() => rmSync(home, { recursive: true }))
 
 const program = `
-import { connect, connectReader, topic } from 'logloom/client'
+import { connect, connectReader, type Row, type Table, topic } from 'logloom/client'
 
 interface Order { readonly total: number }
 const client = await connect('localhost')
@@ -60,6 +60,40 @@ await client.read(orders).close()
 const texts: AsyncIterable<{ readonly value: string | null }> = client.read('orders')
 const typed = client.consumer<Order>({ groupId: 'g', topics: orders })
 await typed.run(({ value }) => value?.total)
+
+type Same<A, B> = (<T>() => T extends A ? 1 : 2) extends <T>() => T extends B ? 1 : 2 ? true : false
+const is = <Expected>() => <Actual>(_: Actual, ...__: Same<Expected, Actual> extends true ? [] : [never]) => {}
+// @ts-expect-error
+is<Table<unknown>>()(client.table('t'))
+is<Table<string, string>>()(client.table('t'))
+is<Table<string, Uint8Array>>()(client.table('t', { keyAs }))
+is<Table<unknown>>()(client.table('t', { as: 'json' }))
+is<Table<Order>>()(client.table<Order>('t', { as: 'json' }))
+is<Table<Order, Uint8Array>>()(client.table<Order>('t', { as: 'json', keyAs }))
+is<Table<Uint8Array, Uint8Array>>()(client.table('t', { as: 'bytes' }))
+is<Table<Uint8Array>>()(client.table('t', { as: 'bytes', keyAs: 'text' }))
+is<Table<Order>>()(client.table(orders))
+is<Table<Order, Uint8Array>>()(client.table(orders, { keyAs }))
+is<Table<string>>()(client.table(orders, { as: 'text' }))
+// @ts-expect-error
+client.table<Order>('t')
+const table = client.table(orders)
+is<Row<Order> | undefined>()(await table.get('k'))
+for await (const row of table.list({ prefix: 'k' })) is<Row<Order>>()(row)
+await client.table<number>('t', { as: 'json' }).update('k', (n = 0) => n + 1)
+// @ts-expect-error
+await table.put('k', { total: '1' })
+// @ts-expect-error
+await table.put('k', null)
+// @ts-expect-error
+await table.get(new Uint8Array(1))
+await client.transaction(async tx => {
+  const row = await tx.get(table, 'k')
+  if (row) is<Order>()(row.value), is<number | undefined>()(row.revision)
+  for await (const { key, value } of tx.list(table, { limit: 1 })) tx.put(table, key, value)
+  // @ts-expect-error
+  tx.put(table, 'k', 'text')
+})
 
 const reader = await connectReader('localhost')
 await reader[Symbol.asyncDispose]()
