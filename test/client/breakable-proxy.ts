@@ -7,6 +7,7 @@ import { type AddressInfo, createServer, connect as dial, type Server, type Sock
 export class BreakableProxy {
   readonly #server: Server
   readonly #sockets = new Set<Socket>()
+  readonly #toBroker = new WeakSet<Socket>()
   #isCut = false
   /** Connections attempted during an outage. */
   refused = 0
@@ -21,6 +22,7 @@ export class BreakableProxy {
       }
       const far = dial(target, '127.0.0.1')
       far.on('error', () => {})
+      this.#toBroker.add(far)
       for (const [one, other] of [
         [near, far],
         [far, near],
@@ -49,6 +51,11 @@ export class BreakableProxy {
   /** Drops all traffic from now on. */
   freeze(): void {
     for (const socket of this.#sockets) socket.unpipe().pause()
+  }
+
+  /** Drops what the broker sends on current connections, but still delivers requests. */
+  dropResponses(): void {
+    for (const socket of this.#sockets) if (this.#toBroker.has(socket)) socket.unpipe().resume()
   }
 
   cut(): void {
