@@ -22,6 +22,8 @@ import { invalid } from './http-error.ts'
 
 /** Maximum delay of a throttled response. The client is informed of any remaining throttle time. */
 const throttleMsMax = 5000
+/** The reconnect delay sent to an EventSource. */
+const retryMs = 1000
 
 /** A limit on the size of a body, with its name and the remedy for the error. */
 export interface BodyLimit {
@@ -35,6 +37,7 @@ export class HttpRequest {
   readonly message: IncomingMessage
   readonly response: ServerResponse
   readonly caller: HttpCaller
+  readonly account: Account
   /** The part of the URL after the first question mark. */
   readonly query: string
   private readonly pipeline: RequestPipeline<HttpCaller>
@@ -50,6 +53,7 @@ export class HttpRequest {
     this.message = message
     this.response = response
     this.caller = caller
+    this.account = account
     this.query = /\?(.*)/.exec(message.url ?? '')?.[1] ?? ''
     this.pipeline = new RequestPipeline(context, caller, account, () => {})
   }
@@ -172,6 +176,28 @@ export class HttpRequest {
       const stop = caller.onClosing(done)
       response.once('drain', done)
     })
+  }
+
+  /** Starts a stream of server-sent events. `first` must end with an empty line. */
+  startEvents(first = '\n'): void {
+    const { context, message, response } = this
+    // From here on, the connection counts as authenticated, like a WebSocket after its handshake.
+    context.load.connectionLimiter.onHandshake(message.socket)
+    response.writeHead(200, {
+      'content-type': 'text/event-stream',
+      'cache-control': 'no-store',
+      'x-content-type-options': 'nosniff',
+      // Disables response buffering in nginx.
+      'x-accel-buffering': 'no',
+    })
+    response.write(`retry: ${retryMs}\n${first}`)
+  }
+
+  endEvents(): void {
+    const { response } = this
+    // A stalled client must not delay shutdown. It resumes from its last event id.
+    if (response.writableNeedDrain) response.destroy()
+    else response.end()
   }
 
   json(status: number, body: string, headers: Readonly<Record<string, string>> = {}): void {

@@ -26,8 +26,6 @@ import { StreamPosition } from './stream-position.ts'
 const partitionsMax = 64
 const waitMs = 15_000
 const maxBytes = 256 << 10
-/** The reconnect delay sent to browsers. */
-const retryMs = 1000
 
 /** A record (with `text`) or a gap (with `next`). */
 interface StreamItem {
@@ -43,20 +41,11 @@ export async function streamRecords(http: HttpRequest, name: string): Promise<vo
   const { topic, position } = await startPosition(http, name, query)
   const id = message.headers['last-event-id']
   const deleted = id === undefined ? undefined : position.resume(String(id))
-  // From here on, the connection counts as authenticated, like a WebSocket after its handshake.
-  context.load.connectionLimiter.onHandshake(message.socket)
-  response.writeHead(200, {
-    'content-type': 'text/event-stream',
-    'cache-control': 'no-store',
-    'x-content-type-options': 'nosniff',
-    // Disables response buffering in nginx.
-    'x-accel-buffering': 'no',
-  })
   const stream = new EventStream(http, topic, position, asJson)
   const gaps = [...(deleted ?? [])].map(([partition, offset]) =>
     stream.gapEvent(partition, { gap: 'deleted', offset, next: 0 }),
   )
-  response.write(`retry: ${retryMs}\n${gaps.join('')}${position.checkpoint}`)
+  http.startEvents(`${gaps.join('')}${position.checkpoint}`)
   try {
     if (message.method !== 'HEAD') await stream.run()
   } catch (error) {
@@ -66,9 +55,7 @@ export async function streamRecords(http: HttpRequest, name: string): Promise<vo
   } finally {
     stream.close()
   }
-  // A stalled client must not delay shutdown. It resumes from its last event id.
-  if (response.writableNeedDrain) response.destroy()
-  else response.end()
+  http.endEvents()
 }
 
 class EventStream {
