@@ -10,6 +10,7 @@ import type { Connection } from '../connection/connection.ts'
 import { CreditWindow } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
 import { retryAfterOf } from '../connection/retry-budget.ts'
+import { explainUnknownOp } from './lookup.ts'
 import type { Row } from './row.ts'
 
 /** A row as on the wire, or a delete if `value` is null. */
@@ -66,8 +67,8 @@ export async function* streamChanges(
       } catch (error) {
         signal?.throwIfAborted()
         if (connection.closedBy?.code === 'CONNECTION_CLOSED') return
-        if (connection.closedBy !== undefined || !isTransient(error))
-          throw connection.closedBy ?? error
+        if (connection.closedBy !== undefined) throw connection.closedBy
+        if (!isTransient(error)) explainUnknownOp(error)
         const delayMs = retryAfterOf(error as LogloomError) + fullJitterMs(attempt, backoff, clock)
         await sleep(clock, delayMs, stop.signal)
         yield undefined

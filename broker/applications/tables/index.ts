@@ -5,15 +5,21 @@ import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
 import { lookupOperation } from './lookup.ts'
 import { tableState } from './state/table-machine.ts'
+import { watchOperation } from './watch/operation.ts'
+import { Watchers } from './watch/watchers.ts'
 
 export const tables: Application = {
   state: tableState,
-  start: () => ({
-    operations: {
-      createTable: createTableOperation,
-      listTables: listTablesOperation,
-      lookup: lookupOperation,
-      commit: commitOperation,
-    },
-  }),
+  start: context => {
+    const watchers = new Watchers(context)
+    return {
+      operations: {
+        createTable: createTableOperation,
+        listTables: listTablesOperation,
+        lookup: lookupOperation,
+        commit: commitOperation,
+        watch: watchOperation(watchers),
+      },
+    }
+  },
 }

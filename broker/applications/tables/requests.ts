@@ -135,7 +135,7 @@ function parseWrite(row: Frame): Write {
   }
 }
 
-function optBytes(frame: Frame, field: string): Uint8Array | undefined {
+export function optBytes(frame: Frame, field: string): Uint8Array | undefined {
   return frame[field] === undefined || frame[field] === null ? undefined : bytes(frame, field)
 }
 

@@ -1,0 +1,40 @@
+// Finds the watchers of a key. A search costs one hash lookup per distinct prefix length, however many watchers exist.
+
+import { addTo, removeFrom } from '../../../state/set-map.ts'
+
+/** One key, or all keys with a prefix. */
+export interface KeySelector {
+  readonly bytes: Uint8Array
+  readonly isPrefix: boolean
+}
+
+export function isSelected({ bytes, isPrefix }: KeySelector, key: Uint8Array): boolean {
+  return (isPrefix || key.length === bytes.length) && bytes.every((byte, i) => key[i] === byte)
+}
+
+export class KeyIndex<T> {
+  private readonly byKey = new Map<string, Set<T>>()
+  private readonly byPrefix = new Map<string, Set<T>>()
+  private readonly byPrefixLength = new Map<number, Set<T>>()
+
+  add({ bytes, isPrefix }: KeySelector, item: T): void {
+    addTo(isPrefix ? this.byPrefix : this.byKey, latin1(bytes), item)
+    if (isPrefix) addTo(this.byPrefixLength, bytes.length, item)
+  }
+
+  remove({ bytes, isPrefix }: KeySelector, item: T): void {
+    removeFrom(isPrefix ? this.byPrefix : this.byKey, latin1(bytes), item)
+    if (isPrefix) removeFrom(this.byPrefixLength, bytes.length, item)
+  }
+
+  forEachMatch(key: Uint8Array, visit: (item: T) => void): void {
+    const text = latin1(key)
+    this.byKey.get(text)?.forEach(visit)
+    for (const length of this.byPrefixLength.keys())
+      if (length <= text.length) this.byPrefix.get(text.slice(0, length))?.forEach(visit)
+  }
+}
+
+function latin1({ buffer, byteOffset, length }: Uint8Array): string {
+  return Buffer.from(buffer, byteOffset, length).toString('latin1')
+}

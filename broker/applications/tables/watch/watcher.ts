@@ -1,0 +1,263 @@
+// One watch (protocol.md 14.4): the pages of a snapshot, then every change since the first page.
+//
+//   offsets      next              queueFrom             the table's end
+//     … sent ─────┼── from the log ────┼──── from the queue ────┤
+//
+// Pages are read at different moments. Replaying all changes from the first page's end repairs that: once the last
+// page's end is reached, each key has its value of that moment. Only pushes that complete a state of the table have a
+// position. A watcher that cannot push drops its queue, and starts over if the log no longer has all changes.
+
+import { LogloomError } from '../../../../wire/errors.ts'
+import { type KeyRange, keyAfter, rangeOfPrefix } from '../../../../wire/tables.ts'
+import type { PushScheduler, PushSource } from '../../../gateway/push-scheduler.ts'
+import { deferRequest } from '../../../load/request-scheduler.ts'
+import type { Call, Caller } from '../../../service/caller.ts'
+import { toClientError } from '../../../service/request-pipeline.ts'
+import type { PartitionState, TopicState } from '../../../state/topics.ts'
+import { lookup } from '../lookup.ts'
+import { requireRows } from '../permissions.ts'
+import { type Change, sizeOf } from './change.ts'
+import { chunkBytes } from './history.ts'
+import { isSelected, type KeySelector } from './key-index.ts'
+import { positionOf } from './position.ts'
+import type { ChangeListener, Watchers } from './watchers.ts'
+
+/** Queue limits: for the changes of one event loop iteration or one read, and while the watcher cannot push. */
+const queueBytesMax = 2 << 20
+const stalledQueueBytesMax = 16 << 10
+
+export interface Push {
+  /** The changes from here on start from no rows. */
+  readonly reset: boolean
+  readonly changes: readonly Change[]
+  readonly position: string | undefined
+}
+
+export interface WatcherOptions {
+  readonly id: number
+  readonly topic: TopicState
+  readonly keys: KeySelector
+  /** The offset to resume from. Default: start with a snapshot. */
+  readonly from: number | undefined
+  readonly credit: number
+  readonly caller: Caller
+  readonly scheduler: PushScheduler
+  /** @returns the credit that it used */
+  readonly send: (push: Push) => number
+  readonly onError: (error: LogloomError) => void
+}
+
+/** The key, or the range of the prefix. */
+export function rowsOf({ bytes, isPrefix }: KeySelector): Uint8Array | KeyRange {
+  return isPrefix ? rangeOfPrefix(bytes) : bytes
+}
+
+export class Watcher implements PushSource, ChangeListener {
+  readonly id: number
+  private readonly watchers: Watchers
+  private readonly options: WatcherOptions
+  private readonly partition: PartitionState
+  private readonly rows: Uint8Array | KeyRange
+  private readonly stopListening: () => void
+  private credit: number
+  /** The part of the snapshot that is not sent yet. It is `rows` itself before the first page. */
+  private unsent: Uint8Array | KeyRange | undefined
+  /** The table's end at the last page. */
+  private snapshotEnd = 0
+  private next: number
+  /** The log entry that `next` may be in the middle of. */
+  private openLsn: number | undefined
+  /** The offset in the last position sent. */
+  private reported: number | undefined
+  /** Whether the next position must be sent even without changes. */
+  private owesPosition = true
+  private queue: Change[] = []
+  private queuedBytes = 0
+  /** Undefined from an overflow until the watcher can push again. */
+  private queueFrom: number | undefined
+  private isReading = false
+  private isEnded = false
+
+  constructor(watchers: Watchers, options: WatcherOptions) {
+    const { id, topic, keys, from, credit, scheduler } = options
+    this.id = id
+    this.watchers = watchers
+    this.options = options
+    this.partition = topic.partitions[0] as PartitionState
+    this.rows = rowsOf(keys)
+    this.credit = credit
+    this.unsent = from === undefined ? this.rows : undefined
+    this.next = from ?? 0
+    this.stopListening = watchers.add(topic.id, keys, this)
+    scheduler.pumpSoon(this)
+  }
+
+  get isAtTail(): boolean {
+    return this.unsent === undefined && this.queueFrom !== undefined && this.next >= this.queueFrom
+  }
+
+  onChange(change: Change): void {
+    if (this.queueFrom === undefined) return
+    // After an overflow, the log need not be read from before the first matching change.
+    if (this.queue.length === 0 && this.isAtTail) this.next = change.row.revision
+    this.queue.push(change)
+    this.queuedBytes += sizeOf(change)
+    if (
+      this.queuedBytes > stalledQueueBytesMax &&
+      (this.queuedBytes > queueBytesMax || !this.mayPush)
+    ) {
+      this.takeQueue()
+      this.queueFrom = undefined
+    }
+    if (this.queue.length <= 1) this.options.scheduler.pumpSoon(this)
+  }
+
+  reportProgress(): void {
+    this.owesPosition ||= this.reported !== this.partition.next
+    this.reauthorize()
+    if (this.owesPosition) this.options.scheduler.pumpSoon(this)
+  }
+
+  addCredit(bytes: number): void {
+    this.credit = Math.min(this.credit + bytes, this.watchers.context.settings.creditBytesMax)
+    this.options.scheduler.pumpSoon(this)
+  }
+
+  reauthorize(): void {
+    this.guard(() => {})
+  }
+
+  end(): void {
+    this.isEnded = true
+    this.stopListening()
+  }
+
+  pump(): void {
+    const isIdle = this.isAtTail && this.queue.length === 0 && !this.owesPosition
+    if (this.isReading || isIdle || this.credit <= 0) return
+    this.guard(() => {
+      if (!this.mayPush) {
+        this.options.scheduler.pumpLater(this)
+        return
+      }
+      // Queueing starts before the reads do, or a watcher of a busy table would never reach the end of the log.
+      this.queueFrom ??= this.partition.next
+      if (this.isAtTail) this.sendChanges(this.takeQueue(), this.partition.next, true)
+      else this.readSoon()
+    })
+  }
+
+  private get mayPush(): boolean {
+    return this.credit > 0 && this.options.scheduler.mayPush(this)
+  }
+
+  private takeQueue(): readonly Change[] {
+    this.queuedBytes = 0
+    return this.queue.splice(0)
+  }
+
+  /** Reads have low priority, because thousands of watchers may reconnect at once. */
+  private readSoon(): void {
+    const read = async (): Promise<void> => {
+      if (this.isEnded || !this.mayPush) return
+      const step = this.unsent === undefined ? this.sendFromLog() : this.sendPage(this.unsent)
+      await this.options.scheduler.trackRead(chunkBytes, step)
+    }
+    const done = (): void => {
+      this.isReading = false
+      this.options.scheduler.pumpSoon(this)
+    }
+    this.isReading = true
+    deferRequest(() => void read().then(done, (error: unknown) => this.fail(error)))
+  }
+
+  private async sendPage(unsent: Uint8Array | KeyRange): Promise<void> {
+    const { topic, caller } = this.options
+    const keys = unsent instanceof Uint8Array ? { key: unsent } : { range: unsent }
+    const request = { table: topic.name, topicId: topic.id, ...keys }
+    const call: Call = { parkedMs: 0, readBytes: 0, reservedBytes: 0 }
+    try {
+      const { rows, end, more } = await lookup(this.watchers.context, request, caller, call)
+      const reset = unsent === this.rows
+      const last = more && rows.at(-1)
+      if (reset) this.next = end
+      this.snapshotEnd = end
+      this.unsent = last && { ...keys.range, from: keyAfter(last.key) }
+      const isComplete = last === undefined && this.next === end
+      this.guard(() =>
+        this.send(
+          rows.map(row => ({ row })),
+          isComplete,
+          reset,
+        ),
+      )
+    } finally {
+      caller.output.release(call)
+    }
+  }
+
+  private async sendFromLog(): Promise<void> {
+    const chunk = await this.watchers.history.read(this.partition, this.next)
+    if (chunk === undefined) {
+      this.unsent = this.rows
+      return
+    }
+    // A transaction may have several batches, but only one log entry. So stop before an entry that may be incomplete,
+    // unless the previous read has already done that: then the entry is larger than a chunk.
+    const { isEnd, lastEntry } = chunk
+    const isCut = !isEnd && lastEntry.lsn !== this.openLsn
+    const to = isCut ? lastEntry.offset : chunk.next
+    this.openLsn = lastEntry.lsn
+    const changes = chunk.changes.filter(
+      ({ row }) => row.revision < to && isSelected(this.options.keys, row.key),
+    )
+    this.guard(() => this.sendChanges(changes, to, (isEnd || isCut) && to >= this.snapshotEnd))
+  }
+
+  private sendChanges(candidates: readonly Change[], to: number, isComplete: boolean): void {
+    const changes = candidates.filter(({ row }) => row.revision >= this.next)
+    this.next = to
+    if (changes.length === 0 && !(isComplete && this.owesPosition)) return
+    const bytes = this.send(changes, isComplete, false)
+    this.watchers.context.stats.fetched(this.options.topic.name, changes.length, bytes)
+  }
+
+  private send(changes: readonly Change[], isComplete: boolean, reset: boolean): number {
+    const { topic, send } = this.options
+    if (isComplete) this.reported = this.next
+    this.owesPosition = !isComplete
+    const bytes = send({
+      reset,
+      changes,
+      position: isComplete ? positionOf(topic, this.next) : undefined,
+    })
+    this.credit -= bytes
+    return bytes
+  }
+
+  /** Runs `work` if the table still exists and may be read, and ends the watch on any error. */
+  private guard(work: () => void): void {
+    if (this.isEnded) return
+    const { topic, caller } = this.options
+    try {
+      requireRows(caller.access, topic.name, this.rows, 'read')
+      if (this.watchers.context.broker.topicById(topic.id) === undefined)
+        throw new LogloomError('UNKNOWN_TOPIC', `table ${topic.name} was deleted`, {
+          topic: topic.name,
+        })
+      work()
+    } catch (error) {
+      this.fail(error)
+    }
+  }
+
+  private fail(cause: unknown): void {
+    if (this.isEnded) return
+    const { caller, scheduler, onError } = this.options
+    const error = toClientError(this.watchers.context, cause, 'watch')
+    this.end()
+    scheduler.remove(this.id)
+    if (error.code === 'AUTHORIZATION_FAILED') caller.reportDenied('watch', error)
+    onError(error)
+  }
+}

@@ -1,0 +1,91 @@
+// The watchers of this broker. Apply hands over the records that it has already decoded, and a write reaches only the
+// watchers of its key. The others learn the table's progress periodically, so that they can resume from near its end.
+
+import type { GatewayContext } from '../../../service/context.ts'
+import type { TableRecord } from '../state/table-batch.ts'
+import { tableState } from '../state/table-machine.ts'
+import { type Change, changeOf } from './change.ts'
+import { History } from './history.ts'
+import { KeyIndex, type KeySelector } from './key-index.ts'
+
+export const progressIntervalMs = 5000
+
+export interface ChangeListener {
+  /** Called inside apply, so it must only queue the change. */
+  onChange(change: Change): void
+  /** Called periodically, and when the table is deleted. */
+  reportProgress(): void
+}
+
+interface WatchedTable {
+  readonly listeners: Set<ChangeListener>
+  readonly index: KeyIndex<ChangeListener>
+  readonly stopListening: () => void
+}
+
+export class Watchers {
+  readonly context: GatewayContext
+  readonly history: History
+  count = 0
+  private readonly tables = new Map<number, WatchedTable>()
+  private isTimerSet = false
+
+  constructor(context: GatewayContext) {
+    this.context = context
+    this.history = new History(context.broker)
+    context.broker.machineOf(tableState).onAppended = (...append) => this.dispatch(...append)
+  }
+
+  /** @returns a function that removes the listener */
+  add(topicId: number, keys: KeySelector, listener: ChangeListener): () => void {
+    const table = this.tables.get(topicId) ?? this.open(topicId)
+    table.listeners.add(listener)
+    table.index.add(keys, listener)
+    this.count++
+    this.scheduleProgress()
+    return () => {
+      if (!table.listeners.delete(listener)) return
+      table.index.remove(keys, listener)
+      this.count--
+      if (table.listeners.size > 0) return
+      table.stopListening()
+      this.tables.delete(topicId)
+    }
+  }
+
+  private open(topicId: number): WatchedTable {
+    const { broker } = this.context
+    const listeners = new Set<ChangeListener>()
+    const stopListening = broker.onAppend(topicId, 0, () => {
+      if (broker.topicById(topicId) === undefined)
+        for (const each of listeners) each.reportProgress()
+    })
+    const table = { listeners, index: new KeyIndex<ChangeListener>(), stopListening }
+    this.tables.set(topicId, table)
+    return table
+  }
+
+  private dispatch(topicId: number, baseOffset: number, records: readonly TableRecord[]): void {
+    const index = this.tables.get(topicId)?.index
+    if (index === undefined) return
+    for (const record of records) {
+      let change: Change | undefined
+      index.forEachMatch(record.key, listener => {
+        change ??= changeOf(baseOffset, record)
+        listener.onChange(change)
+      })
+    }
+  }
+
+  private scheduleProgress(): void {
+    if (this.isTimerSet || this.count === 0) return
+    this.isTimerSet = true
+    this.context.timers.after(progressIntervalMs, () => {
+      this.isTimerSet = false
+      this.history.clear()
+      for (const { listeners } of this.tables.values())
+        for (const each of listeners) each.reportProgress()
+      this.scheduleProgress()
+    })
+  }
+}
