@@ -1,6 +1,7 @@
 // The WebSocket operations and their request parsers: all service operations, plus those on the connection itself.
 
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { Caller } from '../service/caller.ts'
 import { type Operation, operations as serviceOperations } from '../service/operations.ts'
 import { anyPrincipal, topic } from '../service/permissions.ts'
 import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
@@ -9,7 +10,8 @@ import { parsers } from './parse/parsers.ts'
 import type { Session } from './session.ts'
 import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subscribe.ts'
 
-export interface FrameOperation<R> extends Operation<R, Session> {
+/** HTTP routes can run it too if `C` is {@link Caller}. */
+export interface FrameOperation<R, C extends Caller = Session> extends Operation<R, C> {
   /** @throws INVALID_REQUEST */
   readonly parse: (frame: Frame) => R
   /** Whether strings in the frame may be keys or values, which need not be UTF-8 (parse/byte-strings.ts). */

@@ -16,7 +16,7 @@ import { type CreateTableRequest, parseCreateTable } from './requests.ts'
 import { tableState } from './state/table-machine.ts'
 import { isTable, tableConfig } from './state/topic-rules.ts'
 
-export const createTableOperation: FrameOperation<CreateTableRequest> = {
+export const createTableOperation: FrameOperation<CreateTableRequest, Caller> = {
   api: 'admin',
   parse: parseCreateTable,
   rule: (access, { table }) => access.requireCreate(table),
@@ -24,7 +24,7 @@ export const createTableOperation: FrameOperation<CreateTableRequest> = {
   auditedFields: ['table', 'config'],
 }
 
-export const listTablesOperation: FrameOperation<NoParams> = {
+export const listTablesOperation: FrameOperation<NoParams, Caller> = {
   api: 'admin',
   parse: () => undefined,
   rule: anyPrincipal,

@@ -26,7 +26,7 @@ import {
 import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 
-export const commitOperation: FrameOperation<TableCommitRequest> = {
+export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
   api: 'produce',
   parse: parseCommit,
   rule: mayCommitRows,

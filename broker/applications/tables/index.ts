@@ -3,6 +3,7 @@
 import type { Application } from '../../gateway/application.ts'
 import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
+import { tableRoutes, tableSchemas } from './http/routes.ts'
 import { lookupOperation } from './lookup.ts'
 import { tableState } from './state/table-machine.ts'
 import { watchOperation } from './watch/operation.ts'
@@ -20,6 +21,8 @@ export const tables: Application = {
         commit: commitOperation,
         watch: watchOperation(watchers),
       },
+      routes: tableRoutes,
+      schemas: tableSchemas,
     }
   },
 }

@@ -26,7 +26,7 @@ export type LookupResponse = {
 
 const { pageBytesMax, pageRowsMax, rowKeyBytesMax, rowValueBytesMax } = tableLimits
 
-export const lookupOperation: FrameOperation<LookupRequest> = {
+export const lookupOperation: FrameOperation<LookupRequest, Caller> = {
   api: 'fetch',
   parse: parseLookup,
   hasByteStrings: () => true,

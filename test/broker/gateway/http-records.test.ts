@@ -2,6 +2,7 @@
 // docs/http.md.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { tableRoutes } from '../../../broker/applications/tables/http/routes.ts'
 import { routes } from '../../../broker/gateway/http/routes.ts'
 import { packageVersion } from '../../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
@@ -162,7 +163,8 @@ describe('the HTTP API', () => {
     const described = Object.entries(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map(method => `${method.toUpperCase()} ${path}`),
     )
-    expect(described.sort()).toEqual(routes.map(({ method, path }) => `${method} ${path}`).sort())
+    const all = [...routes, ...tableRoutes].map(({ method, path }) => `${method} ${path}`)
+    expect(described.sort()).toEqual(all.map(route => route.replace('{key+}', '{key}')).sort())
     expect(info.version).toBe(packageVersion())
     expect(packageVersion()).toMatch(/^\d+\.\d+/)
   })

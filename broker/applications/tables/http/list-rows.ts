@@ -1,0 +1,70 @@
+// GET /tables/T/rows: one page of rows, all from the same moment.
+
+import { keyAfter } from '../../../../wire/tables.ts'
+import { invalid } from '../../../gateway/http/http-error.ts'
+import { valueText, wantsJson } from '../../../gateway/http/read-records.ts'
+import type { HttpRequest } from '../../../gateway/http/request.ts'
+import {
+  parseBoolParam,
+  parseQuery,
+  parseUintParam,
+  percentDecode,
+} from '../../../gateway/query.ts'
+import { type ClientRow, type LookupResponse, lookupOperation } from '../lookup.ts'
+
+const keyNames = ['key', 'prefix', 'from', 'to'] as const
+export type KeyParameters = Partial<Record<(typeof keyNames)[number], Uint8Array>>
+
+export async function listRows(http: HttpRequest, table: string): Promise<void> {
+  const query = parseQuery(http.query, [...keyNames, 'reverse', 'limit', 'cursor', 'as'])
+  const asJson = wantsJson(query['as'])
+  const reverse = parseBoolParam('reverse', query['reverse'])
+  const { topicId, end, rows, more } = (await http.send('lookup', lookupOperation, {
+    table,
+    ...keyParameters(http.query),
+    ...resumeAfter(query['cursor'], reverse),
+    reverse,
+    limit: parseUintParam('limit', query['limit']),
+  })) as LookupResponse
+  const last = more && rows.at(-1)
+  const next = last && Buffer.from(last.key).toString('hex')
+  // The other parameters keep their escapes, which may stand for any bytes.
+  const kept = http.query.split('&').filter(pair => pair !== '' && !pair.startsWith('cursor='))
+  const link = [...kept, `cursor=${next}`].join('&').replaceAll(/[^\w%&=+./~-]/g, escapeByte)
+  const texts = rows.map(row => rowText(row, asJson))
+  http.json(
+    200,
+    `${JSON.stringify({ topicId, end, next }).slice(0, -1)},"rows":[${texts.join(',')}]}`,
+    next === undefined ? {} : { link: `<?${link}>; rel="next"` },
+  )
+}
+
+/** The parameters that select rows, as bytes. @throws INVALID_REQUEST */
+export function keyParameters(query: string): KeyParameters {
+  // Keeps the escapes, which URLSearchParams would decode as UTF-8.
+  const escaped = new URLSearchParams(query.replaceAll('%', '%25'))
+  return Object.fromEntries(
+    keyNames.flatMap(name => escaped.getAll(name).map(text => [name, percentDecode(text)])),
+  )
+}
+
+/** The JSON text of a row, on one line. A null value stands for a delete. */
+export function rowText(
+  row: Omit<ClientRow, 'value'> & { readonly value: Uint8Array | null },
+  asJson: boolean,
+): string {
+  const { key, value, revision, expiresAt, leased } = row
+  const rest = JSON.stringify({ revision, expiresAt, leased }).slice(1)
+  return `{"key":${valueText(key, false)},"value":${valueText(value, asJson)},${rest}`
+}
+
+/** A cursor is the last key of a page, in hex: unlike the key itself, that is never mistaken for a token in the URL. */
+function resumeAfter(cursor: string | undefined, reverse = false): KeyParameters {
+  if (cursor === undefined) return {}
+  if (!/^([\da-f]{2})+$/.test(cursor))
+    throw invalid(`cursor=${cursor.slice(0, 60)} is not the "next" of a page`)
+  const last = Buffer.from(cursor, 'hex')
+  return reverse ? { to: last } : { from: keyAfter(last) }
+}
+
+const escapeByte = (character: string): string => `%${character.charCodeAt(0).toString(16)}`

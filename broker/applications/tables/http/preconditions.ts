@@ -1,0 +1,49 @@
+// Entity tags, If-Match and If-None-Match (RFC 9110, 8.8.3 and 13).
+
+import type { IncomingHttpHeaders } from 'node:http'
+import { invalid } from '../../../gateway/http/http-error.ts'
+
+/** `*`, or entity tags with their quotes and any `W/`. */
+type Tags = readonly string[]
+
+export interface Preconditions {
+  readonly ifMatch: Tags | undefined
+  readonly ifNoneMatch: Tags | undefined
+}
+
+const tagPattern = /(?:W\/)?"[!#-~\x80-\xff]*"/g
+
+/** It includes the topic's id, because revisions start again when a table is recreated. */
+export function entityTag(topicId: number, revision: number): string {
+  return `"${topicId}-${revision}"`
+}
+
+/** Undefined for an unconditional request. @throws INVALID_REQUEST */
+export function parsePreconditions(headers: IncomingHttpHeaders): Preconditions | undefined {
+  const ifMatch = parseTags('If-Match', headers['if-match'])
+  const ifNoneMatch = parseTags('If-None-Match', headers['if-none-match'])
+  return (ifMatch ?? ifNoneMatch) && { ifMatch, ifNoneMatch }
+}
+
+/** The first precondition that is false for a row with the tag `current`, which is undefined if there is no row. */
+export function failedPrecondition(
+  { ifMatch, ifNoneMatch }: Preconditions,
+  current: string | undefined,
+): 'If-Match' | 'If-None-Match' | undefined {
+  const matching = current === undefined ? [] : ['*', current]
+  if (ifMatch?.some(tag => matching.includes(tag)) === false) return 'If-Match'
+  // Only this header uses the weak comparison.
+  if (ifNoneMatch?.some(tag => matching.includes(tag.replace(/^W\//, '')))) return 'If-None-Match'
+  return undefined
+}
+
+function parseTags(name: string, text: string | undefined): Tags | undefined {
+  if (text === undefined) return undefined
+  if (text === '*') return [text]
+  const tags = text.match(tagPattern)
+  if (tags !== null && /^[ \t,]*$/.test(text.replaceAll(tagPattern, ''))) return tags
+  throw invalid(
+    `${name}: ${text.slice(0, 60)} is neither * nor a list of entity tags`,
+    `send the ETag with its double quotes, as in ${name}: "3-17"`,
+  )
+}
