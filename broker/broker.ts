@@ -370,6 +370,11 @@ export class Broker {
     return this.options.log.copyBytes
   }
 
+  /** See {@link Persister.unstoredRowBytes}. */
+  get unstoredRowBytes(): number {
+    return this.persister.unstoredRowBytes
+  }
+
   get tailCacheBytes(): number {
     return this.cache.bytes
   }

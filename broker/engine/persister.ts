@@ -17,15 +17,22 @@ import type { StateMachine } from '../state/state-machine.ts'
 import type { StateStore, StoreOp } from '../state/store.ts'
 import { type PausedScanOptions, runInSlices, runWithApplyPaused } from './paused-scan.ts'
 
-/** How much of the log has been applied, by the three measures that determine the time to replay it. */
+/** How much of the log has been applied, by the measures that determine the time to replay it. */
 export interface ReplayLength {
   readonly batches: number
   readonly entries: number
   readonly bytes: number
+  /** The memory taken by changes to the rows of applications. */
+  readonly rowBytes: number
 }
 
 /** A commit starts when one of these is reached, which bounds the recovery after a crash. */
-const commitLength: ReplayLength = { batches: 200_000, entries: 50_000, bytes: 128 << 20 }
+const commitLength: ReplayLength = {
+  batches: 200_000,
+  entries: 50_000,
+  bytes: 128 << 20,
+  rowBytes: 32 << 20,
+}
 /** Below `compactStateLevel`, a commit has two rows per batch. */
 const singlesPerCommit = 1000
 /** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
@@ -105,6 +112,11 @@ export class Persister {
   /** Whether the store has fallen so far behind that writes must be throttled. */
   get isBehind(): boolean {
     return this.backlog() >= throttleBacklog
+  }
+
+  /** The estimated memory of the changes to applications' rows that are not stored yet. */
+  get unstoredRowBytes(): number {
+    return this.options.machine.applications.writtenBytes - this.persistedLength.rowBytes
   }
 
   start(): void {
@@ -209,17 +221,19 @@ export class Persister {
   }
 
   private appliedLength(): ReplayLength {
-    const { applied, meter, topics } = this.options.machine
-    return { batches: topics.indexChanges, entries: applied, bytes: meter.total }
+    const { applied, applications, meter, topics } = this.options.machine
+    const rowBytes = applications.writtenBytes
+    return { batches: topics.indexChanges, entries: applied, bytes: meter.total, rowBytes }
   }
 
-  /** The uncommitted changes in memory, in commits. Bytes do not count, because records stay in the log. */
+  /** The uncommitted changes in memory, in commits. The size of records does not count: they stay in the log. */
   private backlog(): number {
     const { commitLength: limit = commitLength, machine } = this.options
     const { batches, entries } = this.persistedLength
     return Math.max(
       (machine.topics.indexChanges - batches) / limit.batches,
       (machine.applied - entries) / limit.entries,
+      this.unstoredRowBytes / limit.rowBytes,
     )
   }
 

@@ -13,7 +13,7 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { InFlightMap } from '../../wire/async/in-flight-map.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { commandBytes } from '../state/command-writer.ts'
+import { commandBytes, rowsOf } from '../state/command-writer.ts'
 import type { Command, Decision } from '../state/commands.ts'
 import {
   type EncodedEntry,
@@ -109,6 +109,8 @@ interface Seal {
 }
 
 const retryMs = 100
+/** Apply cannot yield inside an entry, so an entry reads and writes at most this many rows, or has one command. */
+export const entryRowsMax = 2000
 
 export class Proposer {
   private readonly options: ProposerOptions
@@ -300,10 +302,12 @@ export class Proposer {
   /** Takes queued proposals until they reach `targetBytes` or the next one does not fit, and at least one. */
   private takeProposals(targetBytes: number): Proposal[] {
     let bytes = entryHeaderBytes
+    let rows = 0
     let count = 0
     for (const proposal of this.queue) {
-      if (count > 0 && bytes + proposal.bytes > this.options.entryBytesMax) break
       bytes += proposal.bytes
+      rows += rowsOf(proposal.command)
+      if (count > 0 && (bytes > this.options.entryBytesMax || rows > entryRowsMax)) break
       count++
       if (bytes >= targetBytes) break
     }

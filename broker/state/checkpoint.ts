@@ -21,7 +21,11 @@ import { encodeFullFile, readFullFile } from './checkpoints/full-file.ts'
 import { readManifest } from './checkpoints/manifest.ts'
 import { rowsPerPage } from './checkpoints/scan.ts'
 import { metaKey } from './keys.ts'
+import { encodedSizeOf } from './op-codec.ts'
 import type { StateStore, StoreOp } from './store.ts'
+
+/** A restore commits its rows when they reach this size. */
+const restoreCommitBytes = 4 << 20
 
 /**
  * Writes and verifies a format 1 checkpoint of the store, which MUST NOT change until this resolves.
@@ -169,6 +173,7 @@ function isOwnFile(name: string): boolean {
 class Loader {
   private readonly store: StateStore
   private page: StoreOp[] = []
+  private pageBytes = 0
   private meta: StoreOp[] = []
 
   constructor(store: StateStore) {
@@ -184,11 +189,14 @@ class Loader {
     const { page } = this
     // A commit deletes its ranges first.
     const wouldReorder = op.type === 'deleteRange' && page.at(-1)?.type !== 'deleteRange'
-    if (page.length === 0 || (page.length < rowsPerPage && !wouldReorder)) {
+    const isFull = page.length >= rowsPerPage || this.pageBytes >= restoreCommitBytes
+    if (page.length === 0 || !(isFull || wouldReorder)) {
       page.push(copyOf(op))
+      this.pageBytes += encodedSizeOf(op)
       return undefined
     }
     this.page = [copyOf(op)]
+    this.pageBytes = encodedSizeOf(op)
     return this.store.commit(page)
   }
 

@@ -47,6 +47,14 @@ export function isInline(command: Command): boolean {
   return (command as { readonly inline?: true }).inline === true
 }
 
+/** At most how many rows applications read or write for a command. */
+export function rowsOf(command: Command): number {
+  if (command.type === 'application') return command.rows ?? 1
+  const checked = command.type === 'publish' ? (command.conditions?.rows ?? 0) : 0
+  if (!isInline(command)) return checked
+  return batchesOf(command).reduce((sum, { header }) => sum + (header?.count ?? 0), checked)
+}
+
 /** The bytes that a command would move to the entry's body; 0 if its batches should stay in the head. */
 export function detachableBytes(command: Command): number {
   if (isInline(command)) return 0

@@ -12,6 +12,7 @@ const zeros = new Uint8Array(stepBytes)
 /** Page counts of the B-tree before a commit. */
 export interface TreePages {
   readonly pageSize: number
+  readonly treeDepth: number
   readonly treeLeafPageCount: number
   readonly treeBranchPageCount: number
   readonly overflowPages: number
@@ -21,18 +22,19 @@ export interface TreePages {
 export interface CommitSize {
   /** Keys that are put or deleted. */
   readonly keys: number
-  /** Total size of the keys and values that are put. */
-  readonly bytes: number
+  /** Total sizes of the keys and of the values that are put. */
+  readonly keyBytes: number
+  readonly valueBytes: number
 }
 
 /** An upper bound on the new pages that a commit needs, assuming that LMDB reuses none. */
 export function pagesNeeded(commit: CommitSize, tree: TreePages): number {
-  const { pageSize, treeLeafPageCount, treeBranchPageCount, overflowPages } = tree
-  const { keys, bytes } = commit
+  const { pageSize, treeDepth, treeLeafPageCount, treeBranchPageCount, overflowPages } = tree
+  const { keys, keyBytes, valueBytes } = commit
   // Each page on the path to a key is copied once. A full leaf splits into two half-full ones. A value larger than half
-  // a page gets overflow pages.
-  const copied = Math.min(keys, treeLeafPageCount) + Math.min(keys, treeBranchPageCount)
-  const filled = Math.ceil((3 * bytes) / pageSize) + Math.ceil(keys / 8)
+  // a page gets overflow pages. Long keys make the tree deep, and fill as many branch pages as leaves.
+  const copied = Math.min(keys, treeLeafPageCount) + Math.min(keys * treeDepth, treeBranchPageCount)
+  const filled = Math.ceil((6 * keyBytes + 3 * valueBytes) / pageSize) + Math.ceil(keys / 8)
   // The free list is written too, at 8 bytes per page.
   const freed = copied + Math.min(keys, overflowPages) + (copied + filled) / 64
   return Math.ceil(copied + filled + freed / 64) + 64

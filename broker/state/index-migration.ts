@@ -2,13 +2,14 @@
 // background, a few thousand rows per commit. Readers understand both kinds of row, and each commit is atomic and
 // records the progress, so the broker serves clients throughout and resumes after a crash.
 
+import { keyAfter } from '../../wire/bytes/key-range.ts'
 import { entriesOf } from './batch-index.ts'
 import { encodeBlocks, isBlock } from './index-block.ts'
 import { replaceRows } from './index-commit.ts'
 import { baseOfKey, migrationKey, partitionOfKey, prefixRange } from './keys.ts'
 import { isWindow, LocationWindow } from './location-window.ts'
 import type { Steps } from './steps.ts'
-import { keyAfter, type StateStore, type StoreOp, type StorePair } from './store.ts'
+import type { StateStore, StoreOp, StorePair } from './store.ts'
 
 /** Fits in one store transaction. */
 const rowsPerCommit = 3500

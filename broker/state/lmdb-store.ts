@@ -15,6 +15,7 @@
 import { join } from 'node:path'
 import { open, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb'
 import { nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { keyAfter } from '../../wire/bytes/key-range.ts'
 import { journalOf, readJournal } from './commit-journal.ts'
 import {
   FilePreallocator,
@@ -23,13 +24,7 @@ import {
   type TreePages,
 } from './file-preallocator.ts'
 import { metaKey, prefixRange } from './keys.ts'
-import {
-  keyAfter,
-  type StateStore,
-  type StoreOp,
-  type StorePair,
-  type StoreRange,
-} from './store.ts'
+import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
 
 /** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
 export async function openLmdbStore(path: string): Promise<StateStore> {
@@ -80,8 +75,9 @@ class LmdbStore implements StateStore {
   }
 
   range(range: StoreRange): readonly StorePair[] {
-    const { low, high, reverse = false, limit } = range
+    const { low, high, reverse = false, limit, bytesMax = Infinity } = range
     const pairs: StorePair[] = []
+    let bytes = 0
     const start = reverse ? high : low
     const stop = reverse ? low : high
     for (const { key, value } of this.db.getRange({
@@ -92,6 +88,8 @@ class LmdbStore implements StateStore {
       const order = Buffer.compare(key, stop)
       if (reverse ? order < 0 : order > 0) break
       pairs.push([key, value])
+      bytes += key.length + value.length
+      if (bytes >= bytesMax) break
     }
     return pairs
   }
@@ -182,9 +180,13 @@ class LmdbStore implements StateStore {
   }
 
   private async transact(ops: readonly KeyedOp[]): Promise<void> {
-    let bytes = 0
-    for (const op of ops) if (op.type === 'put') bytes += op.key.length + op.value.length
-    await this.preallocate(tree => pagesNeeded({ keys: ops.length, bytes }, tree))
+    const size = { keys: ops.length, keyBytes: 0, valueBytes: 0 }
+    for (const op of ops) {
+      if (op.type !== 'put') continue
+      size.keyBytes += op.key.length
+      size.valueBytes += op.value.length
+    }
+    await this.preallocate(tree => pagesNeeded(size, tree))
     await this.write(
       // Use `batch`, not `transaction`, whose callback makes the store's thread wait for the event loop. A process that
       // exits at that moment hangs, because it joins the thread first.

@@ -13,6 +13,8 @@ export interface StoreRange {
   readonly high: Uint8Array
   readonly reverse?: boolean
   readonly limit?: number
+  /** The result ends with the row whose key and value bring it to this size. */
+  readonly bytesMax?: number
 }
 
 export type StorePair = readonly [key: Uint8Array, value: Uint8Array]
@@ -35,9 +37,16 @@ export interface StateStore {
   close(): Promise<void>
 }
 
-/** The next possible key in bytewise order. */
-export function keyAfter(key: Uint8Array): Uint8Array {
-  return Uint8Array.of(...key, 0)
+/** Whether a limit of the range may have cut its result short. */
+export function isFull(
+  rows: readonly StorePair[],
+  { limit, bytesMax = Infinity }: StoreRange,
+): boolean {
+  return rows.length === limit || rows.reduce((sum, row) => sum + sizeOfPair(row), 0) >= bytesMax
+}
+
+export function sizeOfPair([key, value]: StorePair): number {
+  return key.length + value.length
 }
 
 /** A key as a string, for maps and sets. One character per byte keeps the bytewise order. */

@@ -22,6 +22,7 @@ import { pageBytesMax, rowsPerPage } from './scan.ts'
 
 /** Keys remembered as already logged. Forgetting them only causes duplicates in the log. */
 const loggedKeysMax = 1 << 17
+const loggedBytesMax = 8 << 20
 /** Operations examined per event loop iteration. */
 const opsPerSlice = 4 * rowsPerPage
 
@@ -52,6 +53,7 @@ export class TrackedStore implements StateStore {
   private readonly inner: StateStore
   private readonly defer: (fn: () => void) => void
   private readonly logged = new Set<string>()
+  private loggedBytes = 0
   private head: Head
   /** The head as of the last commit. */
   private stored: Head
@@ -214,7 +216,9 @@ export class TrackedStore implements StateStore {
   private isFirstChange(key: Uint8Array): boolean {
     const text = keyText(key)
     if (this.logged.has(text)) return false
-    if (this.logged.size === loggedKeysMax) this.logged.clear()
+    if (this.logged.size === loggedKeysMax || this.loggedBytes >= loggedBytesMax)
+      this.logged.clear()
+    this.loggedBytes = key.length + (this.logged.size === 0 ? 0 : this.loggedBytes)
     this.logged.add(text)
     return true
   }

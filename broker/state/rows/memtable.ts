@@ -3,7 +3,7 @@
 // Keys and values are Latin-1 strings, one character per byte. They sort bytewise, are immutable, and take much less
 // memory than small byte arrays.
 
-import { type Entry, SortedMap } from './sorted-map.ts'
+import { type Entry, SortedMap } from '../sorted-map.ts'
 
 /** Values from the store are not converted. */
 export type Value = string | Uint8Array
@@ -32,7 +32,7 @@ export class Memtable implements Level {
   }
 
   get isEmpty(): boolean {
-    return this.putRows.isEmpty && this.deletedRanges.isEmpty
+    return this.putRows.size + this.deletedRanges.size === 0
   }
 
   puts(): Iterable<Entry<string>> {
@@ -54,8 +54,8 @@ export class Memtable implements Level {
   }
 
   get(key: string): Value | undefined {
-    const put = this.putRows.floor(key)
-    if (put?.[0] === key) return put[1]
+    const put = this.putRows.get(key)
+    if (put !== undefined) return put
     return this.tombstoneAt(key) === undefined ? this.below.get(key) : undefined
   }
 

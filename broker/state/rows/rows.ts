@@ -5,10 +5,10 @@
 // The first three are memtables. The one being stored is dropped only when its commit is durable, so a partly visible
 // or failed commit changes no read. Each write is mixed into the state hash.
 
-import type { KeyRange } from '../../../wire/tables.ts'
+import type { KeyRange } from '../../../wire/bytes/key-range.ts'
 import type { StateHash } from '../state-hash.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
-import type { StateStore, StoreOp, StorePair } from '../store.ts'
+import { isFull, type StateStore, type StoreOp, type StorePair } from '../store.ts'
 import { type Level, Memtable, type Value } from './memtable.ts'
 
 export interface RowsRange extends KeyRange {
@@ -35,6 +35,7 @@ const changeOverheadBytes = 256
 /** Scans read the store in pages that grow from the first size to the second. */
 const pageRowsMin = 4
 const pageRowsMax = 256
+const pageBytesMax = 64 << 10
 
 export class StoredRows implements Rows {
   /** An estimate of the memory that all changes since startup have taken. */
@@ -137,16 +138,21 @@ function storeLevel(store: StateStore): Level {
     *scan(start, end, reverse) {
       let [from, to] = [start, end]
       for (let limit = pageRowsMin; from < to; limit = Math.min(limit * 4, pageRowsMax)) {
-        const page = store.range({ low: bytesOf(from), high: bytesOf(to), reverse, limit })
+        const range = {
+          low: bytesOf(from),
+          high: bytesOf(lastKeyBefore(to)),
+          reverse,
+          limit,
+          bytesMax: pageBytesMax,
+        }
+        const page = store.range(range)
         for (const [bytes, value] of page) {
           const key = textOf(bytes)
-          // The store's ranges include their upper bound.
-          if (key === to) continue
           if (reverse) to = key
           else from = `${key}\0`
           yield [key, value]
         }
-        if (page.length < limit) return
+        if (!isFull(page, range)) return
       }
     },
   }

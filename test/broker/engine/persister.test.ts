@@ -2,9 +2,10 @@
 
 import { describe, expect, it, vi } from 'vitest'
 import { Persister, type PersisterOptions } from '../../../broker/engine/persister.ts'
+import { commandOf } from '../../../broker/state/application.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { encodeEntry } from '../../../broker/state/entry.ts'
-import { compactStateLevel } from '../../../broker/state/feature-level.ts'
+import { applicationsLevel, compactStateLevel } from '../../../broker/state/feature-level.ts'
 import { isIndexMigrated } from '../../../broker/state/index-migration.ts'
 import { prefixRange } from '../../../broker/state/keys.ts'
 import { MemoryStore } from '../../../broker/state/memory-store.ts'
@@ -12,6 +13,7 @@ import { StateMachine } from '../../../broker/state/state-machine.ts'
 import type { StoreOp } from '../../../broker/state/store.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
+import { counterState } from '../applications/counter.ts'
 
 const intervalMs = 1000
 
@@ -66,7 +68,7 @@ class CountingStore extends MemoryStore {
 /** Without `level`, the log is below `compactStateLevel`. */
 function setUp(level?: number, options: Partial<PersisterOptions> = {}) {
   const store = new CountingStore()
-  const machine = new StateMachine(store)
+  const machine = new StateMachine(store, [counterState])
   const clock = new ManualClock()
   const errors: Error[] = []
   const failures: Error[] = []
@@ -143,9 +145,9 @@ describe('the state', () => {
   })
 
   it.each([
-    ['batches', { batches: 100, entries: 1e9, bytes: 1e9 }],
-    ['entries', { batches: 1e9, entries: 100, bytes: 1e9 }],
-    ['bytes', { batches: 1e9, entries: 1e9, bytes: 12_000 }],
+    ['batches', { batches: 100, entries: 1e9, bytes: 1e9, rowBytes: 1e9 }],
+    ['entries', { batches: 1e9, entries: 100, bytes: 1e9, rowBytes: 1e9 }],
+    ['bytes', { batches: 1e9, entries: 1e9, bytes: 12_000, rowBytes: 1e9 }],
   ])(
     'is committed when the replay has enough %s, long before the interval ends',
     async (_, commitLength) => {
@@ -175,7 +177,7 @@ describe('the state', () => {
   })
 
   it('throttles writers and then pauses apply while the store is behind', async () => {
-    const commitLength = { batches: 100, entries: 1e9, bytes: 1e9 }
+    const commitLength = { batches: 100, entries: 1e9, bytes: 1e9, rowBytes: 1e9 }
     const { store, clock, produce, persister, machine, late } = setUp(compactStateLevel, {
       commitLength,
     })
@@ -195,6 +197,50 @@ describe('the state', () => {
     expect([machine.topics.indexChanges, persister.isBehind]).toEqual([500, false])
     expect(persister.persisted).toBe(machine.applied)
   })
+
+  it.each(['a slow store', 'a checkpoint'])(
+    'throttles writers and then pauses apply while rows wait for %s',
+    async cause => {
+      const rowBytes = 100_000
+      const { store, clock, put, persister, machine, late } = setUp(applicationsLevel, {
+        commitLength: { batches: 1e9, entries: 1e9, bytes: 1e9, rowBytes },
+        intervalMs: 30_000,
+      })
+      await clock.pass(50)
+      let finish = (): void => {}
+      const blocked = new Promise<void>(resolve => {
+        finish = resolve
+      })
+      if (cause === 'a slow store') store.ready = blocked
+      else void persister.whilePaused(() => blocked)
+      await clock.pass(1)
+      const write = (rows: number): void => {
+        for (let i = 0; i < rows; i++)
+          put(0, [
+            commandOf(counterState, {
+              type: 'add',
+              name: `${machine.applied}`.padEnd(1000),
+              by: 1,
+            }),
+          ])
+      }
+      const { commits } = store
+      write(100)
+      await clock.pass(20)
+      expect([store.commits - commits, persister.isBehind]).toEqual([
+        cause === 'a slow store' ? 1 : 0,
+        false,
+      ])
+      write(100)
+      expect([persister.isBehind, late.length]).toEqual([true, 0])
+      write(300)
+      expect(late.length).toBeGreaterThan(100)
+      expect(persister.unstoredRowBytes).toBeLessThan(4.1 * rowBytes)
+      finish()
+      await clock.pass(1100)
+      expect([persister.isBehind, late.length, persister.unstoredRowBytes]).toEqual([false, 0, 0])
+    },
+  )
 
   it('is migrated in the background once the level is finalized and stored', async () => {
     const { store, clock, produce, put, persister } = setUp()

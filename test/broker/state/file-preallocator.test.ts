@@ -22,7 +22,7 @@ afterEach(() => {
   rmSync(directory, { recursive: true, force: true })
 })
 
-const keyOf = (n: number): Buffer => Buffer.from(String(n).padStart(12, 'k'))
+const keyOf = (n: number, length = 12): Buffer => Buffer.from(String(n).padStart(length, 'k'))
 
 describe('the space preallocated for a commit', () => {
   it('is never less than LMDB uses', async () => {
@@ -30,7 +30,8 @@ describe('the space preallocated for a commit', () => {
       record({
         keys: constantFrom(1, 10, 100, 2000),
         among: constantFrom(50, 5000, 1_000_000),
-        valueBytes: constantFrom(8, 100, 1500, 2100, 9000),
+        keyBytes: constantFrom(12, 12, 1040, 1537),
+        valueBytes: constantFrom(8, 100, 400, 1500, 2100, 9000),
         deleteEvery: constantFrom(2, 5, 1000),
         factor: integer({ min: 1, max: 10_007 }),
       }),
@@ -47,11 +48,15 @@ describe('the space preallocated for a commit', () => {
       })
       const stats = (): TreePages & { lastPageNumber: number } =>
         db.getStats() as TreePages & { lastPageNumber: number }
-      for (const { keys, among, valueBytes, deleteEvery, factor } of steps) {
-        const puts = Array.from({ length: keys }, (_, i) => keyOf((i * 7919 * factor) % among))
-        const bytes = keys * (12 + valueBytes)
+      for (const { keys, among, keyBytes, valueBytes, deleteEvery, factor } of steps) {
+        const puts = Array.from({ length: keys }, (_, i) =>
+          keyOf((i * 7919 * factor) % among, keyBytes),
+        )
         const before = stats()
-        const preallocator = pagesNeeded({ keys, bytes }, before)
+        const preallocator = pagesNeeded(
+          { keys, keyBytes: keys * keyBytes, valueBytes: keys * valueBytes },
+          before,
+        )
         await db.batch(() => {
           for (const [i, key] of puts.entries())
             if (i % deleteEvery === 1) void db.remove(key)

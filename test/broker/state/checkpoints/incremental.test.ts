@@ -3,12 +3,13 @@
 import { describe, expect, it, vi } from 'vitest'
 import type { EngineOptions } from '../../../../broker/engine/broker-options.ts'
 import { restoreEmptyStore } from '../../../../broker/engine/load-state.ts'
-import { hasCheckpoint } from '../../../../broker/state/checkpoint.ts'
+import { hasCheckpoint, restoreCheckpoint } from '../../../../broker/state/checkpoint.ts'
 import { checkpointName } from '../../../../broker/state/checkpoints/files.ts'
 import { readFullFile } from '../../../../broker/state/checkpoints/full-file.ts'
 import { firstKey, pageAt, pageBytesMax } from '../../../../broker/state/checkpoints/scan.ts'
 import { compactStateLevel } from '../../../../broker/state/feature-level.ts'
 import { allKeys, batchKey, journalKey } from '../../../../broker/state/keys.ts'
+import { MemoryStore } from '../../../../broker/state/memory-store.ts'
 import type { StoreOp } from '../../../../broker/state/store.ts'
 import { Rng } from '../../../simulation/world.ts'
 import { CheckpointNode, dir, expectNoGarbage, nodeWith, sizes } from './checkpoint-node.ts'
@@ -106,6 +107,27 @@ describe('incremental checkpoints', () => {
     const range = vi.spyOn(node.inner, 'range')
     const { rows } = pageAt(node.store, firstKey, pageBytesMax)
     expect(range.mock.results.flatMap(({ value }) => value).length).toBeLessThan(2 * rows.length)
+  })
+
+  it('read and restore long keys and large values in pages of bounded size', async () => {
+    const node = new CheckpointNode()
+    const valueBytes = 256 << 10
+    const keyOf = (n: number): Uint8Array =>
+      Uint8Array.of(33, n, ...new Uint8Array(1038).fill(0xff))
+    await node.commit(Array.from({ length: 40 }, (_, n) => node.put(keyOf(n), valueBytes)))
+    const range = vi.spyOn(node.inner, 'range')
+    await node.checkpoint()
+    expect(range.mock.results.flatMap(({ value }) => value).length).toBeLessThan(45)
+    await node.commit([
+      { type: 'deleteRange', low: keyOf(3), high: keyOf(4) },
+      node.put(keyOf(9), 1),
+    ])
+    await node.checkpoint()
+    expect(await node.expectRestorable()).toBe(2)
+    const restored = new MemoryStore()
+    const commit = vi.spyOn(restored, 'commit')
+    await restoreCheckpoint(node.disk, dir, restored)
+    expect(Math.max(...commit.mock.calls.map(([ops]) => ops.length))).toBeLessThan(20)
   })
 
   it('use less than twice the size of the state, and shrink with it', async () => {

@@ -10,11 +10,13 @@ export type Entry<V> = readonly [key: string, value: V]
 const leafEntriesMax = 256
 
 export class SortedMap<V> {
+  size = 0
   /** No leaf is empty. */
   private readonly leaves: Leaf<V>[] = []
 
-  get isEmpty(): boolean {
-    return this.leaves.length === 0
+  get(key: string): V | undefined {
+    const entry = this.floor(key)
+    return entry?.[0] === key ? entry[1] : undefined
   }
 
   /** The last entry at or before `key`. */
@@ -30,6 +32,7 @@ export class SortedMap<V> {
     const leaf = this.leaves[index]
     if (leaf === undefined) {
       this.leaves.push({ keys: [key], values: [value] })
+      this.size++
       return
     }
     const { keys, values } = leaf
@@ -38,6 +41,7 @@ export class SortedMap<V> {
       values[at] = value
       return
     }
+    this.size++
     keys.splice(at, 0, key)
     values.splice(at, 0, value)
     if (keys.length <= leafEntriesMax) return
@@ -47,12 +51,13 @@ export class SortedMap<V> {
 
   /** Deletes the keys in `[from, to)`. */
   deleteRange(from: string, to: string): void {
+    if (from >= to) return
     for (let index = this.leafOf(from); index < this.leaves.length; ) {
       const { keys, values } = this.leaves[index] as Leaf<V>
       const start = lowerBound(keys, from)
       const end = lowerBound(keys, to)
       const isLast = end < keys.length
-      keys.splice(start, end - start)
+      this.size -= keys.splice(start, end - start).length
       values.splice(start, end - start)
       if (isLast) return
       if (keys.length === 0) this.leaves.splice(index, 1)
