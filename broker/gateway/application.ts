@@ -3,6 +3,7 @@
 
 import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
+import type { MetricRegistry } from '../load/metric-registry.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
@@ -32,6 +33,8 @@ export interface ApplicationService {
   readonly jobs?: readonly Job[]
   /** For `health`. */
   findings?(): readonly Finding[]
+  /** Declares its metrics, at the first scrape. */
+  metrics?(registry: MetricRegistry): void
 }
 
 /** A {@link FrameOperation} with any request type. */
@@ -62,6 +65,9 @@ export function startApplications(
     schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
     jobs: services.flatMap(({ jobs = [] }) => jobs),
     findings: () => services.flatMap(service => service.findings?.() ?? []),
+    metrics: registry => {
+      for (const service of services) service.metrics?.(registry)
+    },
     topics: services.flatMap(({ topics }) => topics ?? []),
   }
 }

@@ -2,13 +2,11 @@
 // and hot paths never call prom-client.
 
 import { Counter, Gauge, type Registry } from 'prom-client'
+import type { Counts, MetricRegistry, Series } from '../load/metric-registry.ts'
 import type { Histogram } from '../load/stats.ts'
 import { SnapshotHistogram } from './snapshot-histogram.ts'
 
-type Rows<L extends string> = Iterable<readonly [Record<L, string>, number]>
-type Counts = Iterable<readonly [string | number, number]>
-
-const rowsOf = (value?: number): Rows<never> => (value === undefined ? [] : [[{}, value]])
+const rowsOf = (value?: number): Series<never> => (value === undefined ? [] : [[{}, value]])
 
 /**
  * The names of the `items` that have no counter yet, as long as there are fewer than `seriesMax` series. They are
@@ -27,7 +25,7 @@ export function* uncounted(
   }
 }
 
-export class Families {
+export class Families implements MetricRegistry {
   private readonly registry: Registry
 
   constructor(registry: Registry) {
@@ -38,7 +36,7 @@ export class Families {
     name: string,
     help: string,
     labels: readonly L[],
-    rows: () => Rows<L>,
+    rows: () => Series<L>,
   ): void {
     this.table(Gauge, name, help, labels, rows)
   }
@@ -47,22 +45,19 @@ export class Families {
     name: string,
     help: string,
     labels: readonly L[],
-    rows: () => Rows<L>,
+    rows: () => Series<L>,
   ): void {
     this.table(Counter, name, help, labels, rows)
   }
 
-  /** A gauge without labels. It has no series while `value` returns undefined. */
   scalarGauge(name: string, help: string, value: () => number | undefined): void {
     this.gauge(name, help, [], () => rowsOf(value()))
   }
 
-  /** Like {@link scalarGauge}, for a counter. */
   scalarCounter(name: string, help: string, value: () => number | undefined): void {
     this.counter(name, help, [], () => rowsOf(value()))
   }
 
-  /** A counter with one label, read from a map of label values to counts. */
   counterBy(name: string, help: string, label: string, counts: () => Counts): void {
     this.counter(name, help, [label], () =>
       [...counts()].map(([key, n]) => [{ [label]: String(key) }, n]),
@@ -86,7 +81,7 @@ export class Families {
     name: string,
     help: string,
     labelNames: readonly L[],
-    rows: () => Rows<L>,
+    rows: () => Series<L>,
   ): void {
     const metric = new Type({
       name,

@@ -5,6 +5,7 @@ import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
 import { diskSpace } from '../host/disk-space.ts'
+import type { MetricRegistry } from '../load/metric-registry.ts'
 import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
 import type { AuthFailures } from '../security/authenticator.ts'
 import type { Certificate } from '../security/certificate.ts'
@@ -34,6 +35,8 @@ export interface MetricsOptions extends LogDirSources, BackendSources {
   readonly log: LogStats
   /** Also export series for each partition. */
   readonly perPartition: boolean
+  /** Declares the metrics of the applications. */
+  readonly applications?: (registry: MetricRegistry) => void
   readonly canary?: CanaryStats
   /** Replica counts of the segments; only in a cluster. */
   readonly replicas?: () => readonly ReplicaCount[]
@@ -87,6 +90,7 @@ export function createMetrics(options: MetricsOptions): Metrics {
   securityMetrics(families, options)
   backendMetrics(families, options)
   loadMetrics(families, gateway)
+  options.applications?.(families)
   return {
     render: async names => ({
       contentType: registry.contentType,

@@ -255,6 +255,7 @@ async function start(
         ...(cluster === undefined ? {} : { replicas: () => cluster.replicaCounts() }),
         broker: () => broker,
         gateway: gatewayStats,
+        applications: registry => services?.metrics(registry),
         log: logStats,
         logDirs: logDirStatus,
         logServers: () => cluster?.members().filter(member => member.broker === false) ?? [],

@@ -25,6 +25,9 @@ const bundled: Readonly<Record<string, RegExp>> = { uplot: /^broker\/console\/pl
 const projects = ['wire', 'loglets', 'client', 'broker'] as const
 const imports = projects.flatMap(importsOf)
 
+const isApplicationState = (file: string): boolean =>
+  /^broker\/applications\/[^/]+\/state\//.test(file)
+
 interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
   readonly optionalDependencies: Readonly<Record<string, string>>
@@ -162,6 +165,26 @@ describe('folders', () => {
     expect(wrong).toEqual([])
   })
 
+  it("keep an application's state free of its service side and of the engine", () => {
+    const fromState = imports.filter(({ file, isOurs }) => isOurs && isApplicationState(file))
+    const wrong = fromState.filter(
+      ({ target }) =>
+        !isApplicationState(target) && !/^(wire|broker\/(state|batches))\//.test(target),
+    )
+    expect(fromState).not.toEqual([])
+    expect(wrong).toEqual([])
+  })
+
+  it('reach the applications only through their list', () => {
+    const inward = imports.filter(
+      ({ file, target }) =>
+        target.startsWith('broker/applications/') && !file.startsWith('broker/applications/'),
+    )
+    expect(new Set(inward.map(({ target }) => target))).toEqual(
+      new Set(['broker/applications/index.ts']),
+    )
+  })
+
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
       /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|transport\/(platform\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
@@ -181,6 +204,7 @@ describe('time, randomness and files', () => {
     ...sourceFiles('loglets'),
     ...sourceFiles('broker/engine'),
     ...sourceFiles('broker/state'),
+    ...sourceFiles('broker/applications').filter(isApplicationState),
   ]
   const adapters = new Set([
     'loglets/ports/node-disk.ts',

@@ -1,0 +1,20 @@
+// How code outside broker/metrics/ declares metrics. Their values are read from plain numbers at scrape time.
+
+export type Series<L extends string> = Iterable<readonly [Record<L, string>, number]>
+/** Label values and their counts. */
+export type Counts = Iterable<readonly [string | number, number]>
+
+export interface MetricRegistry {
+  gauge<L extends string>(
+    name: string,
+    help: string,
+    labels: readonly L[],
+    rows: () => Series<L>,
+  ): void
+  /** A gauge without labels. It has no series while `value` returns undefined. */
+  scalarGauge(name: string, help: string, value: () => number | undefined): void
+  /** Like {@link scalarGauge}, for a counter. */
+  scalarCounter(name: string, help: string, value: () => number | undefined): void
+  /** A counter with one label. */
+  counterBy(name: string, help: string, label: string, counts: () => Counts): void
+}
