@@ -147,6 +147,7 @@ export class Broker {
   private readonly stopping = new AbortController()
   /** Background loops, which run until `stopping` is aborted. */
   private readonly loops: Promise<void>[] = []
+  private verifications = 0
   private opened = false
   private failure: Error | undefined
   private closing: Promise<void> | undefined
@@ -413,6 +414,11 @@ export class Broker {
   /** Number of corrupt or lost ranges found since startup. */
   get damagedRanges(): number {
     return this.corruptRanges.size
+  }
+
+  /** Changes whenever more batches may have turned out to be unreadable. It is 0 until then. */
+  get damageReports(): number {
+    return this.corruptRanges.size + this.options.log.lostSegments().length + this.verifications
   }
 
   /**
@@ -770,6 +776,7 @@ export class Broker {
   async verifyLog(): Promise<VerifyResult> {
     const { log, readOnly } = this.options
     const result = await verifyLog(log, this.machine, () => this.fresh())
+    this.verifications++
     if (readOnly === undefined) return result
     await this.persister.flush()
     await readOnly.checkNotTrimmed(log, await this.liveBatches.lowest(this.stopping.signal))

@@ -35,6 +35,7 @@ import type { ProduceRequest, PublishedRecord, PublishRequest } from './requests
 import { shareAckOf } from './share.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import type { Creator } from './topic-directory.ts'
+import { hooksOf, prepareOwned } from './topic-hooks.ts'
 
 interface Target {
   readonly topic: TopicState
@@ -47,7 +48,7 @@ interface PendingBatch extends Target {
 }
 
 interface PreparedPublish {
-  readonly batches: PartitionBatch[]
+  readonly batches: readonly PartitionBatch[]
   /** The partition counts used for key-based partitioning, by the broker or by the client. */
   readonly maps: readonly PartitionMap[]
   readonly targets: readonly Target[]
@@ -124,6 +125,8 @@ async function publishInSlot(
   const { batches: added, conditions } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
+  // Last, so that decompressed batches are not held while the request waits.
+  prepared = await withOwnedPrepared(context, prepared)
   if (acknowledged !== undefined) {
     const [first] = applyDelayLimit(context, acknowledged).tooMany
     if (first !== undefined) throw tooManyDelays(context, first)
@@ -146,7 +149,7 @@ async function publishInSlot(
   // batches has to do that itself.
   if (isRecords)
     while (!outcome.ok && outcome.code === 'STALE_PARTITIONS') {
-      prepared = await prepareRecords(context, records, caller)
+      prepared = await withOwnedPrepared(context, await prepareRecords(context, records, caller))
       outcome = await propose(prepared)
     }
   const decision = acceptedOrThrow(outcome)
@@ -169,6 +172,13 @@ async function publishInSlot(
     ...sealedAndRetried(decision),
   }
   return { response, added: offsets.slice(prepared.batches.length) }
+}
+
+async function withOwnedPrepared(
+  context: GatewayContext,
+  prepared: PreparedPublish,
+): Promise<PreparedPublish> {
+  return { ...prepared, batches: await prepareOwned(context, prepared.batches) }
 }
 
 async function prepareRecords(
@@ -247,7 +257,7 @@ async function prepareBatches(
         checkPartitions(context, partitionCount),
       ])
     const header = checkBatch(batch, { bytesMax: messageBytesMax(context, topic) })
-    await checkKeys(topic, header, batch)
+    if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }

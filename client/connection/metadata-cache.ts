@@ -79,7 +79,9 @@ export class MetadataCache {
       this.#counts.delete(topic)
       this.#bytesMax.delete(topic)
     }
-    if (error.code === 'MESSAGE_TOO_LARGE') this.#setBytesMax(topic, error.details['limit'])
+    // The limit for the key or value of a table's record says nothing about batches.
+    if (error.code === 'MESSAGE_TOO_LARGE' && error.details['record'] === undefined)
+      this.#setBytesMax(topic, error.details['limit'])
   }
 
   #store(topic: string, response: Frame): number {

@@ -5,7 +5,9 @@ import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
 import { tableRoutes, tableSchemas } from './http/routes.ts'
 import { lookupOperation } from './lookup.ts'
+import { repairFindings, repairJob } from './repair.ts'
 import { tableState } from './state/table-machine.ts'
+import { tableTopicHooks } from './topic-hooks.ts'
 import { watchOperation } from './watch/operation.ts'
 import { Watchers } from './watch/watchers.ts'
 
@@ -23,6 +25,9 @@ export const tables: Application = {
       },
       routes: tableRoutes,
       schemas: tableSchemas,
+      topics: tableTopicHooks(context),
+      jobs: [repairJob(context.broker)],
+      findings: () => repairFindings(context.broker),
     }
   },
 }

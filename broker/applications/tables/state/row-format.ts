@@ -1,6 +1,6 @@
 // How tables are stored in the application's rows. Numbers are big-endian, so that bytewise order is numeric order.
 //
-//   0 topic                  the table's counters: rows, bytes, rows that can expire (u64 each)
+//   0 topic                  the table's counters: rows, bytes, rows that can expire, oldest revision (u64 each)
 //   1 topic 0 key            head: revision u64, flags u8, [expiry u64], [lease], then the value, or its length u32
 //   1 topic 1 key            a value above `inlineValueBytesMax`, so that checks never copy it
 //   1 topic 2 expiry key     index by expiry time
@@ -32,6 +32,8 @@ export interface TableStats {
   bytes: number
   /** Rows with an expiry time or a lease. */
   expiring: number
+  /** No row has a lower revision. If the changelog starts above it, rows may be missing there (../repair.ts). */
+  oldestRevision: number
 }
 
 export const inlineValueBytesMax = 1024
@@ -132,16 +134,22 @@ export function decodeHead(key: Uint8Array, bytes: Uint8Array): RowHead {
   return { key, revision: readU64(bytes, 0), expiresAt, lease, valueBytes, value }
 }
 
-export function encodeStats({ rows, bytes, expiring }: TableStats): Uint8Array {
-  const row = Buffer.allocUnsafe(24)
+export function encodeStats({ rows, bytes, expiring, oldestRevision }: TableStats): Uint8Array {
+  const row = Buffer.allocUnsafe(32)
   putU64(row, 0, rows)
   putU64(row, 8, bytes)
   putU64(row, 16, expiring)
+  putU64(row, 24, oldestRevision)
   return row
 }
 
 export function decodeStats(row: Uint8Array): TableStats {
-  return { rows: readU64(row, 0), bytes: readU64(row, 8), expiring: readU64(row, 16) }
+  return {
+    rows: readU64(row, 0),
+    bytes: readU64(row, 8),
+    expiring: readU64(row, 16),
+    oldestRevision: readU64(row, 24),
+  }
 }
 
 function encodeLease(lease: string): Uint8Array {

@@ -66,9 +66,9 @@ function toTableRecord(record: BatchRecord, index: number): TableRecord {
   const { headers, key, offsetDelta, value } = record
   if (key === null || key.length === 0) invalid(index, 'a row of a table needs a non-empty key')
   if (key.length > tableLimits.rowKeyBytesMax)
-    tooLarge(`the key of record ${index}`, key.length, 'bytes', 'rowKeyBytesMax')
+    tooLarge(`the key of record ${index}`, key.length, 'bytes', 'rowKeyBytesMax', index)
   if (value !== null && value.length > tableLimits.rowValueBytesMax)
-    tooLarge(`the value of record ${index}`, value.length, 'bytes', 'rowValueBytesMax')
+    tooLarge(`the value of record ${index}`, value.length, 'bytes', 'rowValueBytesMax', index)
   if (headers.length === 0) return { offsetDelta, key, value }
   const reserved = (name: string, pattern: RegExp, expected: string): string | undefined => {
     const [first, second] = headers.filter(header => header[0] === name)
@@ -97,8 +97,13 @@ function tooLarge(
   actual: number,
   unit: string,
   name: keyof typeof tableLimits,
+  record?: number,
 ): never {
   const limit = tableLimits[name]
   const message = `${subject} has ${actual} ${unit}, the limit for a table is ${limit} (${name})`
-  throw new LogloomError('MESSAGE_TOO_LARGE', message, { limit, actual })
+  throw new LogloomError('MESSAGE_TOO_LARGE', message, {
+    limit,
+    actual,
+    ...(record !== undefined && { record }),
+  })
 }

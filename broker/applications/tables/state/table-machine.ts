@@ -13,7 +13,14 @@ import type {
   TopicHooks,
   TopicView,
 } from '../../../state/application.ts'
-import { type Rejection, rejected, unknownTopic } from '../../../state/decisions.ts'
+import {
+  done,
+  type Outcome,
+  type Rejection,
+  rejected,
+  unknownTopic,
+} from '../../../state/decisions.ts'
+import { applicationsLevel } from '../../../state/feature-level.ts'
 import { type LeaseMachine, leaseExpired, leaseState } from '../../leases/state/lease-machine.ts'
 import {
   type Check,
@@ -71,15 +78,22 @@ export interface PageOptions {
   readonly bytesMax?: number
 }
 
+/** Records that no row of the table has a revision below `before` any longer. */
+export interface RowsRewritten {
+  readonly type: 'rowsRewritten'
+  readonly topicId: number
+  readonly before: number
+}
+
 export const tableState: StateApplication<TableMachine> = {
   name: 'tables',
   prefix: 33,
-  commands: {},
+  commands: { rowsRewritten: { code: 136, level: applicationsLevel } },
   open: host => new TableMachine(host),
 }
 
 const noValue = new Uint8Array(0)
-const noRows: Readonly<TableStats> = { rows: 0, bytes: 0, expiring: 0 }
+const noRows: Readonly<TableStats> = { rows: 0, bytes: 0, expiring: 0, oldestRevision: 0 }
 const unlimited = Number.POSITIVE_INFINITY
 
 export class TableMachine implements ApplicationMachine {
@@ -117,6 +131,20 @@ export class TableMachine implements ApplicationMachine {
       this.total.rows += stats.rows
       this.total.bytes += stats.bytes
     }
+  }
+
+  apply({ topicId, before }: RowsRewritten): Outcome {
+    const stats = this.counters.get(topicId)
+    if (stats === undefined || !Number.isSafeInteger(before) || before <= stats.oldestRevision)
+      return done
+    stats.oldestRevision = before
+    this.rows.put(statsKey(topicId), encodeStats(stats))
+    return done
+  }
+
+  /** The ids of the tables that have rows. */
+  *tableIds(): Iterable<number> {
+    for (const [topicId, { rows }] of this.counters) if (rows > 0) yield topicId
   }
 
   stats(topicId: number): Readonly<TableStats> {
@@ -242,6 +270,7 @@ export class TableMachine implements ApplicationMachine {
 
   private append(topicId: number, baseOffset: number, records: readonly TableRecord[]): void {
     const stats = this.counters.get(topicId) ?? { ...noRows }
+    if (stats.rows === 0) stats.oldestRevision = baseOffset
     let leases: Set<string> | undefined
     for (const record of records) {
       const { key, value, offsetDelta } = record

@@ -1,0 +1,176 @@
+// Repairs a changelog that has lost records, so that the rows are its fold again and a snapshot has them all.
+//
+//   offsets   0        oldestRevision        start               next
+//             |--------------|---- trimmed ----|---- changelog ----|
+//                            rows with these revisions are put again
+//
+// A forced trim moves the start past rows that still exist. Unreadable batches are first turned into the same case, by
+// trimming through the last of them: they may hold tombstones, so an earlier put could bring a deleted row back.
+
+import { backendOf } from '../../../loglets/durability.ts'
+import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
+import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { expiresHeader, keyAfter, leaseHeader, tableLimits } from '../../../wire/tables.ts'
+import type { Broker } from '../../broker.ts'
+import { gapRetryMs } from '../../engine/remote-gaps.ts'
+import type { Job } from '../../host/background-jobs.ts'
+import { degraded, type Finding } from '../../host/health.ts'
+import { acceptedOrThrow } from '../../service/propose.ts'
+import { commandOf, conditionsOf } from '../../state/application.ts'
+import type { Command } from '../../state/commands.ts'
+import { hasUnreadableBatches } from '../../state/lost-ranges.ts'
+import { lostOffsets, type PartitionState, type TopicState } from '../../state/topics.ts'
+import type { Conditions } from './state/conditions.ts'
+import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
+import { isTable } from './state/topic-rules.ts'
+
+const intervalMs = 1000
+const throttledMs = 250
+const readBytes = 1 << 20
+/** With its headers and one more row, a page fits in a batch. */
+const page = { limit: tableLimits.commitWritesMax, bytesMax: tableLimits.tableBatchBytesMax / 2 }
+
+export function repairJob(broker: Broker): Job {
+  let damageReports = 0
+  return {
+    name: 'table-repair',
+    consequence: 'the changelogs of tables lack rows, and snapshots fail',
+    intervalMs,
+    async run(signal) {
+      // Each broker checks the damage that it has found itself.
+      const reported = broker.damageReports
+      if (reported !== damageReports)
+        for (const topic of [...broker.topics()].filter(isTable))
+          await trimUnreadable(broker, topic, signal)
+      damageReports = reported
+      if (broker.isOldest)
+        for (const topic of incomplete(broker)) await rewrite(broker, topic, signal)
+    },
+  }
+}
+
+/** For `health`. */
+export function repairFindings(broker: Broker): readonly Finding[] {
+  const [first, ...others] = incomplete(broker)
+  if (first === undefined) return []
+  const more = others.length === 0 ? '' : ` and ${others.length} more`
+  const problem = `the changelog of table ${first.name}${more} has lost records, so snapshots would lack rows`
+  return [degraded(`wait until a writable broker has rewritten the rows: ${problem}`)]
+}
+
+/** @throws LOG_LOST, which clients retry if the rows are being rewritten */
+export function checkSnapshot(broker: Broker): void {
+  const [first] = incomplete(broker)
+  if (first === undefined) return
+  throw new LogloomError(
+    'LOG_LOST',
+    `the changelog of table ${first.name} has lost records, so the snapshot would lack rows`,
+    { topic: first.name },
+    { retriable: !broker.isReadOnly, hint: 'retry once the rows are rewritten, or use --force' },
+  )
+}
+
+function incomplete(broker: Broker): readonly TopicState[] {
+  const machine = broker.machineOf(tableState)
+  const isIncomplete = ({ id, partitions: [log] }: TopicState): boolean =>
+    (log?.start ?? 0) > machine.stats(id).oldestRevision
+  return [...machine.tableIds()].flatMap(id => broker.topicById(id) ?? []).filter(isIncomplete)
+}
+
+async function trimUnreadable(
+  broker: Broker,
+  topic: TopicState,
+  signal: AbortSignal,
+): Promise<void> {
+  let before = await endOfUnreadable(broker, topic, signal)
+  const isRemote = broker.describeLog().segments.some(({ spec }) => backendOf(spec) !== undefined)
+  // Remote storage can be wrong for a while.
+  if (before !== undefined && isRemote) {
+    await broker.clock.sleep(gapRetryMs, signal)
+    before = await endOfUnreadable(broker, topic, signal)
+  }
+  if (before === undefined) return
+  const command = { type: 'deleteRecords', topicId: topic.id, partition: 0, forced: true } as const
+  for (let step = 0; step < before; ) {
+    step = broker.stepBelow(topic.id, 0, before) ?? before
+    if (!(await tryPropose(broker, { ...command, before: step }, signal))) return
+  }
+}
+
+/** Reads the changelog. @returns the offset after its last unreadable batch, if it has one */
+async function endOfUnreadable(
+  broker: Broker,
+  { id, partitions }: TopicState,
+  signal: AbortSignal,
+): Promise<number | undefined> {
+  const log = partitions[0] as PartitionState
+  const { next: end } = log
+  let [lost, endOfLast] = [0, 0]
+  for (let at = log.start; at < end && broker.topicById(id) !== undefined; ) {
+    const { items, next } = await broker.read(id, 0, Math.max(at, log.start), readBytes)
+    for (const item of items) {
+      if (item.kind !== 'gap' || item.gap !== 'lost') continue
+      lost += item.next - item.offset
+      if (item.next - item.offset < lostOffsets) endOfLast = item.next
+    }
+    at = next
+    await broker.clock.sleep(0, signal)
+  }
+  return hasUnreadableBatches(lost) ? endOfLast : undefined
+}
+
+/** Puts the rows whose records are trimmed again, a page at a time. */
+async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): Promise<void> {
+  const machine = broker.machineOf(tableState)
+  const { start } = topic.partitions[0] as PartitionState
+  for (let from: Uint8Array | undefined = new Uint8Array(); from !== undefined; ) {
+    await broker.clock.sleep(0, signal)
+    if (!broker.isOldest || broker.topicById(topic.id) === undefined) return
+    const { rows, more } = machine.range(topic.id, { from }, page)
+    const trimmed = rows.filter(({ revision }) => revision < start)
+    // After a conflict, the same page has fewer such rows.
+    if (
+      trimmed.length > 0 &&
+      !(await tryPropose(broker, putAgain(topic.id, trimmed, broker.now), signal))
+    )
+      continue
+    from = more ? keyAfter((rows.at(-1) as Row).key) : undefined
+  }
+  const command: RowsRewritten = { type: 'rowsRewritten', topicId: topic.id, before: start }
+  await tryPropose(broker, commandOf(tableState, command), signal)
+}
+
+/** Takes effect only if none of the rows has changed. An overdue row stays overdue. */
+function putAgain(topicId: number, rows: readonly Row[], now: number): Command {
+  const batch = encodeBatch(rows.map(recordOf), { now })
+  const checks = rows.map(({ key, revision }) => ({ key, revision }))
+  const conditions: Conditions = { tables: [{ topicId, checks }], leases: [], ignoresExpiry: true }
+  return {
+    type: 'publish',
+    batches: [{ topicId, partition: 0, batch, header: readBatchHeader(batch) }],
+    expect: [],
+    conditions: conditionsOf(tableState, conditions, rows.length),
+  }
+}
+
+function recordOf({ key, value, expiresAt, lease }: Row): RecordInput {
+  const headers = {
+    ...(expiresAt !== undefined && { [expiresHeader]: String(expiresAt) }),
+    ...(lease !== undefined && { [leaseHeader]: lease }),
+  }
+  return { key, value, headers }
+}
+
+/** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */
+async function tryPropose(broker: Broker, command: Command, signal: AbortSignal): Promise<boolean> {
+  for (;;)
+    try {
+      return acceptedOrThrow(await broker.propose(command)).ok
+    } catch (error) {
+      const { code } = error as LogloomError
+      if (code === 'CONFLICT' || code === 'UNKNOWN_TOPIC') return false
+      if (code !== 'THROTTLED') throw error
+      await broker.clock.sleep(throttledMs, signal)
+    }
+}
