@@ -1,6 +1,30 @@
-// Leases, which rows and locks end with.
+// Leases: liveness that clients prove by renewing. Other applications tie their state to them through
+// `LeaseMachine.isLive` and `onEnd`.
 
+import type { Broker } from '../../broker.ts'
 import type { Application } from '../../gateway/application.ts'
+import type { Job } from '../../host/background-jobs.ts'
+import { LeaseTimer, leaseCheckMs } from './lease-timer.ts'
+import { leaseOperations } from './operations.ts'
+import { proposeLeaseCommand } from './propose.ts'
 import { leaseState } from './state/lease-machine.ts'
 
-export const leases: Application = { state: leaseState, start: () => ({}) }
+export const leases: Application = {
+  state: leaseState,
+  start: ({ broker }) => ({ operations: leaseOperations(broker), jobs: [leaseExpiryJob(broker)] }),
+}
+
+export function leaseExpiryJob(broker: Broker): Job {
+  const timer = new LeaseTimer({
+    machine: broker.machineOf(leaseState),
+    clock: broker.clock,
+    isJobLeader: () => broker.isOldest,
+    propose: command => proposeLeaseCommand(broker, command),
+  })
+  return {
+    name: 'lease-expiry',
+    consequence: 'leases do not expire',
+    intervalMs: leaseCheckMs,
+    run: signal => timer.check(signal),
+  }
+}

@@ -1,0 +1,104 @@
+// `grantLease`, `renewLease` and `endLease` (protocol.md 14.5).
+//
+// Any principal may hold leases. Only the owner may renew or end one, because its id is no secret: records name it.
+
+import { createHash } from 'node:crypto'
+import { LogloomError } from '../../../wire/errors.ts'
+import { str, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { tableLimits } from '../../../wire/tables.ts'
+import type { Broker } from '../../broker.ts'
+import type { ApplicationOperation } from '../../gateway/application.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import { invalid } from '../../gateway/parse/fields.ts'
+import type { Principal } from '../../security/principal.ts'
+import { anyPrincipal } from '../../service/permissions.ts'
+import { ownerName } from '../../service/producer-owner.ts'
+import { applicationsLevel } from '../../state/feature-level.ts'
+import { proposeLeaseCommand } from './propose.ts'
+import { Renewals } from './renewals.ts'
+import { leaseExpired, leaseState } from './state/lease-machine.ts'
+
+const idBytes = 16
+const idLengthMax = 64
+
+export function leaseOperations(broker: Broker): Readonly<Record<string, ApplicationOperation>> {
+  const machine = broker.machineOf(leaseState)
+  const renewals = new Renewals(command => proposeLeaseCommand(broker, command))
+
+  /** @throws AUTHORIZATION_FAILED */
+  const checkOwner = async (id: string, principal: Principal): Promise<void> => {
+    // Another broker may just have granted it.
+    if (!machine.isLive(id)) await broker.fresh()
+    const owner = machine.get(id)?.owner ?? null
+    if (owner === null || principal.mechanism === 'none' || owner === ownerName(principal)) return
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      `lease ${id} belongs to another principal`,
+      { principal: principal.name },
+      { hint: 'only the principal that was granted a lease can renew or end it' },
+    )
+  }
+
+  return {
+    grantLease: operation(parseTtl, async (ttlMs, principal) => {
+      broker.levels.require('a lease', applicationsLevel)
+      const id = broker.random.hex(idBytes)
+      const holders = { owner: ownerName(principal) ?? null, token: tokenDigest(principal) }
+      await proposeLeaseCommand(broker, { type: 'grantLease', id, ttlMs, ...holders })
+      return { lease: id, ttlMs }
+    }),
+    renewLease: operation(parseId, async (id, principal) => {
+      await checkOwner(id, principal)
+      if (machine.isLive(id)) await renewals.add(id)
+      // A lease never comes back, so one that is live now was live when the renewal was applied.
+      const lease = machine.get(id)
+      if (lease !== undefined) return { ttlMs: lease.ttlMs }
+      const { code, message, details } = leaseExpired(id)
+      throw new LogloomError(code, message, details)
+    }),
+    endLease: operation(parseId, async (id, principal) => {
+      await checkOwner(id, principal)
+      if (machine.isLive(id)) await proposeLeaseCommand(broker, { type: 'endLease', id })
+      return {}
+    }),
+  }
+}
+
+/** Like the operations of group members, these are never shed under overload. */
+function operation<R>(
+  parse: (frame: Frame) => R,
+  handle: (request: R, principal: Principal) => Promise<Frame>,
+): FrameOperation<R> {
+  return {
+    api: 'group',
+    rule: anyPrincipal,
+    parse,
+    handle: (_, request, { principal }) => handle(request, principal),
+  }
+}
+
+function parseTtl(frame: Frame): number {
+  const ttlMs = uint(frame, 'ttlMs')
+  const { leaseTtlMsMin: min, leaseTtlMsMax: max } = tableLimits
+  if (ttlMs >= min && ttlMs <= max) return ttlMs
+  const range = `from ${min} (leaseTtlMsMin) to ${max} (leaseTtlMsMax)`
+  throw invalid(frame, `ttlMs must be ${range}, not ${ttlMs}`, 'ttlMs')
+}
+
+function parseId(frame: Frame): string {
+  const id = str(frame, 'lease')
+  if (id.length <= idLengthMax) return id
+  throw invalid(
+    frame,
+    `a lease id has at most ${idLengthMax} characters, not ${id.length}`,
+    'lease',
+  )
+}
+
+/** Scoped tokens have no id. Those with the same principal, grants and expiry time count as one. */
+function tokenDigest({ name, scope, expiresAt }: Principal): string | null {
+  if (scope === undefined) return null
+  const claims = JSON.stringify([name, scope, expiresAt])
+  return createHash('sha256').update(claims).digest('base64url').slice(0, 16)
+}
