@@ -12,11 +12,13 @@ import * as queues from '../../broker/state/share-limits.ts'
 import { partitionsMax } from '../../broker/state/topics.ts'
 import { entryBytesMax, stripesMax } from '../../loglets/index.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
 const page = readFileSync(join(rootDirectory, 'docs/limits.md'), 'utf8')
 const units: Readonly<Record<string, number>> = {
   '': 1,
+  KiB: 2 ** 10,
   MiB: 2 ** 20,
   s: 1000,
   min: 60_000,
@@ -62,4 +64,12 @@ it('docs/limits.md has the values that the broker enforces', () => {
     'log entry size': entryBytesMax,
     stripes: stripesMax,
   })
+})
+
+it('docs/limits.md has each limit of tables, by its name', () => {
+  const named = Object.entries(documented).map(([label, value]) => [
+    /\(`(\w+)`\)$/.exec(label)?.[1],
+    value,
+  ])
+  expect(Object.fromEntries(named)).toMatchObject(tableLimits)
 })

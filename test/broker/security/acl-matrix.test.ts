@@ -1,7 +1,10 @@
 // Every cell of the ACL matrix (acl-rows.ts), and what listings show.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { operations } from '../../../broker/gateway/operations.ts'
+import { applications } from '../../../broker/applications/index.ts'
+import { startApplications } from '../../../broker/gateway/application.ts'
+import { startBroker } from '../../../broker/index.ts'
+import type { GatewayContext } from '../../../broker/service/context.ts'
 import type { Frame } from '../gateway/raw-client.ts'
 import { AclMatrix } from './acl-matrix.ts'
 import { alice, elsewhere, rows } from './acl-rows.ts'
@@ -21,9 +24,12 @@ afterAll(async () => {
 })
 
 describe('the matrix', () => {
-  it('has every operation', () => {
-    const known = [...operations.keys()].sort()
-    const listings = ['listTopics', 'listGroups']
+  it('has every operation', async () => {
+    const other = await startBroker({ loglet: 'memory', port: 0 })
+    await other.close()
+    const context = { broker: other.broker } as GatewayContext
+    const known = Object.keys(startApplications(applications, context).operations).sort()
+    const listings = ['listTopics', 'listTables', 'listGroups']
     expect([...new Set([...rows.map(({ op }) => op), ...listings])].sort()).toEqual(known)
   })
 
@@ -51,15 +57,16 @@ describe('listings', () => {
     ['denied by *', false, [{}, { permission: 'deny', name: '*' }]],
   ]
   it.each([
-    ['listTopics', 'topics', 'topic'],
-    ['listGroups', 'groups', 'group'],
-  ] as const)('%s: what may be described', async (op, list, resource) => {
-    await matrix.admin.call('createTopic', { topic: 'shown', ifNotExists: true })
+    ['listTopics', 'topics', 'topic', 'topic'],
+    ['listTables', 'tables', 'topic', 'table'],
+    ['listGroups', 'groups', 'group', 'group'],
+  ] as const)('%s: what may be described', async (op, list, resource, field) => {
+    await matrix.admin.call('createTable', { table: 'shown', ifNotExists: true })
     const offsets = [{ topic: 'shown', partition: 0, offset: 0 }]
     await matrix.admin.call('commitOffsets', { group: 'seen', offsets })
     const name = visible[resource]
     const listed = async (): Promise<boolean> =>
-      ((await matrix.alice.call(op))[list] as Frame[]).some(each => each[resource] === name)
+      ((await matrix.alice.call(op))[list] as Frame[]).some(each => each[field] === name)
     for (const [column, shown, rules] of columns) {
       const bindings = rules.map(({ prefix, ...more }) => ({
         principal: alice,

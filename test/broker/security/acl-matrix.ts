@@ -119,6 +119,7 @@ export class AclMatrix {
   private async prepare({ topic, second, group }: Names, row: Row): Promise<void> {
     await this.admin.call('createTopic', { topic: second, ifNotExists: true })
     if (row.given === 'no topic') return
+    if (row.given === 'table') await this.admin.call('createTable', { table: topic })
     await this.admin.call('createTopic', { topic, ifNotExists: true })
     const offsets = [{ topic, partition: 0, offset: 0 }]
     if (row.given === 'offsets') await this.admin.call('commitOffsets', { group, offsets })

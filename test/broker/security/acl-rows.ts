@@ -27,7 +27,7 @@ export interface Row {
   readonly needs: (names: Names) => readonly Need[]
   readonly fields: (names: Names) => Frame
   /** State that must exist in addition to the topics. */
-  readonly given?: 'offsets' | 'share' | 'no topic'
+  readonly given?: 'offsets' | 'share' | 'table' | 'no topic'
   /** Errors that an authorized request may fail with for other reasons. */
   readonly may?: readonly string[]
 }
@@ -52,6 +52,7 @@ const nothing = (): Frame => ({})
 const batch = rawBatch([{ value: 'v' }])
 const record = ({ topic: name }: Names): Frame => ({ topic: name, value: 'v' })
 const member = (names: Names): Frame => ({ group: names.group, memberId: 'm' })
+const writes = [{ key: 'k', value: 'v' }]
 const noMember = ['UNKNOWN_MEMBER', 'UNKNOWN_GROUP']
 const hold = {
   snapshot: 'x'.repeat(16),
@@ -361,6 +362,45 @@ export const rows: readonly Row[] = [
     }),
     // A scoped token cannot mint a wider one.
     may: ['AUTHORIZATION_FAILED'],
+  },
+  {
+    op: 'createTable',
+    given: 'no topic',
+    needs: topic('create'),
+    fields: n => ({ table: n.topic }),
+  },
+  { op: 'lookup', given: 'table', needs: topic('read'), fields: n => ({ table: n.topic }) },
+  {
+    op: 'watch',
+    given: 'table',
+    needs: topic('read'),
+    fields: n => ({ table: n.topic, credit: 0 }),
+  },
+  {
+    op: 'commit',
+    given: 'table',
+    needs: topic('write'),
+    fields: n => ({ tables: [{ table: n.topic, writes }] }),
+  },
+  {
+    op: 'commit',
+    given: 'table',
+    needs: n => [
+      ['topic', n.topic, 'read'],
+      ['topic', n.second, 'write'],
+    ],
+    fields: n => ({
+      tables: [{ table: n.topic, checks: [{ key: 'k', revision: null }] }],
+      batches: [{ topic: n.second, partition: 0, batch }],
+    }),
+  },
+  {
+    op: 'commit',
+    needs: groupAndTopic('read'),
+    fields: n => ({
+      tables: [],
+      commit: { group: n.group, offsets: [{ topic: n.topic, partition: 0, offset: 0 }] },
+    }),
   },
   { op: 'health', needs: none, fields: nothing },
   { op: 'ping', needs: none, fields: nothing },
