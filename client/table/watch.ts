@@ -35,8 +35,8 @@ export interface TableState<V, K = string> {
   readonly isSnapshot: boolean
 }
 
-const watchOptions: KnownOptions<WatchOptions> = {
-  call: 'watch',
+export const watchOptions: KnownOptions<WatchOptions> = {
+  call: 'table.watch',
   names: { prefix: true, key: true, signal: true },
   critical: ['prefix', 'key'],
 }

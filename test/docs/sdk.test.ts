@@ -27,6 +27,7 @@ import {
   tableOptions,
   updateOptions,
 } from '../../client/table/table-options.ts'
+import { watchOptions } from '../../client/table/watch.ts'
 import { transactionOptions } from '../../client/transaction.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -132,6 +133,7 @@ describe('options in docs/sdk.md', () => {
     putOptions,
     deleteOptions,
     updateOptions,
+    watchOptions,
     newTopicFields,
     newTokenFields,
     newScopedTokenFields,

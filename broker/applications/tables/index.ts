@@ -8,6 +8,7 @@ import { lookupOperation } from './lookup.ts'
 import { repairFindings, repairJob } from './repair.ts'
 import { tableState } from './state/table-machine.ts'
 import { tableTopicHooks } from './topic-hooks.ts'
+import { streamRows } from './watch/event-stream.ts'
 import { watchOperation } from './watch/operation.ts'
 import { Watchers } from './watch/watchers.ts'
 
@@ -23,7 +24,7 @@ export const tables: Application = {
         commit: commitOperation,
         watch: watchOperation(watchers),
       },
-      routes: tableRoutes,
+      routes: tableRoutes((http, table) => streamRows(http, table, watchers)),
       schemas: tableSchemas,
       topics: tableTopicHooks(context),
       jobs: [repairJob(context.broker)],

@@ -54,6 +54,9 @@ export function rowText(
   asJson: boolean,
 ): string {
   const { key, value, revision, expiresAt, leased } = row
+  // `"value":null` would be ambiguous, because null is a JSON value.
+  if (value === null)
+    return `{"key":${valueText(key, false)},"revision":${revision},"deleted":true}`
   const rest = JSON.stringify({ revision, expiresAt, leased }).slice(1)
   return `{"key":${valueText(key, false)},"value":${valueText(value, asJson)},${rest}`
 }

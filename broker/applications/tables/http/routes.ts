@@ -40,7 +40,7 @@ const row = {
 }
 const failed = { 412: 'A precondition failed' }
 
-export const tableRoutes: readonly Route[] = [
+export const tableRoutes = (streamRows: typeof listRows): readonly Route[] => [
   {
     method: 'GET',
     path: '/tables',
@@ -65,7 +65,8 @@ export const tableRoutes: readonly Route[] = [
   {
     method: 'GET',
     path: '/tables/{table}/rows',
-    summary: 'Read a page of rows in key order',
+    summary:
+      'Read a page of rows in key order; with Accept: text/event-stream, watch a key or a prefix',
     parameters: {
       key: 'only the row with this key',
       prefix: 'only keys with this prefix',
@@ -77,7 +78,10 @@ export const tableRoutes: readonly Route[] = [
       as: 'json: embed JSON values in the response instead of quoting them',
     },
     responseSchema: 'Rows',
-    run: (http, [table = '']) => listRows(http, table),
+    run: (http, [table = '']) =>
+      /text\/event-stream/.test(http.message.headers.accept ?? '')
+        ? streamRows(http, table)
+        : listRows(http, table),
   },
   {
     ...row,
