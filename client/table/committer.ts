@@ -25,7 +25,6 @@ const poolLanesMax = 16
 const windowBytesMax = 32 << 20
 /** Memory overhead of a pending commit. */
 const commitOverheadBytes = 2048
-const windowTexts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
 
 interface PooledLane {
   readonly lane: CommandLane
@@ -49,7 +48,7 @@ export class Committer {
     this.#connection = connection
     const { clock } = connection
     this.#window = new SendWindow(windowBytesMax, deliveryTimeoutMs, clock, () => {})
-    this.#window.texts = windowTexts
+    this.#window.texts = { option: 'deliveryTimeoutMs', remedy: 'await earlier writes first' }
     this.#ordered = new PublishMerger(this.#newLane(), connection)
   }
 
@@ -69,27 +68,22 @@ export class Committer {
    * @param via sends the request instead of this committer's own lanes
    * @throws CONFLICT, LEASE_EXPIRED, LIMIT_EXCEEDED, UNKNOWN_TOPIC, NOT_A_TABLE; otherwise like `Producer.send`
    */
-  async commit(
+  commit(
     request: CommitRequest,
     options: Partial<CommandOptions> = {},
     via: Publisher = isConditional(request) ? this.#pooled : this.#ordered,
   ): Promise<Frame> {
-    checkCommitLimits(request)
-    if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
-    let bytes = commitOverheadBytes
-    for (const { writes = [] } of request.tables) bytes += writtenBytes(writes)
-    const send = (): Promise<Frame> => {
-      this.#window.reserve(bytes)
-      const sent = via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options })
-      const release = (): void => this.#window.release(bytes)
-      sent.then(release, release)
-      return sent
-    }
-    try {
-      return await this.track(this.#window.isBusy ? this.#wait(bytes, send, options) : send())
-    } catch (error) {
-      return explainUnknownOp(error)
-    }
+    // Avoids async, because a million calls can wait for the window at once.
+    const committed = new Promise<Frame>((resolve, reject) => {
+      checkCommitLimits(request)
+      if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
+      let heldBytes = commitOverheadBytes
+      for (const { writes = [] } of request.tables) heldBytes += writtenBytes(writes)
+      const run = (): void => resolve(this.#send(request, options, via, heldBytes))
+      if (!this.#window.isBusy) run()
+      else this.#window.wait({ heldBytes, run, fail: reject })?.catch(reject)
+    })
+    return abortable(committed, options.signal)
   }
 
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
@@ -141,15 +135,23 @@ export class Committer {
     if (--this.#pending === 0) this.#idle.notify()
   }
 
-  #wait(
-    heldBytes: number,
-    send: () => Promise<Frame>,
-    { signal }: Partial<CommandOptions>,
+  async #send(
+    request: CommitRequest,
+    options: Partial<CommandOptions>,
+    via: Publisher,
+    bytes: number,
   ): Promise<Frame> {
-    const sent = new Promise<Frame>((resolve, fail) => {
-      this.#window.wait({ heldBytes, run: () => resolve(send()), fail })?.catch(fail)
-    })
-    return abortable(sent, signal)
+    this.#pending++
+    this.#window.reserve(bytes)
+    try {
+      return await via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options })
+    } catch (error) {
+      return explainUnknownOp(error)
+    } finally {
+      // This starts waiting commits first, so `close` cannot miss them.
+      this.#window.release(bytes)
+      this.#untrack()
+    }
   }
 
   readonly #pooled: Publisher = {

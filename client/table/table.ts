@@ -167,11 +167,7 @@ export class Table<V = string, K = string> {
     return page
   }
 
-  async #write(
-    key: K,
-    write: Write,
-    options: DeleteOptions,
-  ): Promise<{ readonly revision: number }> {
+  #write(key: K, write: Write, options: DeleteOptions): Promise<{ readonly revision: number }> {
     const { committer, connection } = this.#context
     committer.assertOpen()
     const required = requirementOf(this.#context, write.key, options)
@@ -184,7 +180,7 @@ export class Table<V = string, K = string> {
     const span = connection.tracing?.send(this.name, { key, value: write.value ?? null })
     const sent = committer.commit({ tables: [table] }, { signal: options.signal })
     span?.end(sent.then(ackOf))
-    return { revision: this.#revisionOf(await sent) }
+    return sent.then(response => ({ revision: this.#revisionOf(response) }))
   }
 
   #revisionOf(response: Frame): number {

@@ -37,6 +37,23 @@ async function roundTrip(one: Client, handler: () => unknown = () => {}): Promis
 }
 
 describe('tracing', () => {
+  it('has a span for each table write, and one for a transaction with all its attempts', async () => {
+    const one = await traced()
+    await one.admin().createTable('stock')
+    const stock = one.table('stock')
+    await stock.put('tea', '1')
+    expect((await spanOf('send stock')).attributes).toMatchObject({
+      'messaging.kafka.message.key': 'tea',
+      'messaging.kafka.offset': 0,
+    })
+    await stock.update('tea', async value => {
+      if (value === '1') await stock.put('tea', '2')
+      return '3'
+    })
+    await one.close()
+    expect(spans().map(({ name }) => name)).toEqual(['send stock', 'send stock', 'transaction'])
+  })
+
   it("connects a handler's span to the trace that sent the record", async () => {
     const one = await traced()
     let inside: string | undefined
