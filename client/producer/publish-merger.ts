@@ -15,6 +15,7 @@ import type { Connection } from '../connection/connection.ts'
 import { rowsOf } from '../connection/validate-response.ts'
 import {
   type CommitRequest,
+  isCauseOf,
   isConditional,
   mergeWrites,
   responseSplitter,
@@ -115,15 +116,23 @@ export class PublishMerger {
       else first.resolve(await this.#sendSingle(first, timeoutMs))
     } catch (error) {
       const failure = asLogloomError(error)
-      if (isMerged && hadNoEffect(failure)) {
-        this.#waiting = [...units, ...this.#waiting]
-        const isRenewed = classifyFailure(failure) === 'outdated' && this.#renewWaiting(failure)
-        if (!isRenewed) splitIntoParts(units)
-      } else for (const unit of units) unit.reject(error)
+      if (isMerged && hadNoEffect(failure)) this.#requeue(units, failure)
+      else for (const unit of units) unit.reject(error)
     }
     this.#inFlight--
     if (isMerged) this.#isMergedInFlight = false
     this.#pump()
+  }
+
+  /** Handles a rejected merged request. It is split only if the error does not tell which units caused it. */
+  #requeue(units: readonly Unit[], error: LogloomError): void {
+    const rest: Unit[] = []
+    for (const unit of units)
+      if (isCauseOf(error, unit.fields.tables)) unit.reject(error)
+      else rest.push(unit)
+    this.#waiting = [...rest, ...this.#waiting]
+    const isRenewed = classifyFailure(error) === 'outdated' && this.#renewWaiting(error)
+    if (!isRenewed && rest.length === units.length) splitIntoParts(units)
   }
 
   async #sendMerged(units: readonly Unit[], timeoutMs: number): Promise<void> {
@@ -216,7 +225,7 @@ function split(request: PublishFields, response: Frame, units: readonly Unit[]):
 function renewUnit(unit: Unit, error: LogloomError): boolean {
   const { renew } = unit.options
   try {
-    if (renew !== undefined) unit.fields = renew(error) as PublishFields
+    if (renew !== undefined) unit.fields = renew(error)
     return renew !== undefined
   } catch {
     return false

@@ -1,11 +1,11 @@
-// The table fields of a `commit` request (protocol.md 14), their limits, and the merging of several requests into one.
+// The table fields of a `commit` request (protocol.md 14), their limits and errors, and how requests are merged.
 
-import type { Frame } from '../../wire/index.ts'
+import { type Frame, LogloomError } from '../../wire/index.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
-import { checkLimit } from './row.ts'
+import { checkLimit, quoteKey } from './row.ts'
 
 /** A row's revision (null if there is no row), or a range's row count and highest revision. */
 export type Check =
@@ -80,6 +80,31 @@ export function checkCommitLimits({ tables }: CommitRequest): void {
   checkLimit('commitTablesMax', tables.length, 'tables in one transaction')
   checkLimit('commitWritesMax', written, 'rows written in one transaction')
   checkLimit('commitCheckedRowsMax', checked, 'rows read in one transaction')
+}
+
+/** Rewrites a CONFLICT so that it names the key instead of the index of a check. Other errors are returned as is. */
+export function explainConflict({ tables }: CommitRequest, error: unknown): unknown {
+  if (!(error instanceof LogloomError) || error.code !== 'CONFLICT') return error
+  const { details } = error
+  const failed = tables.find(({ table }) => table === details['table'])
+  const check = failed?.checks?.[Number(details['check'])]
+  if (failed === undefined || check === undefined) return error
+  if (!('key' in check))
+    return new LogloomError('CONFLICT', `a listed range of ${failed.table} has changed`, details)
+  const state = check.revision === null ? 'exists' : `is not at revision ${check.revision}`
+  const message = `row ${quoteKey(check.key)} of table ${failed.table} ${state}`
+  return new LogloomError('CONFLICT', message, details)
+}
+
+/** Whether the error of a merged request names a missing table or an ended lease that these writes use. */
+export function isCauseOf(
+  { code, details }: LogloomError,
+  tables: readonly TableCommit[] = [],
+): boolean {
+  if (code === 'UNKNOWN_TOPIC' || code === 'NOT_A_TABLE')
+    return tables.some(({ table }) => table === details['topic'])
+  const isEnded = ({ lease }: Write): boolean => lease !== undefined && lease === details['lease']
+  return code === 'LEASE_EXPIRED' && tables.some(({ writes }) => writes?.some(isEnded))
 }
 
 /** Combines unconditional writes into one element per table, keeping their order. */

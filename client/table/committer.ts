@@ -16,6 +16,7 @@ import { SendWindow } from '../producer/send-window.ts'
 import {
   type CommitRequest,
   checkCommitLimits,
+  explainConflict,
   isConditional,
   writtenBytes,
 } from './commit-request.ts'
@@ -88,11 +89,10 @@ export class Committer {
 
   /** A publisher that adds `request` to a `publish`, and sends the result with {@link commit}. */
   publisherOf(request: CommitRequest, via: Publisher | undefined): Publisher {
-    const extend = ({ acks: _, batches = [], ...rest }: PublishFields): CommitRequest => ({
-      ...rest,
-      ...request,
-      ...(batches.length > 0 && { batches }),
-    })
+    const extend = (fields: PublishFields): CommitRequest => {
+      const { acks: _, batches = [], ...rest } = fields
+      return { ...rest, ...request, ...(batches.length > 0 && { batches }) }
+    }
     return {
       run: (fields, { renew, ...options }) => {
         const renewal = renew && { renew: (error: LogloomError) => extend(renew(error)) }
@@ -104,7 +104,9 @@ export class Committer {
   /** Tests the conditions of a commit that writes nothing, all at one moment. @throws like {@link commit} */
   async validate(request: CommitRequest, signal: AbortSignal | undefined): Promise<void> {
     checkCommitLimits(request)
-    await this.#connection.call('commit', request, { signal }).catch(explainUnknownOp)
+    await this.#connection
+      .call('commit', request, { signal })
+      .catch((error: unknown) => explainUnknownOp(explainConflict(request, error)))
   }
 
   /** Makes {@link close} wait for `work`. */
@@ -146,7 +148,7 @@ export class Committer {
     try {
       return await via.run(request, { timeoutMs: this.deliveryTimeoutMs, ...options })
     } catch (error) {
-      return explainUnknownOp(error)
+      return explainUnknownOp(explainConflict(request, error))
     } finally {
       // This starts waiting commits first, so `close` cannot miss them.
       this.#window.release(bytes)

@@ -131,7 +131,10 @@ export async function* pagesOf(
       limit: Math.min(limit(), tableLimits.pageRowsMax),
     })
     const last = page.more ? page.rows.at(-1) : undefined
-    if (last === undefined) return yield [page, rest]
+    if (last === undefined) {
+      yield [page, rest]
+      return
+    }
     const [passed, next] = splitAfter(rest, last.key, reverse)
     yield [page, passed]
     rest = next

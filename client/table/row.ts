@@ -57,6 +57,11 @@ export function keyId(key: Uint8Array): string {
   return Reflect.apply(String.fromCharCode, undefined, key) as string
 }
 
+/** A key as it appears in error messages. */
+export function quoteKey(key: Uint8Array): string {
+  return JSON.stringify(new TextDecoder().decode(key))
+}
+
 /** @throws LIMIT_EXCEEDED naming the limit */
 export function checkLimit(name: keyof typeof tableLimits, actual: number, what: string): void {
   const limit = tableLimits[name]
@@ -105,7 +110,7 @@ export class RowCodec<V, K> {
     try {
       return { ...row, key, value: this.#decoder.value(new Uint8Array(row.value)) as V }
     } catch (cause) {
-      const shown = JSON.stringify(new TextDecoder().decode(row.key))
+      const shown = quoteKey(row.key)
       throw invalidRequest(`the value of key ${shown} in table ${this.#table} cannot be decoded`, {
         cause,
         hint: "overwrite or delete the row, or read it with as: 'bytes'",

@@ -60,7 +60,7 @@ async function report() {
   const shipped = await countOf('inventory.shipments')
   const refused = await countOf('inventory.refusals')
   console.log(`${shipped} shipped, ${refused} refused`)
-  for await (const { key, value } of stock.list()) console.log(`${key}: ${value} left`)
+  for await (const { key, value } of stock.list()) console.log(`${key}: ${String(value)} left`)
 }
 
 async function countOf(topic) {

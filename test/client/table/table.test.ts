@@ -12,11 +12,11 @@ const { client } = useMemoryBroker()
 describe('a table', () => {
   it('puts, gets and deletes rows, with conditions from revision 0', async () => {
     const table = await numbers(await client())
-    const conflict = errorWith('CONFLICT')
+    const conflict = errorWith('CONFLICT', 'row "a" of table t is not at revision 0')
     expect(await table.get('a')).toBeUndefined()
     await expect(table.put('a', 1, { ifRevision: 0 })).rejects.toMatchObject(conflict)
     expect(await table.put('a', 1, { ifRevision: null })).toEqual({ revision: 0 })
-    await expect(table.put('a', 2, { ifRevision: null })).rejects.toMatchObject(conflict)
+    await expect(table.put('a', 2, { ifRevision: null })).rejects.toThrow('"a" of table t exists')
     expect(await table.get('a')).toEqual({ key: 'a', value: 1, revision: 0 })
     expect(await table.put('a', 3, { ifRevision: 0 })).toEqual({ revision: 1 })
     await expect(table.delete('a', { ifRevision: 0 })).rejects.toMatchObject(conflict)
@@ -178,6 +178,23 @@ describe('concurrent unconditional writes', () => {
         own.map((_, revision) => ({ status: 'fulfilled', value: { revision } })),
       )
     }
+    expect((await one.snapshot()) - before).toBeLessThan(100)
+  })
+
+  it('fail together if they use a missing table or an ended lease', async () => {
+    const one = await client()
+    const table = await numbers(one)
+    const before = await one.snapshot()
+    const lease = { id: 'ended' }
+    const puts = range(200).flatMap(i => [
+      one.table('missing').put('k', ''),
+      table.put('k', -1, { lease }),
+      table.put('k', i),
+    ])
+    const results = await Promise.all(puts.map(put => put.catch(({ code }: LogloomError) => code)))
+    expect(results).toEqual(
+      range(200).flatMap(revision => ['UNKNOWN_TOPIC', 'LEASE_EXPIRED', { revision }]),
+    )
     expect((await one.snapshot()) - before).toBeLessThan(100)
   })
 

@@ -149,9 +149,9 @@ describe('a transaction over tables', () => {
     const one = await client()
     const table = await numbers(one)
     await fill(table, 'ab')
-    const failures = [
+    const failures: readonly ((tx: Transaction) => unknown)[] = [
       () => table.put('b', 1, { ifRevision: null }),
-      (tx: Transaction) => tx.delete(table, 'b', { ifRevision: 0 }),
+      tx => tx.delete(table, 'b', { ifRevision: 0 }),
     ]
     for (const fail of failures) {
       let attempts = 0
@@ -263,19 +263,11 @@ describe('a transaction over tables', () => {
     )
     expect(results[13]).toMatchObject({ reason: { code: 'UNKNOWN_TOPIC' } })
     const kept = range(30).filter(i => i !== 13)
-    expect((await valuesIn(one, 't')).sort()).toEqual(
-      kept
-        .filter(i => i % 10 !== 9)
-        .map(String)
-        .sort(),
-    )
     const out = await valuesIn(one, 'out')
-    expect(out.toSorted()).toEqual(
-      kept
-        .filter(i => i % 10 !== 5)
-        .map(String)
-        .sort(),
-    )
+    const sorted = (values: readonly unknown[]): number[] =>
+      values.map(Number).sort((a, b) => a - b)
+    expect(sorted(await valuesIn(one, 't'))).toEqual(kept.filter(i => i % 10 !== 9))
+    expect(sorted(out)).toEqual(kept.filter(i => i % 10 !== 5))
     for (const [i, result] of results.entries())
       if (result.status === 'fulfilled')
         for (const { offset } of result.value) expect(out[offset]).toBe(`${i}`)
