@@ -270,7 +270,7 @@ describe('update', () => {
   it('can be aborted while it is queued, without letting later ones overtake', async () => {
     const table = await numbers(await client())
     const abort = new AbortController()
-    let finish = (_: number): void => {}
+    let finish!: (value: number) => void
     const blocked = new Promise<number>(resolve => (finish = resolve))
     const first = table.update('n', () => blocked)
     const second = table.update('n', () => -1, { signal: abort.signal })

@@ -1,6 +1,6 @@
 // Transactions over tables on a real broker. Conflicts are caused on purpose, by a write inside the first attempt.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
 import type { Client, RowRange, Table, Transaction } from '../../../client/index.ts'
@@ -103,8 +103,13 @@ describe('a transaction over tables', () => {
           if (op === 'get') expect((await tx.get(table, key))?.value).toBe(model.get(key))
           else if (op === 'list')
             expect(await collect(tx.list(table, rows))).toMatchObject(listed(rows))
-          else if (op === 'put') tx.put(table, key, value), model.set(key, value)
-          else tx.delete(table, key), model.delete(key)
+          else if (op === 'put') {
+            tx.put(table, key, value)
+            model.set(key, value)
+          } else {
+            tx.delete(table, key)
+            model.delete(key)
+          }
         }
       })
       expect(attempts).toBe(1)
