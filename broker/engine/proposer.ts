@@ -173,7 +173,7 @@ export class Proposer {
       }
       const bytes = commandBytes(command)
       const limit = this.options.backlogBytesMax
-      if (this.backlogBytes + bytes > limit) {
+      if (this.backlogBytes + bytes > limit && !('isUrgent' in command && command.isUrgent)) {
         reject(
           new LogloomError(
             'THROTTLED',

@@ -7,7 +7,6 @@
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { ApplicationCommand, Conditions, ParsedCommand } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
-import type { ProducerIdentity } from './producer-identity.ts'
 import type { Rows } from './rows/rows.ts'
 import type { TopicState } from './topics.ts'
 
@@ -84,7 +83,7 @@ export interface TopicHooks<Opened = unknown> {
 export function commandOf<C extends { readonly type: string }>(
   application: StateApplication,
   { type, ...fields }: C,
-  options: { readonly producer?: ProducerIdentity; readonly rows?: number } = {},
+  options: Pick<ApplicationCommand, 'producer' | 'rows' | 'isUrgent'> = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code
   if (code === undefined) throw new Error(`${application.name} has no command ${type}`)

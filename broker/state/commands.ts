@@ -80,6 +80,8 @@ export interface ApplicationCommand {
   readonly producer?: ProducerIdentity
   /** How many rows it reads or writes. Only the proposer uses this, so it is not encoded. */
   readonly rows?: number
+  /** Exempts a small command from `backlogBytesMax`. The application must bound how many are pending. Not encoded. */
+  readonly isUrgent?: boolean
 }
 
 /** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */

@@ -25,6 +25,7 @@ import {
 } from './state/conditions.ts'
 import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
+import { UnexpiredRows } from './unexpired-rows.ts'
 
 export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
   api: 'produce',
@@ -54,7 +55,10 @@ export async function commit(
     async () => {
       if (!tables.every(element => isKnown(context, element))) await context.broker.fresh()
       topics = tables.map(element => topicOf(context, element))
-      return prepare(context, request, topics)
+      const conditions = conditionsFor(request, topics)
+      if (conditions !== undefined)
+        await new UnexpiredRows(context.broker).deleteCovered(conditions.tables)
+      return prepare(context, request, topics, conditions)
     },
   )
   const bases = new Map(added.map(({ topicId, offset }) => [topicId, offset]))
@@ -75,8 +79,7 @@ async function testOnly(context: GatewayContext, request: TableCommitRequest): P
   await broker.fresh()
   const topics = request.tables.map(element => topicOf(context, element))
   const conditions = conditionsFor(request, topics)
-  if (conditions !== undefined)
-    throwIfRejected(broker.machineOf(tableState).test(conditions, broker.now))
+  if (conditions !== undefined) throwIfRejected(await new UnexpiredRows(broker).test(conditions))
   return {
     lsn: broker.applied - 1,
     timestamp: broker.now,
@@ -127,8 +130,8 @@ function prepare(
   context: GatewayContext,
   request: TableCommitRequest,
   topics: readonly TopicState[],
+  conditions: Conditions | undefined,
 ): PublishAddition {
-  const conditions = conditionsFor(request, topics)
   const writesByTopic = new Map<TopicState, readonly Write[]>()
   request.tables.forEach(({ writes = [] }, i) => {
     const topic = topics[i] as TopicState

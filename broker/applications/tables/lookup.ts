@@ -1,7 +1,7 @@
 // `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { tableLimits } from '../../../wire/tables.ts'
+import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Call, Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
@@ -12,6 +12,7 @@ import { checkKey, checkRange } from './limits.ts'
 import { mayLookup } from './permissions.ts'
 import { allKeys, type LookupRequest, parseLookup } from './requests.ts'
 import { type Page, type Row, tableState } from './state/table-machine.ts'
+import { UnexpiredRows } from './unexpired-rows.ts'
 
 /** A row as clients see it. The id of its lease would let them end that lease. */
 export type ClientRow = Omit<Row, 'lease'> & { readonly leased?: true }
@@ -55,10 +56,21 @@ export async function lookup(
   }
   const topic = tableNamed(context, request.table, request.topicId)
   const machine = broker.machineOf(tableState)
-  const { rows, more } =
-    key === undefined
-      ? machine.range(topic.id, range, { reverse, limit, bytesMax })
-      : pageOf(machine.get(topic.id, key))
+  const unexpired = new UnexpiredRows(broker)
+  const read = (keys: KeyRange): Page | undefined =>
+    unexpired.filter(
+      key === undefined
+        ? machine.range(topic.id, keys, { reverse, limit, bytesMax })
+        : pageOf(machine.get(topic.id, key)),
+    )
+  let found = read(range)
+  for (let rest = range; found === undefined; found = read(rest)) {
+    rest = await unexpired.advance(topic.id, key === undefined ? rest : rangeOfKey(key), reverse)
+    // The table may have been deleted, or the permission revoked.
+    tableNamed(context, request.table, topic.id)
+    if (caller.access !== undefined) mayLookup(caller.access, request)
+  }
+  const { rows, more } = found
   for (const row of rows) call.readBytes += row.key.length + row.value.length
   caller.output.release(call, call.readBytes)
   context.stats.fetched(topic.name, rows.length, call.readBytes)

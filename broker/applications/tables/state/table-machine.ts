@@ -205,14 +205,21 @@ export class TableMachine implements ApplicationMachine {
     return head === undefined ? [] : [head]
   }
 
-  /** The first condition that does not hold at the time `now`. The conditions must be within their limits. */
-  test({ tables, leases, ignoresExpiry }: Conditions, now: number): Rejection | undefined {
+  /**
+   * The first condition that does not hold at the time `now`. The conditions must be within their limits.
+   * @param covered the rows to test instead of the stored ones
+   */
+  test(
+    { tables, leases, ignoresExpiry }: Conditions,
+    now: number,
+    covered?: ReadonlyMap<Check, readonly RowHead[]>,
+  ): Rejection | undefined {
     for (const lease of leases) if (!this.leases.isLive(lease)) return leaseExpired(lease)
     for (const { topicId, checks } of tables) {
       const topic = this.view.byId.get(topicId)
       if (topic === undefined) return unknownTopic(topicId)
       const failed = checks.findIndex(check => {
-        const rows = this.covered(topicId, check)
+        const rows = covered?.get(check) ?? this.covered(topicId, check)
         return (
           !holds(check, rows) ||
           (ignoresExpiry !== true && rows.some(row => this.isOverdue(row, now)))

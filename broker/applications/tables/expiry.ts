@@ -1,0 +1,99 @@
+// Deletes overdue rows. Apply cannot write records, so brokers propose the tombstones, each with a check of its row's
+// revision: the job leader in the background, and any broker for the rows that a request meets (unexpired-rows.ts).
+
+import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import type { Broker } from '../../broker.ts'
+import type { Job } from '../../host/background-jobs.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { conditionsOf } from '../../state/application.ts'
+import { tableBatch } from './build-batch.ts'
+import type { Conditions } from './state/conditions.ts'
+import type { RowHead } from './state/row-format.ts'
+import { tableState } from './state/table-machine.ts'
+
+/** Per command. Even the longest keys then fit into one batch. */
+export const expiryRowsMax = 500
+const concurrentTablesMax = 8
+/** The cost of checking a table, for {@link scanLimits}. */
+const tableCost = 50
+
+/** For each broker, the deletions in flight by topic id and revision. */
+const deletions = new WeakMap<Broker, Map<string, Promise<void>>>()
+
+export function rowExpiryJob(broker: Broker): Job {
+  return {
+    name: 'row-expiry',
+    consequence: 'expired rows are deleted only when they are read',
+    intervalMs: 250,
+    run: async signal => {
+      let hasMore = true
+      while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker)
+    },
+  }
+}
+
+/** Deletes one batch from each table, so that none waits for another's backlog. @returns whether there may be more */
+async function sweep(broker: Broker): Promise<boolean> {
+  const machine = broker.machineOf(tableState)
+  const slicer = new TimeSlicer(broker.clock, scanLimits)
+  // Like retention, TTLs wait while the clock is suspect. Leases do not depend on it.
+  const now = broker.doubtMs > 0 ? -1 : broker.now
+  let hasMore = false
+  await forEachConcurrentDrained([...machine.expiringTables()], concurrentTablesMax, async id => {
+    if (slicer.step(tableCost)) await slicer.next()
+    // A table that is being restored cannot be written yet.
+    if (broker.topicById(id) === undefined) return
+    const rows = machine.overdue(id, now, expiryRowsMax)
+    hasMore ||= rows.length === expiryRowsMax
+    await deleteOverdue(broker, id, rows)
+  })
+  return hasMore
+}
+
+/**
+ * Resolves once each of these overdue rows has been deleted or overwritten. Concurrent calls share the work.
+ * @throws like {@link Broker.propose}
+ */
+export async function deleteOverdue(
+  broker: Broker,
+  topicId: number,
+  rows: readonly RowHead[],
+): Promise<void> {
+  const inFlight = deletions.get(broker) ?? new Map<string, Promise<void>>()
+  deletions.set(broker, inFlight)
+  const idOf = ({ revision }: RowHead): string => `${topicId}/${revision}`
+  const own = [...new Map(rows.map(row => [idOf(row), row]))].filter(([id]) => !inFlight.has(id))
+  while (own.length > 0) {
+    const batch = new Map(own.splice(0, expiryRowsMax))
+    const deleted = proposeTombstones(broker, topicId, [...batch.values()]).finally(() => {
+      for (const id of batch.keys()) inFlight.delete(id)
+    })
+    for (const id of batch.keys()) inFlight.set(id, deleted)
+  }
+  await Promise.all(new Set(rows.map(row => inFlight.get(idOf(row)) as Promise<void>)))
+}
+
+async function proposeTombstones(
+  broker: Broker,
+  topicId: number,
+  rows: readonly RowHead[],
+): Promise<void> {
+  if (rows.length === 0) return
+  const checks = rows.map(({ key, revision }) => ({ key, revision }))
+  const conditions: Conditions = { tables: [{ topicId, checks }], leases: [], ignoresExpiry: true }
+  const tombstones = rows.map(({ key }) => ({ key }))
+  const decision = await broker.propose({
+    type: 'publish',
+    batches: [tableBatch(topicId, tombstones, broker.now)],
+    expect: [],
+    conditions: conditionsOf(tableState, conditions, rows.length),
+  })
+  if (decision.ok || decision.code === 'UNKNOWN_TOPIC') return
+  if (decision.code !== 'CONFLICT') throw rejectionError(decision)
+  // One changed row fails the whole command. Halving it ends the retries even if rows keep changing.
+  const machine = broker.machineOf(tableState)
+  const rest = rows.filter(({ key, revision }) => machine.head(topicId, key)?.revision === revision)
+  const halves = [rest.splice(0, rest.length >> 1), rest]
+  await Promise.all(halves.map(half => proposeTombstones(broker, topicId, half)))
+}

@@ -1,0 +1,107 @@
+// Keeps overdue rows from requests. A request deletes those that it meets and waits for that, so a row that one client
+// has found missing is gone for all readers and watchers, whatever the clocks of their brokers say. The deletion needs
+// none of the caller's permissions or quota. A read-only broker cannot delete, so it skips such rows.
+
+import { withTimeout } from '../../../wire/async/abortable.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { type KeyRange, keyAfter, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
+import type { Broker } from '../../broker.ts'
+import type { Rejection } from '../../state/decisions.ts'
+import { deleteOverdue } from './expiry.ts'
+import { type Check, type Conditions, holds, type TableChecks } from './state/conditions.ts'
+import type { RowHead } from './state/row-format.ts'
+import { type Page, type Row, type TableMachine, tableState } from './state/table-machine.ts'
+
+/** How long one request waits for deletions. Its retry continues where it stopped. */
+const expiryWaitMsMax = 10_000
+const { pageRowsMax } = tableLimits
+
+/** One request's view of the tables. Its time is fixed, so rows that keep expiring cannot hold it up. */
+export class UnexpiredRows {
+  private readonly broker: Broker
+  private readonly machine: TableMachine
+  private readonly now: number
+  private readonly deadline: number
+
+  constructor(broker: Broker) {
+    this.broker = broker
+    this.machine = broker.machineOf(tableState)
+    this.now = broker.now
+    this.deadline = broker.clock.now() + expiryWaitMsMax
+  }
+
+  /** The page as the client may see it, or undefined if it must be read again after {@link advance}. */
+  filter(page: Page): Page | undefined {
+    if (!page.rows.some(this.isOverdue)) return page
+    if (!this.broker.isReadOnly) return undefined
+    const rows = page.rows.filter(row => !this.isOverdue(row))
+    return rows.length === 0 && page.more ? undefined : { rows, more: page.more }
+  }
+
+  /** Gets past the overdue rows at the start of a scan. @returns the range to read again @throws THROTTLED */
+  async advance(topicId: number, range: KeyRange, reverse: boolean): Promise<KeyRange> {
+    const rows = this.machine.heads(topicId, range, pageRowsMax, reverse)
+    if (!this.broker.isReadOnly) {
+      await this.delete(topicId, rows.filter(this.isOverdue))
+      return range
+    }
+    await this.broker.clock.sleep(0)
+    const live = rows.findIndex(row => !this.isOverdue(row))
+    const { key } = rows.at(live < 0 ? -1 : live - 1) as RowHead
+    return reverse ? { from: range.from, to: key } : { from: keyAfter(key), to: range.to }
+  }
+
+  /** Deletes the overdue rows that checks cover, which would fail them. @throws THROTTLED */
+  async deleteCovered(tables: readonly TableChecks[]): Promise<void> {
+    const { broker, machine } = this
+    const expiring = tables.filter(({ topicId }) => machine.stats(topicId).expiring > 0)
+    // A lease may have ended on another broker. Only a commit that would otherwise fail pays for catching up.
+    const wouldFail = ({ topicId, checks }: TableChecks): boolean =>
+      checks.some(check => !holds(check, machine.covered(topicId, check)))
+    if (expiring.some(wouldFail)) await broker.fresh()
+    for (const { topicId, checks } of expiring) {
+      const rows = checks.flatMap(check => machine.covered(topicId, check)).filter(this.isOverdue)
+      if (rows.length > 0) await this.delete(topicId, rows)
+    }
+  }
+
+  /** Like {@link TableMachine.test}, as if the overdue rows had been deleted. */
+  async test(conditions: Conditions): Promise<Rejection | undefined> {
+    const { broker, machine, now } = this
+    if (!broker.isReadOnly) {
+      await this.deleteCovered(conditions.tables)
+      return machine.test(conditions, now)
+    }
+    const live = new Map<Check, readonly RowHead[]>()
+    for (const { topicId, checks } of conditions.tables)
+      for (const check of checks) {
+        const [range, count] = 'key' in check ? [rangeOfKey(check.key), 0] : [check, check.count]
+        live.set(check, await this.firstLive(topicId, range, count + 1))
+      }
+    return machine.test(conditions, now, live)
+  }
+
+  private async firstLive(topicId: number, range: KeyRange, limit: number): Promise<RowHead[]> {
+    const live: RowHead[] = []
+    for (let { from } = range; ; await this.broker.clock.sleep(0)) {
+      const rows = this.machine.heads(topicId, { from, to: range.to }, pageRowsMax)
+      live.push(...rows.filter(row => !this.isOverdue(row)))
+      if (rows.length < pageRowsMax || live.length >= limit) return live
+      from = keyAfter((rows.at(-1) as RowHead).key)
+    }
+  }
+
+  private readonly isOverdue = (row: Row | RowHead): boolean =>
+    this.machine.isOverdue(row, this.now)
+
+  private async delete(topicId: number, rows: readonly RowHead[]): Promise<void> {
+    const { clock } = this.broker
+    const leftMs = this.deadline - clock.now()
+    const throttle = (): never => {
+      const message = `expired rows are still being deleted after ${expiryWaitMsMax} ms (expiryWaitMsMax)`
+      throw new LogloomError('THROTTLED', message, { retryAfterMs: 100 })
+    }
+    if (leftMs <= 0) throttle()
+    await withTimeout(clock, leftMs, deleteOverdue(this.broker, topicId, rows), throttle)
+  }
+}
