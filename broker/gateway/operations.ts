@@ -36,6 +36,7 @@ export const operations: ReadonlyMap<string, SessionOperation> = new Map([
         withParser(parsers[name], serviceOperations[name] as Operation<unknown, Session>),
       ] as const,
   ),
+  // Replaces the entry above.
   [
     'publish',
     {

@@ -178,7 +178,8 @@ async function withOwnedPrepared(
   context: GatewayContext,
   prepared: PreparedPublish,
 ): Promise<PreparedPublish> {
-  return { ...prepared, batches: await prepareOwned(context, prepared.batches) }
+  const batches = await prepareOwned(context, prepared.batches)
+  return batches === prepared.batches ? prepared : { ...prepared, batches }
 }
 
 async function prepareRecords(

@@ -10,11 +10,10 @@ import type { GatewayContext } from '../../service/context.ts'
 import { anyPrincipal } from '../../service/permissions.ts'
 import type { NoParams } from '../../service/requests.ts'
 import { createTopic } from '../../service/topic-admin.ts'
-import { applicationsLevel } from '../../state/feature-level.ts'
 import { notATable } from './find-table.ts'
 import { type CreateTableRequest, parseCreateTable } from './requests.ts'
 import { tableState } from './state/table-machine.ts'
-import { isTable, tableConfig } from './state/topic-rules.ts'
+import { isTable } from './state/topic-rules.ts'
 
 export const createTableOperation: FrameOperation<CreateTableRequest, Caller> = {
   api: 'admin',
@@ -38,11 +37,9 @@ async function createTable(
   caller: Caller,
 ): Promise<Frame> {
   const { broker } = context
-  broker.levels.require('tables', applicationsLevel)
   const request = {
     topic: table,
-    partitions: 1,
-    config: { ...tableConfig, ...config, [tableConfigKey]: 'true' },
+    config: { ...config, [tableConfigKey]: 'true' },
     ifNotExists,
     producer,
   }

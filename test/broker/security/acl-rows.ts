@@ -402,6 +402,9 @@ export const rows: readonly Row[] = [
       commit: { group: n.group, offsets: [{ topic: n.topic, partition: 0, offset: 0 }] },
     }),
   },
+  { op: 'grantLease', needs: none, fields: () => ({ ttlMs: 3_600_000 }) },
+  { op: 'renewLease', needs: none, fields: () => ({ lease: 'x' }), may: ['LEASE_EXPIRED'] },
+  { op: 'endLease', needs: none, fields: () => ({ lease: 'x' }) },
   { op: 'health', needs: none, fields: nothing },
   { op: 'ping', needs: none, fields: nothing },
 ]

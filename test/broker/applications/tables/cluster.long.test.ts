@@ -1,8 +1,9 @@
-// Each request goes to another broker than the change that it must see.
+// Tables on other brokers than the one that wrote them.
 
 import { expect, it, onTestFinished } from 'vitest'
 import { applicationsLevel } from '../../../../broker/state/feature-level.ts'
 import { until } from '../../../until.ts'
+import { storageBrokers } from '../../cluster/storage-brokers.ts'
 import { ThreeNodes } from '../../cluster/three-nodes.ts'
 import { RawClient } from '../../gateway/raw-client.ts'
 
@@ -29,4 +30,22 @@ it('every broker sees the tables, rows and deletions that another has acknowledg
     // Rotates the roles of the brokers.
     next()
   }
+}, 120_000)
+
+it('a read-only broker answers lookups and checks, and rejects changes', async () => {
+  const { start } = await storageBrokers()
+  const { broker, url } = await start({ drainMs: 100 })
+  await until(() => broker.levels.has(applicationsLevel))
+  const writer = await RawClient.connect(url)
+  const put = { tables: [{ table: 't', writes: [{ key: 'k', value: 'v' }] }] }
+  await writer.call('createTable', { table: 't' })
+  await writer.call('commit', put)
+  const reader = await RawClient.connect((await start({ readOnly: true, drainMs: 100 })).url)
+  expect(await reader.errorOf('commit', put)).toMatchObject({ code: 'READ_ONLY' })
+  expect(await reader.errorOf('createTable', { table: 'u' })).toMatchObject({ code: 'READ_ONLY' })
+  await reader.call('commit', { tables: [{ table: 't', checks: [{ key: 'k', revision: 0 }] }] })
+  expect(await reader.call('lookup', { table: 't' })).toMatchObject({
+    end: 1,
+    rows: [{ revision: 0 }],
+  })
 }, 120_000)

@@ -276,3 +276,17 @@ it('the largest row survives a restart, and can be deleted above a lowered size 
   expect(row.value.equals(found?.['value'] as Buffer)).toBe(true)
   expect(await raw.call('commit', writing({ key: row.key }))).toMatchObject({ revisions: [1] })
 })
+
+it('admission control sheds a commit that writes, but not one that only checks', async () => {
+  const raw = await start({ memoryBudgetBytes: 256 * 1024, fetchBytesMax: 1024 })
+  const checks = times(220, () => ({ key: Buffer.alloc(rowKeyBytesMax), revision: null }))
+  const writes = [{ key: 'k', value: 'v' }]
+  const shed = await raw.errorOf('commit', {
+    tables: [{ table: 't', checks, writes }],
+    batches: [],
+  })
+  expect(shed).toMatchObject({ code: 'THROTTLED', retriable: true })
+  expect(await raw.call('commit', { tables: [{ table: 't', checks }] })).toMatchObject({
+    revisions: [null],
+  })
+})

@@ -122,6 +122,14 @@ it('a grant needs the permission of its principal, and ends with it', async () =
   expect(await outcomes()).toEqual([denied, denied])
 })
 
+it('the creation of a table is audited', () => {
+  const lines = broker.logged.filter(line => line.includes('"op":"createTable"'))
+  expect(lines).toEqual([
+    expect.stringMatching(/carts\\".*"outcome":"ok"/),
+    expect.stringContaining('carts2'),
+  ])
+})
+
 describe('a token for all rows cannot use the topic', () => {
   const all = ['row:carts/*:read,write', 'group:g:read']
 
