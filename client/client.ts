@@ -32,6 +32,7 @@ import { Readers, type ReadTopics } from './reader/read-topics.ts'
 import { retryOnConflict } from './table/attempt.ts'
 import { Committer } from './table/committer.ts'
 import type { TableClient } from './table/context.ts'
+import { type Lease, type LeaseOptions, Leases, leaseOptions } from './table/lease.ts'
 import { RowCodec } from './table/row.ts'
 import { Table } from './table/table.ts'
 import { type TableOptions, tableOptions } from './table/table-options.ts'
@@ -80,6 +81,7 @@ export class Client {
     this.#tables = {
       connection,
       committer: new Committer(connection, deliveryTimeoutMs),
+      leases: new Leases(connection),
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
     this.#deadLetters = new DeadLetters(this.#readers, mode => {
@@ -229,6 +231,16 @@ export class Client {
   }
 
   /**
+   * Acquires a lease, which renews itself, also across reconnects, until it is ended or the client is closed.
+   * @throws INVALID_REQUEST, LIMIT_EXCEEDED, TIMEOUT
+   */
+  async lease(options: LeaseOptions = {}): Promise<Lease> {
+    this.#assertUsable()
+    checkOptions(leaseOptions, options)
+    return this.#tables.leases.grant(options.ttlMs, options.signal)
+  }
+
+  /**
    * Runs `work`, then atomically appends everything that it added to the transaction: records for any topics, writes to
    * tables, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that are
    * still running during {@link close} can still use transactions.
@@ -281,7 +293,8 @@ export class Client {
 
   /**
    * Shuts the client down gracefully within `timeoutMs` (default 30000): consumers and queues finish their in-flight
-   * work, producers and tables flush, and the connection closes. {@link read} loops that are tailing their topics end.
+   * work, producers and tables flush, leases end, and the connection closes. {@link read} loops that are tailing their
+   * topics end.
    *
    * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler, or if the body
    * of a consumer's or queue's `for await` loop is running. The shutdown then completes in the background.
@@ -329,6 +342,7 @@ export class Client {
     const timeoutMs = deadline.leftMs
     const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
     await Promise.all([...flushed, this.#tables.committer.close(timeoutMs)])
+    await deadline.wait(this.#tables.leases.close())
     deadline.end()
     await this.#readers.close()
   }

@@ -21,6 +21,7 @@ import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
 import { isConditional, putOf, type Write } from './table/commit-request.ts'
 import { requirements, type TableContext, tableContexts } from './table/context.ts'
+import type { Lock } from './table/lock.ts'
 import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
 import { encodeKey } from './table/row.ts'
 import type { Table } from './table/table.ts'
@@ -113,7 +114,7 @@ export class Transaction {
   }
 
   /** Makes the transaction fail, without a retry, unless the lock is still held when it commits. */
-  require(lock: object): void {
+  require(lock: Lock): void {
     const requirement = requirements.get(lock)
     if (requirement === undefined) throw invalidRequest('tx.require expects a lock from table.lock')
     this.#attempt.view(requirement.table).require(requirement)

@@ -7,7 +7,7 @@ import { onFirstAbort } from '../../wire/async/abortable.ts'
 
 /** The SDK's source of time and randomness. Provide your own to control both in tests. */
 export interface ClientClock {
-  /** Unix time in ms. It may jump, and is used only for record timestamps. */
+  /** Unix time in ms. It may jump, and is used only for record timestamps and to notice that a lease has run out. */
   wallMs(): number
   /** Monotonic time in ms. Only differences are meaningful. */
   nowMs(): number

@@ -2,6 +2,7 @@
 
 import type { Connection } from '../connection/connection.ts'
 import type { Committer } from './committer.ts'
+import type { Leases } from './lease.ts'
 import type { RowCodec } from './row.ts'
 import type { UpdateQueue } from './update-queue.ts'
 
@@ -10,6 +11,7 @@ export interface TableClient {
   readonly connection: Connection
   readonly committer: Committer
   readonly updates: UpdateQueue
+  readonly leases: Leases
 }
 
 export interface TableContext<V = unknown, K = unknown> extends TableClient {

@@ -10,6 +10,15 @@ import { uintAt } from '../connection/validate-response.ts'
 import { retryOnConflict } from './attempt.ts'
 import { type CommitRequest, putOf, type TableCommit, type Write } from './commit-request.ts'
 import { type TableContext, tableContexts } from './context.ts'
+import {
+  type Lock,
+  type LockOptions,
+  LockRequest,
+  lockOptions,
+  type TryLockOptions,
+  type TryLockResult,
+  tryLockOptions,
+} from './lock.ts'
 import { lookup, type Page, pagesOf, scanOf } from './lookup.ts'
 import { encodeKey, type Row } from './row.ts'
 import {
@@ -159,6 +168,29 @@ export class Table<V = string, K = string> {
         return { key: codec.decodeKey(key), value, revision }
       },
     }))
+  }
+
+  /**
+   * Waits until the key has no row, holds it as a lock while `work` runs, and then releases it. `work` cannot be
+   * interrupted, so it should heed `lock.signal`, and fence its writes with `tx.require(lock)`.
+   * @returns the result of `work`, if the lock was held to the end
+   * @throws the error of `work`; TIMEOUT; LEASE_EXPIRED or CONFLICT if the lock was lost, even if `work` has returned
+   */
+  async lock<R>(
+    key: K,
+    work: (lock: Lock) => R | PromiseLike<R>,
+    options: LockOptions<V> = {},
+  ): Promise<R> {
+    return new LockRequest(this.#context, key, work, options, lockOptions).run()
+  }
+
+  /** Like {@link lock}, but does not run `work` if the lock is taken. */
+  async tryLock<R>(
+    key: K,
+    work: (lock: Lock) => R | PromiseLike<R>,
+    options: TryLockOptions<V> = {},
+  ): Promise<TryLockResult<R>> {
+    return new LockRequest(this.#context, key, work, options, tryLockOptions).tryRun(options.signal)
   }
 
   async #lookup(fields: Frame, signal: AbortSignal | undefined): Promise<Page> {

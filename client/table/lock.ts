@@ -1,0 +1,246 @@
+// Locks and leader election. A lock is a row with a lease: put if absent, or else watch until it is gone and try again.
+// The row's revision is the fencing token. Locks are neither fair nor reentrant.
+
+import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
+import { type Frame, LogloomError } from '../../wire/index.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import {
+  asLogloomError,
+  classifyFailure,
+  closedError,
+  invalidRequest,
+  isMissingTopic,
+} from '../base/failures.ts'
+import { numberOption } from '../base/validate-number.ts'
+import { typeName } from '../base/values.ts'
+import { uintAt } from '../connection/validate-response.ts'
+import { type Requirement, requirements, type TableContext } from './context.ts'
+import { Lease } from './lease.ts'
+import { encodeKey, RowCodec } from './row.ts'
+import { watchTable } from './watch.ts'
+
+/** A lock while it is held. Pass it to `tx.require` to fence a transaction. */
+export interface Lock {
+  /** The fencing token, which is higher for each later holder. */
+  readonly token: number
+  /** Aborts when the lock is lost or released. Like {@link Lease.signal}, reading it checks the clock. */
+  readonly signal: AbortSignal
+}
+
+export interface TryLockOptions<V = string> {
+  /** The TTL of the lock's own lease: how long a crashed holder keeps the lock. Default: 10,000. */
+  readonly ttlMs?: number
+  /** Uses this lease instead. It is ended if that is the only way left to release the lock. */
+  readonly lease?: Lease
+  /** The row's value, such as a leader's address. Default: the JSON text `null`. */
+  readonly value?: V
+  /** Stops acquiring the lock. It has no effect once the function runs. */
+  readonly signal?: AbortSignal
+}
+
+export interface LockOptions<V = string> extends TryLockOptions<V> {
+  /** Throws TIMEOUT if the lock is not acquired in this time. Default: no limit. */
+  readonly timeoutMs?: number
+}
+
+export type TryLockResult<R> =
+  | { readonly acquired: true; readonly result: R }
+  | { readonly acquired: false; readonly result?: never }
+
+export const tryLockOptions: KnownOptions<TryLockOptions> = {
+  call: 'table.tryLock',
+  names: { ttlMs: true, lease: true, value: true, signal: true },
+  aliases: { ttl: 'ttlMs', timeout: 'timeoutMs' },
+}
+export const lockOptions: KnownOptions<LockOptions> = {
+  ...tryLockOptions,
+  call: 'table.lock',
+  names: { ...tryLockOptions.names, timeoutMs: true },
+}
+
+interface LockRow extends Requirement {
+  readonly topicId: number
+  readonly revision: number
+}
+
+const defaultValue = new TextEncoder().encode('null')
+
+/** One call of {@link Table.lock} or {@link Table.tryLock}. */
+export class LockRequest<V, K, R> {
+  readonly #context: TableContext<V, K>
+  readonly #key: Uint8Array
+  readonly #value: Uint8Array
+  readonly #work: (lock: Lock) => R | PromiseLike<R>
+  readonly #options: LockOptions<V>
+
+  /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
+  constructor(
+    context: TableContext<V, K>,
+    key: K,
+    work: (lock: Lock) => R | PromiseLike<R>,
+    options: LockOptions<V>,
+    known: KnownOptions,
+  ) {
+    checkOptions(known, options)
+    const { lease, ttlMs, value } = options
+    if (typeof work !== 'function')
+      throw invalidRequest(`${known.call} expects a function, not ${typeName(work)}`)
+    if (lease !== undefined && (ttlMs !== undefined || !(lease instanceof Lease)))
+      throw invalidRequest('a lock takes either ttlMs or the awaited result of client.lease()', {
+        field: 'lease',
+      })
+    context.committer.assertOpen()
+    this.#context = context
+    this.#key = encodeKey(key)
+    this.#value = value === undefined ? defaultValue : context.codec.encodeValue(value)
+    this.#work = work
+    this.#options = options
+  }
+
+  async run(): Promise<R> {
+    const { clock } = this.#context.connection
+    const timeoutMs = numberOption('timeoutMs', this.#options.timeoutMs, Infinity, 1)
+    const timeout = new AbortController()
+    const cancelTimeout = clock.schedule(timeoutMs, () => {
+      const message = `${this.#name} was not acquired within its timeoutMs of ${timeoutMs}`
+      const hint = 'another client holds it: wait longer, or use tryLock'
+      timeout.abort(new LogloomError('TIMEOUT', message, { outcome: 'not-written' }, { hint }))
+    })
+    const { signal, lease } = this.#options
+    const stop = linkSignals(signal, lease?.signal, timeout.signal)
+    try {
+      for (;;) {
+        const { acquired, result } = await this.tryRun(stop.signal)
+        if (acquired) return result
+        await this.#untilRevision(revision => revision === undefined, stop.signal)
+      }
+    } finally {
+      cancelTimeout()
+      stop.release()
+    }
+  }
+
+  /** Each attempt gets a new lease, so a client that waits has none to renew. */
+  async tryRun(signal: AbortSignal | undefined): Promise<TryLockResult<R>> {
+    const { ttlMs, lease: given } = this.#options
+    signal?.throwIfAborted()
+    const lease = given ?? (await this.#context.leases.grant(ttlMs, signal))
+    try {
+      const row = await this.#put(lease, signal)
+      if (row === undefined) return { acquired: false }
+      return { acquired: true, result: await this.#hold(row, lease) }
+    } finally {
+      // After an abort, the log may be too slow to wait for.
+      const ended = given === undefined ? abandon(lease) : undefined
+      if (signal?.aborted !== true) await ended
+    }
+  }
+
+  /** @returns undefined if the lock is taken */
+  async #put(lease: Lease, signal: AbortSignal | undefined): Promise<LockRow | undefined> {
+    const { committer, name: table } = this.#context
+    const key = this.#key
+    lease.signal.throwIfAborted()
+    const writes = [{ key, value: this.#value, lease: lease.id }]
+    const put = committer
+      .commit({ tables: [{ table, checks: [{ key, revision: null }], writes }] })
+      .then((response: Frame) => ({
+        table,
+        topicId: uintAt(response, 'topicIds', 0),
+        key,
+        revision: uintAt(response, 'revisions', 0),
+        lease: lease.id,
+      }))
+    try {
+      return await abortable(put, signal, lease.signal)
+    } catch (error) {
+      // The put may still take effect, and nobody would release that row.
+      void put.then<unknown, unknown>(
+        row => this.#release(row, lease),
+        (cause: unknown) => isInDoubt(asLogloomError(cause)) && abandon(lease),
+      )
+      if (hasCode(error, 'CONFLICT') && error !== signal?.reason) return undefined
+      throw error
+    }
+  }
+
+  async #hold(row: LockRow, lease: Lease): Promise<R> {
+    const ended = new AbortController()
+    const lock: Lock = {
+      token: row.revision,
+      get signal() {
+        if (lease.signal.aborted) ended.abort(lease.signal.reason)
+        return ended.signal
+      },
+    }
+    requirements.set(lock, row)
+    const end = (reason: unknown): void => void (lock.signal.aborted || ended.abort(reason))
+    const unsubscribe = onFirstAbort([lease.signal], end)
+    this.#untilRevision(revision => revision !== row.revision, ended.signal).then(
+      () => end(this.#lostError()),
+      end,
+    )
+    let result: R
+    let lost: unknown
+    try {
+      // The lease may have run out while the response was on its way.
+      lock.signal.throwIfAborted()
+      result = await this.#work(lock)
+      lock.signal.throwIfAborted()
+    } finally {
+      unsubscribe()
+      end(new LogloomError('LEASE_EXPIRED', `${this.#name} was released`))
+      lost = await this.#release(row, lease)
+    }
+    if (lost !== undefined) throw lost
+    return result
+  }
+
+  /** Deletes the row, unless it has changed. Never rejects. @returns the reason if the lock had been lost */
+  async #release(row: LockRow, lease: Lease): Promise<LogloomError | undefined> {
+    const { table, topicId, key, revision } = row
+    if (lease.signal.aborted) return undefined
+    const tables = [{ table, topicId, checks: [{ key, revision }], writes: [{ key }] }]
+    try {
+      await abortable(this.#context.committer.commit({ tables, leases: [lease.id] }), lease.signal)
+    } catch (error) {
+      if (hasCode(error, 'CONFLICT') || isMissingTopic(error)) return this.#lostError()
+      // The lease's own signal says only that the response took too long.
+      if (hasCode(error, 'LEASE_EXPIRED') && error !== lease.signal.reason) return error
+      void abandon(lease)
+    }
+    return undefined
+  }
+
+  /** Watches the row until its revision, which is undefined without a row, passes `test`. */
+  async #untilRevision(test: (revision?: number) => boolean, signal: AbortSignal): Promise<void> {
+    // Other holders' values need not suit this handle's codec.
+    const codec = new RowCodec<Uint8Array, Uint8Array>(this.#context.name, { as: 'bytes' })
+    const states = watchTable({ ...this.#context, codec }, { key: this.#key, signal })
+    for await (const { rows } of states) if (test([...rows.values()][0]?.revision)) return
+    throw closedError('client')
+  }
+
+  get #name(): string {
+    return `lock ${JSON.stringify(new TextDecoder().decode(this.#key))} in ${this.#context.name}`
+  }
+
+  #lostError(): LogloomError {
+    const message = `${this.#name} was lost: its row was deleted or overwritten`
+    const details = { table: this.#context.name }
+    return new LogloomError('CONFLICT', message, details, { hint: 'acquire the lock again' })
+  }
+}
+
+/** A failure to end the lease needs no handling: it is no longer renewed, so it expires. */
+function abandon(lease: Lease): Promise<void> {
+  return lease.end().catch(() => {})
+}
+
+function isInDoubt(error: LogloomError): boolean {
+  return classifyFailure(error) === 'doubt' && error.details['outcome'] !== 'not-written'
+}
+
+function hasCode(error: unknown, code: string): error is LogloomError {
+  return error instanceof LogloomError && error.code === code
+}
