@@ -58,6 +58,7 @@ export function startApplications(
   for (const [name, operation] of services.flatMap(each => Object.entries(each.operations ?? {}))) {
     if (name in operations) throw new Error(`the operation ${name} already exists`)
     operations[name] = operation as SessionOperation
+    context.stats.operations.set(name, new Map([['ok', 0]]))
   }
   return {
     operations,

@@ -18,3 +18,19 @@ export interface MetricRegistry {
   /** A counter with one label. */
   counterBy(name: string, help: string, label: string, counts: () => Counts): void
 }
+
+/** One series for each of the first `seriesMax` items, and the sum of the others as `_other`. */
+export function* cappedSeries<L extends string, T extends { readonly name: string }>(
+  label: L,
+  items: Iterable<T>,
+  seriesMax: number,
+  valueOf: (item: T) => number,
+): Series<L> {
+  const labeled = (name: string) => ({ [label]: name }) as Record<L, string>
+  let remaining = seriesMax
+  let others = 0
+  for (const item of items)
+    if (remaining-- > 0) yield [labeled(item.name), valueOf(item)]
+    else others += valueOf(item)
+  if (remaining < 0) yield [labeled('_other'), others]
+}

@@ -111,6 +111,8 @@ export class GatewayStats {
   readonly requests = new Map<Api, Map<string, number>>(
     apis.map(api => [api, zeros<string>(['ok', ...watchedCodes])]),
   )
+  /** The results of each operation that an application has added. */
+  readonly operations = new Map<string, Map<string, number>>()
   readonly durations = new Map<Api, Histogram>(apis.map(api => [api, new Histogram()]))
   /** Kafka request latency by API name. */
   readonly kafka = new Map<string, Histogram>()
@@ -135,6 +137,12 @@ export class GatewayStats {
   request(api: Api, code: string, seconds: number): void {
     count(this.requests.get(api) as Map<string, number>, code)
     this.durations.get(api)?.observe(seconds)
+  }
+
+  /** Records the result of a completed request, if its operation is in {@link operations}. */
+  operation(op: string, code: string): void {
+    const codes = this.operations.get(op)
+    if (codes !== undefined) count(codes, code)
   }
 
   /** Records a completed Kafka request. */

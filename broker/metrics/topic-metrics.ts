@@ -2,11 +2,9 @@
 // brokers have the same state.
 
 import type { Broker } from '../broker.ts'
+import { cappedSeries, type Series } from '../load/metric-registry.ts'
 import type { TopicState } from '../state/topics.ts'
 import type { Families } from './families.ts'
-
-/** The label value that aggregates topics beyond the cap. */
-const overflowTopic = '_other'
 
 export interface TopicMetricsOptions {
   readonly broker: () => Broker | undefined
@@ -19,14 +17,8 @@ export interface TopicMetricsOptions {
 export function topicMetrics(families: Families, options: TopicMetricsOptions): void {
   const { broker, topicsMax, perPartition } = options
   const topics = (): Iterable<TopicState> => (broker()?.isOldest === true ? topicsOf(broker()) : [])
-  function* sums(pick: (topic: TopicState) => number): Generator<[{ topic: string }, number]> {
-    let remaining = topicsMax
-    let others = 0
-    for (const topic of topics())
-      if (remaining-- > 0) yield [{ topic: topic.name }, pick(topic)]
-      else others += pick(topic)
-    if (remaining < 0) yield [{ topic: overflowTopic }, others]
-  }
+  const sums = (pick: (topic: TopicState) => number): Series<'topic'> =>
+    cappedSeries('topic', topics(), topicsMax, pick)
   families.scalarGauge('logloom_topics', 'Number of topics', () => countOf(topicsOf(broker())))
   families.scalarGauge('logloom_metrics_overflow_topics', 'Topics beyond metricsTopicsMax', () =>
     Math.max(0, countOf(topicsOf(broker())) - topicsMax),

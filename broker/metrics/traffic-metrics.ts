@@ -39,6 +39,15 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
     },
   )
   families.counter(
+    'logloom_operations_total',
+    'Completed requests for the operations of applications, by result',
+    ['op', 'code'],
+    function* () {
+      for (const [op, codes] of gateway.operations)
+        for (const [code, n] of codes) yield [{ op, code }, n]
+    },
+  )
+  families.counter(
     'logloom_authorization_denied_total',
     'Requests denied, by missing permission',
     ['operation', 'resource'],
@@ -104,6 +113,11 @@ export function trafficMetrics(families: Families, { broker, gateway }: TrafficS
     'logloom_backlog_bytes',
     'Bytes proposed to the log and not yet applied',
     () => broker()?.backlogBytes,
+  )
+  families.scalarGauge(
+    'logloom_unstored_row_bytes',
+    'Estimated memory of row changes that are not in the state store yet',
+    () => broker()?.unstoredRowBytes,
   )
 }
 

@@ -79,6 +79,7 @@ export class RequestPipeline<C extends Caller> {
       else audit?.(error, reply)
       const ms = performance.now() - start - call.parkedMs
       context.stats.request(api, error?.code ?? 'ok', ms / 1000)
+      context.stats.operation(op, error?.code ?? 'ok')
       if (isAdmitted)
         context.stats.meter.writeEnded(bytes, ms, error !== undefined || call.hasFailed === true)
       respond({ reply, error, throttleMs })

@@ -13,7 +13,7 @@ const captures = (text: string, pattern: RegExp): string[] =>
 
 it('has every section that comments cite', () => {
   const headings = captures(page, /^##+ (\d+(?:\.\d+)?)/gm)
-  // Invariants are cited as 9.1 to 9.10.
+  // Invariants are cited as 9.1, 9.2 and so on.
   const invariants = captures(page.split('## 9.')[1] ?? '', /^(\d+)\. /gm).map(n => `9.${n}`)
   const sections = new Set([...headings, ...invariants])
   const citations = ['broker', 'loglets', 'client', 'wire', 'test']

@@ -246,13 +246,17 @@ async function useKafka(urls: readonly string[]): Promise<() => Promise<void>> {
   }
 }
 
-/** Runs producers, a group, a queue, a reader and a Kafka client. @returns an idempotent function that stops them */
+/** Runs producers, a group, a queue, a reader, a table and a Kafka client. @returns an idempotent stop function */
 async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   const client = await connect(urls)
   const admin = client.admin()
   await admin.createTopic({ topic: 'busy', partitions: 4 })
   await admin.createTopic('of-kafka')
   await admin.createTopic({ topic: 'keyed', config: { 'cleanup.policy': 'compact' } })
+  await admin.createTable('rows')
+  const rows = client.table('rows')
+  await rows.put('taken', 'first')
+  await expect(rows.put('taken', 'again', { ifRevision: null })).rejects.toThrow('rows')
   const leaveKafka = await useKafka(urls)
   let stopped: Promise<void> | undefined
   const goesOn = (): boolean => stopped === undefined

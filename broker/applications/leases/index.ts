@@ -11,7 +11,14 @@ import { leaseState } from './state/lease-machine.ts'
 
 export const leases: Application = {
   state: leaseState,
-  start: ({ broker }) => ({ operations: leaseOperations(broker), jobs: [leaseExpiryJob(broker)] }),
+  start: ({ broker }) => ({
+    operations: leaseOperations(broker),
+    jobs: [leaseExpiryJob(broker)],
+    metrics: registry =>
+      registry.scalarGauge('logloom_leases', 'Live leases', () =>
+        broker.isOldest ? broker.machineOf(leaseState).size : undefined,
+      ),
+  }),
 }
 
 export function leaseExpiryJob(broker: Broker): Job {

@@ -5,6 +5,7 @@ import { createTableOperation, listTablesOperation } from './admin.ts'
 import { commitOperation } from './commit.ts'
 import { tableRoutes, tableSchemas } from './http/routes.ts'
 import { lookupOperation } from './lookup.ts'
+import { tableMetrics } from './metrics.ts'
 import { repairFindings, repairJob } from './repair.ts'
 import { tableState } from './state/table-machine.ts'
 import { tableTopicHooks } from './topic-hooks.ts'
@@ -28,6 +29,7 @@ export const tables: Application = {
       schemas: tableSchemas,
       topics: tableTopicHooks(context),
       jobs: [repairJob(context.broker)],
+      metrics: registry => tableMetrics(registry, context, watchers),
       findings: () => repairFindings(context.broker),
     }
   },

@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import { tableState } from './state/table-machine.ts'
+import { type TableMachine, tableState } from './state/table-machine.ts'
 
 /** A put, or a delete if it has no value. */
 interface Change {
@@ -14,6 +14,11 @@ interface Change {
 /** What a row costs beyond its key and value, so that the limit also bounds the number of rows. */
 const rowOverheadBytes = 32
 
+/** What counts toward `tablesBytesMax`. */
+export function usedBytes({ total }: TableMachine): number {
+  return total.bytes + total.rows * rowOverheadBytes
+}
+
 /** Accepts changes that fit, and changes that do not make the table larger. @throws LIMIT_EXCEEDED */
 export function checkTablesSize(
   { broker, settings }: Pick<GatewayContext, 'broker' | 'settings'>,
@@ -22,7 +27,7 @@ export function checkTablesSize(
 ): void {
   const machine = broker.machineOf(tableState)
   const limit = settings.tablesBytesMax
-  const free = Math.max(0, limit - machine.total.bytes - machine.total.rows * rowOverheadBytes)
+  const free = Math.max(0, limit - usedBytes(machine))
   let growth = 0
   for (const change of changes) growth += sizeOf(change)
   if (growth <= free) return

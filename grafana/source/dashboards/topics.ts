@@ -1,10 +1,20 @@
-// The dashboard for throughput and size per topic and partition.
+// The dashboard for throughput and size per topic and partition, and for tables.
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import type { PanelBuilder } from '@grafana/grafana-foundation-sdk/timeseries'
 import { baseDashboard, topicFilter } from '../base-dashboard.ts'
-import { graph, healthStat, redFrom, stackedGraph, stat, table, type Unit } from '../presets.ts'
-import { aggregate, ofBrokers, ofCluster, rateFromZero } from '../queries.ts'
+import {
+  eventGraph,
+  graph,
+  healthStat,
+  redFrom,
+  stackedGraph,
+  stat,
+  table,
+  type Unit,
+  usageGraph,
+} from '../presets.ts'
+import { aggregate, ofBrokers, ofCluster, rate, rateFromZero } from '../queries.ts'
 
 const selected = 'topic=~"$topic"'
 const traffic = (metric: string): string => rateFromZero(ofBrokers(metric, selected), 'topic')
@@ -12,6 +22,8 @@ const traffic = (metric: string): string => rateFromZero(ofBrokers(metric, selec
 const state = (metric: string, by = 'topic'): string =>
   aggregate('max', ofCluster(metric, selected), by)
 const ofPartitions = (metric: string): string => state(metric, 'topic, partition')
+const ofTables = (metric: string): string =>
+  aggregate('max', ofCluster(metric, 'table=~"$topic"'), 'table')
 
 export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and size per topic.')
   .withVariable(topicFilter())
@@ -67,6 +79,52 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     graph('Consumer lag', 'Uncommitted records, summed over all groups.', 'short', {
       '{{topic}}': `sum by (topic) (${state('logloom_consumer_group_lag_records', 'topic, group')})`,
     }).noValue('No consumer groups'),
+  )
+
+  .withRow(new RowBuilder('Tables and leases'))
+  .withPanel(
+    graph('Rows', 'Rows in each table.', 'short', {
+      '{{table}}': ofTables('logloom_table_rows'),
+    }).noValue('No tables'),
+  )
+  .withPanel(
+    stackedGraph('Table size', 'Keys and values; each broker stores a copy.', 'bytes', {
+      '{{table}}': ofTables('logloom_table_size_bytes'),
+    }).noValue('No tables'),
+  )
+  .withPanel(
+    usageGraph('Table capacity', 'All tables as a fraction of tablesBytesMax.', 0.9, {
+      '{{instance}}': ofBrokers('logloom_tables_usage_ratio'),
+    }),
+  )
+  .withPanel(
+    graph('Table operations', 'Successful requests. Concurrent puts share a commit.', 'reqps', {
+      '{{op}}': rate(ofBrokers('logloom_operations_total', 'code="ok"'), 'op'),
+    }),
+  )
+  .withPanel(
+    eventGraph('Conflicts and errors', 'Failed table and lease requests.', 'reqps', {
+      '{{op}} {{code}}': rateFromZero(
+        ofBrokers('logloom_operations_total', 'code!="ok"'),
+        'op, code',
+      ),
+    }),
+  )
+  .withPanel(
+    graph('Watchers and leases', 'Open watches, and live leases in the cluster.', 'short', {
+      watchers: `sum(${ofBrokers('logloom_table_watchers')})`,
+      leases: `max(${ofCluster('logloom_leases')})`,
+    }),
+  )
+  .withPanel(
+    graph(
+      'Unstored rows',
+      'Not yet in the state store. Writes are throttled from 64 MiB.',
+      'bytes',
+      {
+        '{{instance}}': ofBrokers('logloom_unstored_row_bytes'),
+      },
+    ),
   )
 
   .withRow(

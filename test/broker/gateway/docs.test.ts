@@ -2,11 +2,14 @@
 
 import { readFileSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
+import { applications } from '../../../broker/applications/index.ts'
+import type { Application, ApplicationService } from '../../../broker/gateway/application.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
 import { CanaryStats } from '../../../broker/metrics/canary.ts'
 import { LogStats } from '../../../broker/metrics/log-stats.ts'
 import { createMetrics } from '../../../broker/metrics/metrics.ts'
+import { startBrokerWith } from '../../../broker/start/start-broker.ts'
 
 const root = new URL('../../../', import.meta.url)
 const read = (path: string): string => readFileSync(fileURLToPath(new URL(path, root)), 'utf8')
@@ -26,9 +29,29 @@ function metricsOn(page: string): readonly string[] {
 
 const cellsOf = (row: string): readonly string[] => row.split('|').map(cell => cell.trim())
 
+/** The applications declare their metrics only once a broker has started them. */
+async function startedServices(): Promise<readonly ApplicationService[]> {
+  const services: ApplicationService[] = []
+  const observed = applications.map(
+    (application): Application => ({
+      ...application,
+      start: context => {
+        const service = application.start(context)
+        services.push(service)
+        return service
+      },
+    }),
+  )
+  const running = await startBrokerWith(observed, { loglet: 'memory', port: 0 })
+  onTestFinished(() => running.close())
+  return services
+}
+
 describe('docs/metrics.md', () => {
   it('lists every Logloom metric with its type and labels, and no others', async () => {
+    const services = await startedServices()
     const metrics = createMetrics({
+      applications: registry => services.forEach(service => service.metrics?.(registry)),
       version: '0',
       commit: 'c',
       nodeId: 'n',

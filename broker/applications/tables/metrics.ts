@@ -1,0 +1,34 @@
+// Table metrics (docs/metrics.md). All brokers have the same rows, so only the job leader reports their size.
+
+import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { usedBytes } from './size-limit.ts'
+import { tableState } from './state/table-machine.ts'
+import { isTable } from './state/topic-rules.ts'
+import type { Watchers } from './watch/watchers.ts'
+
+export function tableMetrics(
+  registry: MetricRegistry,
+  { broker, settings }: GatewayContext,
+  watchers: Watchers,
+): void {
+  const machine = broker.machineOf(tableState)
+  const perTable = (name: string, help: string, field: 'rows' | 'bytes'): void =>
+    registry.gauge(name, help, ['table'], () => {
+      const tables = broker.isOldest ? [...broker.topics()].filter(isTable) : []
+      return cappedSeries(
+        'table',
+        tables,
+        settings.metricsTopicsMax,
+        ({ id }) => machine.stats(id)[field],
+      )
+    })
+  perTable('logloom_table_rows', 'Number of rows', 'rows')
+  perTable('logloom_table_size_bytes', 'Size of the keys and values', 'bytes')
+  registry.scalarGauge(
+    'logloom_tables_usage_ratio',
+    'Size of all tables as a fraction of tablesBytesMax',
+    () => usedBytes(machine) / Math.max(1, settings.tablesBytesMax),
+  )
+  registry.scalarGauge('logloom_table_watchers', 'Open watches', () => watchers.count)
+}
