@@ -165,6 +165,7 @@ export class Broker {
     this.machine = machine
     this.levels = new LevelGate({
       machine,
+      node: options.nodeId,
       sessions: () => this.peers(),
       members: options.members ?? (() => []),
       onLevel: options.onLevel ?? (() => {}),

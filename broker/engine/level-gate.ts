@@ -22,6 +22,8 @@ import type { StateMachine } from '../state/state-machine.ts'
 
 export interface LevelGateOptions {
   readonly machine: StateMachine
+  /** This broker's node. */
+  readonly node: string
   /** Live sessions of the other brokers. */
   readonly sessions: () => Iterable<NodeLevel>
   /** See `BrokerOptions.members`. */
@@ -53,7 +55,10 @@ export class LevelGate {
 
   /** @throws UNSUPPORTED_VERSION naming the nodes that must be upgraded first */
   require(feature: string, level: number): void {
-    if (!this.has(level)) throw notFinalized(feature, level, this.finalized, this.others())
+    if (this.has(level)) return
+    // With `storage`, this broker registers its level shortly after it has started. It needs no upgrade.
+    const others = this.others().filter(({ node }) => node !== this.options.node)
+    throw notFinalized(feature, level, this.finalized, others)
   }
 
   /** @throws UNSUPPORTED_VERSION if a member could not open a loglet of this spec; LogletSpecError */

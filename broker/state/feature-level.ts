@@ -240,6 +240,8 @@ export function notFinalized(
     'UNSUPPORTED_VERSION',
     `${feature} needs feature level ${needed}, but the cluster is at level ${finalized}: ${remedy}`,
     { limit: finalized, actual: needed, nodes: names },
+    // All members support the level, so it is about to be finalized.
+    names.length === 0 ? { retriable: true, hint: 'retry: the level is being finalized' } : {},
   )
 }
 

@@ -5,6 +5,7 @@
 // resumes it without duplicates. No local files are written.
 
 import { createHash } from 'node:crypto'
+import { setMaxListeners } from 'node:events'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
@@ -240,7 +241,7 @@ class SnapshotRestorer {
     for (const [index, topic] of this.selected) {
       const row = this.archive.topics[index] as CheckedArchive['topics'][number]
       const page = packPage([topicRow({ ...row, topic })])
-      await window.run(page.length, () => this.call('restoreTopic', { index, page }))
+      await window.run(page.length, signal => this.call('restoreTopic', { index, page }, signal))
     }
     await window.drained()
   }
@@ -269,7 +270,7 @@ class SnapshotRestorer {
       }
       this.sentBytes += items.length
       const fields = { index, partition, after, items }
-      await window.run(items.length, () => this.call('restoreBatches', fields))
+      await window.run(items.length, signal => this.call('restoreBatches', fields, signal))
     }
     await window.drained()
   }
@@ -310,30 +311,34 @@ class SnapshotRestorer {
     }
   }
 
-  private call(op: string, fields: Frame): Promise<Frame> {
+  private call(op: string, fields: Frame, signal?: AbortSignal): Promise<Frame> {
     return this.connection.call(
       op,
       { restore: this.restore, ...fields },
-      { timeoutMs: requestTimeoutMs },
+      { timeoutMs: requestTimeoutMs, ...(signal && { signal }) },
     )
   }
 }
 
-/** Limits the number and total size of in-flight requests. After a failure, no more are started. */
+/**
+ * Limits the number and total size of in-flight requests. A failure aborts the others, which would otherwise be retried
+ * until their timeout because they are out of order.
+ */
 class RequestWindow {
   private readonly countMax: number
   private readonly bytesMax: number
   private readonly running = new Set<Promise<void>>()
   private bytes = 0
-  private failure: { readonly error: unknown } | undefined
+  private readonly failure = new AbortController()
 
   constructor(countMax: number, bytesMax: number) {
     this.countMax = countMax
     this.bytesMax = bytesMax
+    setMaxListeners(0, this.failure.signal)
   }
 
   /** Resolves once the request has started. */
-  async run(bytes: number, request: () => Promise<unknown>): Promise<void> {
+  async run(bytes: number, request: (signal: AbortSignal) => Promise<unknown>): Promise<void> {
     while (
       this.running.size > 0 &&
       (this.running.size >= this.countMax || this.bytes + bytes > this.bytesMax)
@@ -341,10 +346,10 @@ class RequestWindow {
       await Promise.race(this.running)
     this.check()
     this.bytes += bytes
-    const settled: Promise<void> = request().then(
+    const settled: Promise<void> = request(this.failure.signal).then(
       () => this.end(settled, bytes),
       (error: unknown) => {
-        this.failure ??= { error }
+        this.failure.abort(error)
         this.end(settled, bytes)
       },
     )
@@ -362,6 +367,6 @@ class RequestWindow {
   }
 
   private check(): void {
-    if (this.failure !== undefined) throw this.failure.error
+    this.failure.signal.throwIfAborted()
   }
 }
