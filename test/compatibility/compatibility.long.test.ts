@@ -1,4 +1,4 @@
-// Every pair of writer, reader, step in between and kind of record. CONTRIBUTING.md says how to add a row.
+// Every pair of writer, reader, step in between, kind of record and kind of topic. See CONTRIBUTING.md.
 
 import { testSeed } from '../seed.ts'
 import { describeCases } from './runner.ts'

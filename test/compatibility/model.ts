@@ -3,13 +3,14 @@
 
 import { type Gap, Outcome } from './outcome.ts'
 import { searchedTime, type TestRecord } from './records.ts'
+import type { TopicKind } from './topics.ts'
 
 export type TransactionState = 'committed' | 'aborted' | 'open'
 
 /** A reader's documented behavior. */
 export interface Contract {
   /** Default: the committed records up to the oldest open transaction. */
-  readonly view?: 'uncommitted' | 'as of the position'
+  readonly view?: 'uncommitted' | 'as of the position' | 'rows'
   /** It starts at `searchedTime` instead of {@link Model.resumeAt}. */
   readonly searchesByTime?: true
   /** How it reports each type of gap. It skips the other types silently. */
@@ -32,8 +33,12 @@ interface Entry {
 /** How far offsets jump after a power failure. */
 const lostOffsets = 2 ** 32
 
+/** A row has no timestamp or headers. */
+export const noMetadata = { timestamp: 0, headers: [] } as const
+
 export class Model {
   readonly topic: string
+  readonly kind: TopicKind
   /** Where readers start in partition 0: they have consumed the first record before the step. */
   resumeAt = 1
   private partitions: Entry[][] = [[]]
@@ -43,8 +48,9 @@ export class Model {
   /** Copies of the entries at the marked log position; undefined if the topic did not exist there. */
   private marked: Entry[][] | undefined
 
-  constructor(topic: string) {
+  constructor(topic: string, kind: TopicKind) {
     this.topic = topic
+    this.kind = kind
   }
 
   get partitionCount(): number {
@@ -117,6 +123,7 @@ export class Model {
 
   /** The expected outcome of a read to the end. */
   expected(contract: Contract): Outcome {
+    if (contract.view === 'rows') return this.rows()
     const outcome = new Outcome()
     const isPast = contract.view === 'as of the position'
     const view = isPast ? this.marked : this.partitions
@@ -138,6 +145,17 @@ export class Model {
           return outcome
         }
       }
+    return outcome
+  }
+
+  /** The newest record of each key that is not deleted, in key order. No step but a re-creation changes them. */
+  private rows(): Outcome {
+    const newest = new Map<string, Entry>()
+    for (const entry of this.partitions.flat())
+      if (entry.record?.key) newest.set(Buffer.from(entry.record.key).toString('hex'), entry)
+    const outcome = new Outcome()
+    for (const [, { offset, record }] of [...newest].sort(([a], [b]) => (a < b ? -1 : 1)))
+      if (record?.value) outcome.records.push({ ...record, ...noMetadata, partition: 0, offset })
     return outcome
   }
 

@@ -1,8 +1,8 @@
 // Combinations that found a bug involving more than one pair of rows, or that the quick suite should keep. They run
 // regardless of the seed.
 
-/** The names of a writer, a reader, a step and a kind of record. */
-export const regressions: readonly (readonly [string, string, string, string])[] = [
+/** The names of a writer, a reader, a step, a kind of record and, if it is not plain, a kind of topic. */
+export const regressions: readonly (readonly [string, string, string, string, string?])[] = [
   // Queues got batches in Kafka's format.
   ['Kafka lz4, committed transaction', 'dead letters of a queue', 'nothing', 'binary keys'],
   // Snapshots converted Kafka's batches, which lost what only that format has.

@@ -10,6 +10,7 @@
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { tableLimits } from '../../wire/tables.ts'
 import { until } from '../until.ts'
 import { largestValue } from './largest-value.ts'
 import { Model } from './model.ts'
@@ -18,6 +19,7 @@ import type { Read } from './readers/reader.ts'
 import { record, searchedTime, type TestRecord } from './records.ts'
 import type { Case } from './table.ts'
 import { TestBroker } from './test-broker.ts'
+import { topicKinds } from './topics.ts'
 import { sdkWriter, type Writer } from './writers.ts'
 
 const setupMs = 600_000
@@ -74,18 +76,18 @@ class Run {
 
   constructor(rows: Case, topic: string) {
     this.rows = rows
-    this.model = new Model(topic)
+    this.model = new Model(topic, rows[4])
   }
 
   get name(): string {
-    const [writer, reader, , kind] = this.rows
-    return `${writer.name} → ${reader.name}: ${kind.name}`
+    const [writer, reader, , kind, topic] = this.rows
+    return `${writer.name} → ${topic.name} → ${reader.name}: ${kind.name}`
   }
 
   async beforeStep(broker: TestBroker): Promise<void> {
     const [, reader, step] = this.rows
     const early = { timestamp: searchedTime - 2 }
-    await broker.client.admin().createTopic(this.model.topic)
+    await this.model.kind.create(broker.client, this.model.topic)
     const first = [
       record('consumed', early),
       record('a', { ...early, value: null }),
@@ -189,7 +191,10 @@ class Run {
   private async writeCase(broker: TestBroker): Promise<void> {
     const [writer, , , kind] = this.rows
     const replaced = record('replaced', { timestamp: searchedTime - 1 })
-    const records = [replaced, ...(await kind.records(() => largestValue(writer)))]
+    const isTable = this.model.kind === topicKinds.table
+    const largest = async (): Promise<number> =>
+      isTable ? tableLimits.rowValueBytesMax : largestValue(writer)
+    const records = [replaced, ...(await kind.records(largest))]
     const batches = kind.isAlone ? records.map(each => [each]) : [records]
     await this.write(broker, writer, this.model.partitionCount - 1, batches)
   }
@@ -201,6 +206,20 @@ class Run {
     batches: TestRecord[][],
   ): Promise<void> {
     await writer.write(broker, { topic: this.model.topic, partition, batches })
-    this.model.append(partition, batches.flat(), writer.transaction)
+    const records = batches.flat()
+    const written = writer.writesRows ? await this.withBrokerTime(broker, records) : records
+    this.model.append(partition, written, writer.transaction)
+  }
+
+  /** Gives the records that were written last the timestamps that the broker has chosen. */
+  private async withBrokerTime(
+    { client }: TestBroker,
+    records: readonly TestRecord[],
+  ): Promise<TestRecord[]> {
+    const timestamps: number[] = []
+    const options = { from: { last: records.length }, until: 'end', as: 'bytes' } as const
+    for await (const { timestamp } of client.read(this.model.topic, options))
+      timestamps.push(timestamp)
+    return records.map((each, i) => ({ ...each, timestamp: timestamps[i] as number }))
   }
 }

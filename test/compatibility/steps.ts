@@ -25,11 +25,11 @@ function compaction(name: string, removesTombstones: boolean): Step {
     name,
     async run({ client, running: { broker } }, topics) {
       const config = {
-        'cleanup.policy': 'compact',
         'min.cleanable.dirty.ratio': '0',
         ...(removesTombstones ? { 'delete.retention.ms': '0' } : {}),
       }
-      for (const { topic } of topics) await client.admin().alterTopic(topic, config)
+      for (const { kind, topic } of topics)
+        await client.admin().alterTopic(topic, { ...config, ...kind.compaction.on })
       for (const model of topics) {
         const to = model.compact(removesTombstones)
         await until(() => {
@@ -39,13 +39,13 @@ function compaction(name: string, removesTombstones: boolean): Step {
         })
       }
       // Later writes must not be compacted.
-      for (const { topic } of topics)
-        await client.admin().alterTopic(topic, { 'cleanup.policy': 'delete' })
+      for (const { kind, topic } of topics)
+        await client.admin().alterTopic(topic, kind.compaction.off)
     },
   }
 }
 
-const trim: Step = {
+export const trim: Step = {
   name: 'trim',
   async run({ client }, topics) {
     // Within the writer's first batch.
@@ -84,7 +84,7 @@ const restore: Step = {
   },
 }
 
-const addedPartitions: Step = {
+export const addedPartitions: Step = {
   name: 'added partitions',
   isLive: true,
   async run({ client }, topics) {
@@ -98,7 +98,7 @@ const recreation: Step = {
   async run({ client }, topics) {
     for (const model of topics) {
       await client.admin().deleteTopic(model.topic)
-      await client.admin().createTopic(model.topic)
+      await model.kind.create(client, model.topic)
       model.recreate()
     }
   },

@@ -5,22 +5,25 @@ import { cliReaders } from './readers/cli.ts'
 import { httpReaders } from './readers/http.ts'
 import { kafkaReaders } from './readers/kafka.ts'
 import type { Reader } from './readers/reader.ts'
+import { rowReaders } from './readers/rows.ts'
 import { sdkReaders } from './readers/sdk.ts'
 import { type RecordKind, recordKinds } from './records.ts'
 import { regressions } from './regressions.ts'
-import { type Step, steps } from './steps.ts'
+import { addedPartitions, type Step, steps, trim } from './steps.ts'
+import { type TopicKind, topicKinds } from './topics.ts'
 import { kafkajsWriter, type Writer, writers } from './writers.ts'
 
 /** One combination. */
-export type Case = readonly [Writer, Reader, Step, RecordKind]
+export type Case = readonly [Writer, Reader, Step, RecordKind, TopicKind]
 
-const readers = [...sdkReaders, ...httpReaders, ...cliReaders, ...kafkaReaders]
+const readers = [...sdkReaders, ...httpReaders, ...cliReaders, ...kafkaReaders, ...rowReaders]
 
 export const dimensions: readonly (readonly Row[])[] = [
   writers,
   readers,
   steps,
   Object.values(recordKinds),
+  Object.values(topicKinds),
 ]
 
 /** No case combines `row` with one of the `others`. */
@@ -30,7 +33,32 @@ interface Exclusion {
   readonly reason: string
 }
 
+const rowWriters = writers.filter(({ writesRows }) => writesRows)
+/** The rows that require a table, and those that a table rejects. */
+const tableOnly: readonly Row[] = [...rowWriters, ...rowReaders]
+const notForTables: readonly Row[] = [
+  ...writers.filter(({ transaction }) => transaction !== undefined),
+  trim,
+  addedPartitions,
+  recordKinds.empty,
+  recordKinds.expanding,
+]
+const { binaryKeys, largest, text, tombstones } = recordKinds
+const keysAndValues: readonly Row[] = [binaryKeys, largest, text, tombstones]
+
 export const exclusions: readonly Exclusion[] = [
+  { row: topicKinds.plain, others: tableOnly, reason: 'only a table has rows' },
+  ...[topicKinds.table, ...tableOnly].map(row => ({
+    row,
+    others: notForTables,
+    reason:
+      'a table rejects Kafka transactions, trims, more partitions, empty keys and large values',
+  })),
+  ...rowWriters.map(row => ({
+    row,
+    others: Object.values(recordKinds).filter(kind => !keysAndValues.includes(kind)),
+    reason: 'a put has no headers or timestamp',
+  })),
   {
     row: recordKinds.nullHeaders,
     others: writers.filter(({ isKafka }) => !isKafka),
@@ -67,13 +95,14 @@ export function isPossible(a: Row, b: Row): boolean {
   )
 }
 
-const regressionCases = regressions.map(names =>
-  names.map((name, i) => {
-    const row = dimensions[i]?.find(each => each.name === name)
-    if (row === undefined)
-      throw new Error(`regressions.ts names a row that does not exist: ${name}`)
-    return row
-  }),
+const regressionCases = regressions.map(
+  ([writer, reader, step, kind, topic = topicKinds.plain.name]) =>
+    [writer, reader, step, kind, topic].map((name, i) => {
+      const row = dimensions[i]?.find(each => each.name === name)
+      if (row === undefined)
+        throw new Error(`regressions.ts names a row that does not exist: ${name}`)
+      return row
+    }),
 ) as unknown as Case[]
 
 /** Cases that contain every possible pair. Each seed combines the pairs differently. */

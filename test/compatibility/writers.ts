@@ -21,6 +21,8 @@ export interface Writer extends Row {
   /** The state in which it leaves its Kafka transaction, if it uses one. */
   readonly transaction?: TransactionState
   readonly isKafka?: true
+  /** It writes rows of a table: without headers, and with the broker's time. */
+  readonly writesRows?: true
   readonly compresses?: boolean
   /** A writer with the same record size limit, so that the limit is searched for only once. */
   readonly sameLimitAs?: Writer
@@ -154,6 +156,31 @@ export const kafkajsWriter: Writer = {
   },
 }
 
+const tablePut: Writer = {
+  name: 'table.put and table.delete',
+  writesRows: true,
+  async write({ client }, { batches, topic }) {
+    const table = client.table(topic, { as: 'bytes', keyAs: 'bytes' })
+    for (const { key, value } of batches.flat())
+      await (value === null ? table.delete(key as Uint8Array) : table.put(key as Uint8Array, value))
+  },
+}
+
+const httpPut: Writer = {
+  name: 'HTTP PUT and DELETE',
+  writesRows: true,
+  async write({ address }, { batches, topic }) {
+    for (const { key, value } of batches.flat()) {
+      const path = bufferOf(key).toString('hex').replaceAll(/../g, '%$&')
+      const request =
+        value === null ? { method: 'DELETE' } : { method: 'PUT', body: bufferOf(value) }
+      const response = await fetch(`http://${address}/tables/${topic}/rows/${path}`, request)
+      const text = await response.text()
+      if (!response.ok) throw new Error(text)
+    }
+  },
+}
+
 /** Writes the records around those of a case. */
 export const sdkWriter = sdk('none')
 
@@ -163,6 +190,8 @@ export const writers: readonly Writer[] = [
   sdkTransaction,
   http,
   cli,
+  tablePut,
+  httpPut,
   kafkajsWriter,
   ...(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const).flatMap(codec => {
     const plain = kafka(codec)

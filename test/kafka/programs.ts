@@ -313,6 +313,34 @@ const speed: Program = async ({ tools }) => {
   }
 }
 
+/** kafka-topics creates a table. kcat writes it with each codec and its default batch size, and reads the changelog. */
+const tables: Program = async env => {
+  const { bootstrap } = env
+  const name = `table-${process.pid}`
+  const topic = ['--bootstrap-server', bootstrap, '--topic', name, '--config', 'logloom.table=true']
+  const created = await run(java(env, `${tool}.TopicCommand`, '--create', ...topic))
+  must(created.code === 0, 'the table was not created', created)
+  const kcat = ['kcat', '-b', bootstrap, '-t', name, '-K:', '-Z']
+  const count = 12_000
+  let changes = ''
+  for (const codec of ['none', 'gzip', 'snappy', 'lz4', 'zstd']) {
+    const input = `${Array.from({ length: count }, (_, i) => `${codec}:${i}\n`).join('')}none:\n`
+    const sent = await run([...kcat, '-P', '-z', codec, '-X', 'enable.idempotence=true'], { input })
+    must(sent.code === 0, `kcat could not send with ${codec}`, sent)
+    changes += input.replace(/:\n$/, ':NULL\n')
+  }
+  const refused = await run([...kcat, '-P', '-X', `transactional.id=${name}`], { input: 'k:v\n' })
+  must(refused.code !== 0, 'a transaction has written the table', refused)
+  const read = await run([...kcat, '-C', '-e', '-q'])
+  must(read.out === changes, 'the changelog differs', read)
+  const page = await fetch(`http://${bootstrap}/tables/${name}/rows`)
+  const { rows } = (await page.json()) as { rows: readonly { key: string; value: string }[] }
+  const found = rows.map(({ key, value }) => `${key}=${value}`).join()
+  const expected = ['gzip', 'lz4', 'snappy', 'zstd'].map(key => `${key}=${count - 1}`).join()
+  if (found !== expected) throw new Error(`the rows are ${found}`)
+  return `${rows.length} rows from ${5 * (count + 1)} records; a transaction is rejected`
+}
+
 export const programs: Readonly<Record<string, Program>> = {
   kcat: client('kcat', () => [`${sources}clients/kcat.sh`]),
   kafkajs: client('kafkajs', ({ tools }) => ['node', `${tools}/kafkajs.mjs`]),
@@ -331,6 +359,7 @@ export const programs: Readonly<Record<string, Program>> = {
   'exactly-once librdkafka': both(
     protocol => env => exactlyOnce(python('tools/copier.py')(env), protocol),
   ),
+  tables,
   streams: wordCount,
   connect: both(connectFiles),
   compare,

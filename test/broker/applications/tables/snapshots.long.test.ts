@@ -36,7 +36,7 @@ describe('a restored table', () => {
   it('has the rows and revisions of a compacted one with batches of both formats', async () => {
     const source = await brokerAndClient({ logCleanerTailBytes: 0 })
     const { client, running } = source
-    await client.admin().createTable('t', { config: { 'min.cleanable.dirty.ratio': 0 } })
+    await client.admin().createTable('t', { config: { 'min.cleanable.dirty.ratio': '0' } })
     await client.admin().createTable('other')
     // The largest batch grows when compaction removes one record and adds offsets to the others.
     const records = Array.from({ length: 9000 }, (_, i) => ({

@@ -142,7 +142,7 @@ describe('topic administration', () => {
     await client.admin().createTopic('t', { config: { 'logloom.table': 'true' } })
     await client
       .admin()
-      .alterTopic('t', { ...tableConfig, 'retention.ms': -1, 'delete.retention.ms': 5 })
+      .alterTopic('t', { ...tableConfig, 'retention.ms': '-1', 'delete.retention.ms': '5' })
     expect((await client.admin().describeTopic('t')).partitions).toHaveLength(1)
     expect(await client.table('t').put('k', 'v')).toEqual({ revision: 0 })
   })
