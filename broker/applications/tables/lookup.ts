@@ -1,6 +1,5 @@
 // `lookup`: a linearizable read of one row or one page of rows (protocol.md 14.2).
 
-import type { Frame } from '../../../wire/frames/frame.ts'
 import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Call, Caller } from '../../service/caller.ts'

@@ -107,8 +107,8 @@ it('rows keep no views of the entry, which the world overwrites after apply', ()
   const values = ['small', 'large'.repeat(1000)]
   const { world, id } = start(...values.map((value, i) => put(`k${i}`, value)))
   const { rows } = world.tables.range(id, { from: bytes('') }, { limit: 9 })
-  expect(rows.map(row => `${Buffer.from(row.key)}=${Buffer.from(row.value)}`)).toEqual(
-    values.map((value, i) => `k${i}=${value}`),
+  expect(rows.map(row => [row.key, row.value].map(each => Buffer.from(each).toString()))).toEqual(
+    values.map((value, i) => [`k${i}`, value]),
   )
 })
 
@@ -167,16 +167,17 @@ describe('a commit is rejected without any effect', () => {
     ['a key that is text', 'malformed', checking({ key: 'k', revision: null })],
     ['a negative count', 'malformed', checking({ from: bytes(''), count: -1, newest: null })],
   ]
-  it.each(cases)('for %s', (_, reason, conditions, write) => {
-    const { world, id, keys } = start()
-    const decision = world.commit(
-      [batchOf(id, put('first')), batchOf(id, write ?? put('second'))],
-      conditions,
-    )
-    expect(decision).toMatchObject({
-      ok: false,
-      message: expect.stringContaining(reason) as unknown,
+  for (const [name, reason, conditions, write] of cases)
+    it(`for ${name}`, () => {
+      const { world, id, keys } = start()
+      const decision = world.commit(
+        [batchOf(id, put('first')), batchOf(id, write ?? put('second'))],
+        conditions,
+      )
+      expect(decision).toMatchObject({
+        ok: false,
+        message: expect.stringContaining(reason) as unknown,
+      })
+      expect([keys(), world.machine.topics.partition(id, 0)?.next]).toEqual([[], 0])
     })
-    expect([keys(), world.machine.topics.partition(id, 0)?.next]).toEqual([[], 0])
-  })
 })

@@ -1,6 +1,6 @@
 // The table machine against a model that folds each topic into a Map, through restarts and checkpoints.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import type { Check } from '../../../../broker/applications/tables/state/conditions.ts'
 import type { KeyRange } from '../../../../wire/tables.ts'
