@@ -263,8 +263,8 @@ export class TableMachine implements ApplicationMachine {
 
   private withValue(topicId: number, head: RowHead): Row {
     const { key, revision, expiresAt, lease } = head
-    const value =
-      head.value ?? (this.rows.get(sectionKey(topicId, sections.values, key)) as Uint8Array)
+    const value = (head.value ??
+      this.rows.get(sectionKey(topicId, sections.values, key))) as Uint8Array
     if (!canExpire(head)) return { key, value, revision }
     return {
       key,
