@@ -3,6 +3,7 @@
 
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import { createServer as createTlsServer } from 'node:https'
+import type { Socket } from 'node:net'
 import { wireLimits } from '../../wire/limits.ts'
 import {
   createSocketServer,
@@ -49,7 +50,7 @@ import { listenOn, withTls } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
 import { Pipelining } from './pipelining.ts'
 import { routeByProtocol } from './protocol-detection.ts'
-import { checkRequest, checkUpgrade, type Rejection } from './request-checks.ts'
+import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
 import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
 import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
 
@@ -229,7 +230,7 @@ export class Gateway {
     )
     this.http.maxConnections = settings.connectionsMax + settings.strangersMax
     this.http.on('connection', socket => this.load.connectionLimiter.onAccept(socket))
-    this.http.on('clientError', (_error, socket) => socket.destroy())
+    this.http.on('clientError', (error, socket) => rejectMalformed(error, socket as Socket))
   }
 
   /** Notifies clients that the broker list has changed. Clients still in the handshake get it in the hello response. */

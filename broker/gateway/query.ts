@@ -40,7 +40,6 @@ export function percentDecode(text: string): Buffer {
   if (/%(?![\da-f]{2})/i.test(text))
     throw invalid(`${text.slice(0, quotedLengthMax)} is not percent-encoded: write % as %25`)
   const byteOf = (_: string, hex: string): string => String.fromCharCode(Number.parseInt(hex, 16))
-  // Node decodes a URL as Latin-1, so each character is one byte.
   return Buffer.from(text.replaceAll(/%(..)/g, byteOf), 'latin1')
 }
 

@@ -1,12 +1,14 @@
 // Checks of an HTTP request or WebSocket upgrade that run before authentication.
 
 import { type IncomingMessage } from 'node:http'
+import type { Socket } from 'node:net'
 import type { LogloomError } from '../../wire/errors.ts'
 import { peerSubprotocol } from '../../wire/transport/peer-socket.ts'
 import { type HostRules, hostAllowed, originAllowed } from '../security/origin.ts'
 import { hasSecret } from '../security/url-secrets.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { parseEventRequest } from './cloud-events/event-request.ts'
+import { errorBody, invalid } from './http/http-error.ts'
 
 export interface Rejection {
   readonly status: number
@@ -37,6 +39,18 @@ export function checkRequest(request: IncomingMessage, rules: HostRules): Reject
       message: 'tokens in URLs end up in logs: revoke this token and create a new one',
     }
   return undefined
+}
+
+/** Closes a connection whose request cannot be parsed. An invalid URL gets a response, since curl sends those. */
+export function rejectMalformed({ code }: NodeJS.ErrnoException, socket: Socket): void {
+  // Only on a new connection, so that it cannot interleave with another response.
+  if (code === 'HPE_INVALID_URL' && socket.writable && socket.bytesWritten === 0) {
+    const hint = 'percent-encode spaces and non-ASCII characters'
+    const body = errorBody(invalid('the URL has an invalid character', hint))
+    const headers = `content-type: application/json\r\ncontent-length: ${body.length}\r\nconnection: close`
+    socket.write(`HTTP/1.1 400 Bad Request\r\n${headers}\r\n\r\n${body}`)
+  }
+  socket.destroy()
 }
 
 /** The additional checks for an upgrade. */

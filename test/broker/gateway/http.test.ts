@@ -261,6 +261,12 @@ describe('the HTTP port', () => {
     expect(await raw('GET /health HTTP/1.1\r\n\r\n')).toMatch(/^HTTP\/1\.1 400 /)
   })
 
+  it('explains a URL that is not percent-encoded', async () => {
+    expect(await raw('GET /topics?grüße HTTP/1.1\r\n\r\n')).toMatch(
+      /^HTTP\/1\.1 400 [^]*percent-encode/,
+    )
+  })
+
   it('survives bytes that are not HTTP', async () => {
     for (const bytes of ['\0\0\0\0', 'GET', 'GET / HTTP/9.9\r\n\r\n', `GET /${'x'.repeat(1e5)}`])
       expect(await raw(bytes)).not.toMatch(/^HTTP\/1\.1 200/)
