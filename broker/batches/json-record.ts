@@ -53,6 +53,8 @@ export interface ParseOptions {
   /** Names the record in errors, such as "line 3". */
   readonly label: string
   readonly unknownFieldHint: string
+  /** Additional fields that are not an error. */
+  readonly ignoredFields?: readonly string[]
   /** Transforms the source of a key or value that is stored as JSON. Default: keep it verbatim. */
   readonly format?: (source: string) => string
 }
@@ -70,11 +72,11 @@ const scalarLengthMax = 100
  */
 export function* parseJsonRecord(
   source: string,
-  { label, unknownFieldHint, format }: ParseOptions,
+  { label, unknownFieldHint, ignoredFields, format }: ParseOptions,
 ): Generator<void, JsonRecord, void> {
   const sources = new Map<string, string>()
   for (const [name, member] of entriesOf(source)) {
-    if (!fields.includes(name))
+    if (!fields.includes(name) && ignoredFields?.includes(name) !== true)
       throw invalid(
         label,
         `unknown field ${quote(name)}`,

@@ -6,12 +6,7 @@ import { compress } from '#platform'
 import { codecOf, compressBatch } from '../../wire/batches/batch.ts'
 import { withDecompressed } from '../../wire/kafka/decompressors.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
-import {
-  at,
-  declaredTimestamps,
-  recordsOf,
-  wrapperBytes,
-} from '../../wire/kafka/kafka-batch.ts'
+import { at, declaredTimestamps, recordsOf, wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import { walkRecords } from '../../wire/kafka/kafka-records.ts'
 import { rebuild } from './convert.ts'
 import { readStoredHeader, setMaxTimestamp, withKafkaRecords } from './stored-batch.ts'

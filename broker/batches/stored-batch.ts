@@ -21,10 +21,10 @@ import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
-  type KafkaCodec,
-  kafkaCodecs,
   declaredTimestamps,
   isKafkaBatch,
+  type KafkaCodec,
+  kafkaCodecs,
   kafkaHeaderBytes,
   kafkaVersion,
   readKafkaHeader,
@@ -117,7 +117,11 @@ export function wrapInPlace(memory: Uint8Array, start: number, length: number): 
 }
 
 /** A copy of a stored Kafka batch with other records. The caller updates its CRCs with {@link setMaxTimestamp}. */
-export function withKafkaRecords(stored: Uint8Array, records: Uint8Array, codec: KafkaCodec): Buffer {
+export function withKafkaRecords(
+  stored: Uint8Array,
+  records: Uint8Array,
+  codec: KafkaCodec,
+): Buffer {
   const result = Buffer.concat([stored.subarray(0, storedHeaderBytes), records])
   const batch = result.subarray(wrapperBytes)
   const others = batch.readInt16BE(at.attributes) & ~attribute.codec
