@@ -3,12 +3,12 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import axe from 'axe-core'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { until } from '../until.ts'
+import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
 const soon = { timeout: 20_000 }
@@ -323,11 +323,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
       await page.setViewportSize({ width: 1280, height: 800 })
       await page.emulateMedia({ colorScheme })
       const check = async (what: string): Promise<void> => {
-        await page.evaluate(axe.source)
-        const found = (await page.evaluate('axe.run()')) as axe.AxeResults
-        const bad = found.violations.filter(({ impact }) => /serious|critical/.test(impact ?? ''))
-        const told = bad.map(({ id, nodes }) => `${id}: ${nodes.map(node => node.html).join(' ')}`)
-        expect(told, what).toEqual([])
+        expect(await seriousViolations(page), what).toEqual([])
       }
       for (const view of [...views, 'topics/orders', 'groups/billing', 'groups/mailer']) {
         await page.goto('about:blank')

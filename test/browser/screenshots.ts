@@ -65,6 +65,10 @@ async function fill(client: Client): Promise<void> {
     ['audit-log-of-everything-that-happened-in-the-shop', 1],
   ] as const)
     await admin.createTopic({ topic, partitions })
+  await admin.createTable('stock')
+  const stock = client.table('stock', { as: 'json' })
+  for (let i = 100; i < 200; i++)
+    await stock.put(`fruit/${i}`, { left: i % 17 }, i % 3 === 0 ? { ttlMs: 3_600_000 } : {})
   const producer = client.producer()
   let n = 0
   const put = (topic: string, key: string): unknown =>
@@ -131,7 +135,7 @@ async function pictures(
     await take(name)
     await page.keyboard.press('Escape')
   }
-  for (const view of ['overview', 'topics', 'groups', 'log', 'connections']) {
+  for (const view of ['overview', 'topics', 'tables', 'groups', 'log', 'connections']) {
     await open(view)
     await take(view)
     if (view === 'log') {
@@ -140,6 +144,10 @@ async function pictures(
     }
     if (view === 'connections') await dialog(/^Disconnect/, 'dialog-disconnect')
   }
+  await open('tables/stock')
+  await take('table')
+  await dialog('fruit/100', 'dialog-row', () => page.getByText('Edit', { exact: true }).click())
+  await dialog('Delete fruit/100', 'dialog-delete-row')
   await open('topics/orders')
   await take('topic')
   await page.getByRole('button', { name: 'Pause' }).click()

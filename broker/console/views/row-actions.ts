@@ -70,7 +70,7 @@ export async function openRow(table: RawTable, row: RawRow, outcome: HTMLElement
       h(
         'p',
         { class: 'dim' },
-        `Revision ${row.revision}, ${bytes(row.value.length)}, expires ${expiryOf(row)}`,
+        `Revision ${row.revision}, ${bytes(row.value.length)}, expires: ${expiryOf(row)}`,
       ),
       h('pre', { tabindex: 0 }, truncate(pretty(text, valueLengthMax), valueLengthMax)),
       isEditable && editor,

@@ -53,7 +53,8 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
   const from = h('input', { type: 'search', name: 'from', autocomplete: 'off' })
   const errors = h('div')
   const outcome = h('div', { 'aria-live': 'polite' })
-  const list = h('div')
+  // Only its content is replaced, so that an update keeps the scroll position.
+  const list = h('div', { class: 'scroll rows' })
   const position = h('span', { class: 'dim', 'aria-live': 'polite' })
   /** The first key of each page after the first, up to the one shown. */
   let starts: readonly Uint8Array[] = []
@@ -68,14 +69,13 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
     next.disabled = nextStart === undefined
     refill(position, `Page ${count(starts.length + 1)}`)
     const isFiltered = prefix.value !== '' || from.value !== '' || starts.length > 0
-    refill(
-      list,
-      rowsTable(source, page.rows, isFiltered ? 'No rows match.' : 'No rows yet.', outcome),
-    )
+    const empty = isFiltered ? 'No rows match.' : 'No rows yet.'
+    refill(list, ...rowsTable(source, page.rows, empty, outcome).children)
   }
   const goTo = (pages: readonly Uint8Array[]): void => {
     starts = pages
     nextStart = undefined
+    list.scrollTop = 0
     load().catch(error => showError(errors, error))
   }
   const button = (label: string, onclick: () => void): HTMLButtonElement =>
@@ -134,7 +134,7 @@ function rowsTable(
       'Delete…',
     )
   }
-  const element = table<RawRow>(
+  return table<RawRow>(
     'Rows',
     [
       { title: 'Key', cell: open },
@@ -147,6 +147,4 @@ function rowsTable(
     rows,
     empty,
   )
-  element.classList.add('rows')
-  return element
 }
