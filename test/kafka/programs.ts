@@ -313,13 +313,25 @@ const speed: Program = async ({ tools }) => {
   }
 }
 
-/** kafka-topics creates a table. kcat writes it with each codec and its default batch size, and reads the changelog. */
+/** kcat writes a table with each codec and its default batch size, and reads the changelog. */
 const tables: Program = async env => {
   const { bootstrap } = env
   const name = `table-${process.pid}`
-  const topic = ['--bootstrap-server', bootstrap, '--topic', name, '--config', 'logloom.table=true']
-  const created = await run(java(env, `${tool}.TopicCommand`, '--create', ...topic))
+  // kafka-topics cannot create it, because it rejects settings that it does not know.
+  const created = await run([...python('tools/create_table.py')(env), bootstrap, name])
   must(created.code === 0, 'the table was not created', created)
+  const described = await run(
+    java(
+      env,
+      `${tool}.TopicCommand`,
+      '--bootstrap-server',
+      bootstrap,
+      '--describe',
+      '--topic',
+      name,
+    ),
+  )
+  must(described.out.includes('logloom.table=true'), 'the setting is not shown', described)
   const kcat = ['kcat', '-b', bootstrap, '-t', name, '-K:', '-Z']
   const count = 12_000
   let changes = ''
