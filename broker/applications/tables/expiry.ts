@@ -20,6 +20,8 @@ const tableCost = 50
 
 /** For each broker, the deletions in flight by topic id and revision. */
 const deletions = new WeakMap<Broker, Map<string, Promise<void>>>()
+/** For each broker, the number of rows that it has deleted. */
+export const expiredRows = new WeakMap<Broker, number>()
 
 export function rowExpiryJob(broker: Broker): Job {
   return {
@@ -89,6 +91,7 @@ async function proposeTombstones(
     expect: [],
     conditions: conditionsOf(tableState, conditions, rows.length),
   })
+  if (decision.ok) expiredRows.set(broker, (expiredRows.get(broker) ?? 0) + rows.length)
   if (decision.ok || decision.code === 'UNKNOWN_TOPIC') return
   if (decision.code !== 'CONFLICT') throw rejectionError(decision)
   // One changed row fails the whole command. Halving it ends the retries even if rows keep changing.

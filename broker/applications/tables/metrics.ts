@@ -2,6 +2,7 @@
 
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import type { GatewayContext } from '../../service/context.ts'
+import { expiredRows } from './expiry.ts'
 import { usedBytes } from './size-limit.ts'
 import { tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
@@ -29,6 +30,11 @@ export function tableMetrics(
     'logloom_tables_usage_ratio',
     'Size of all tables as a fraction of tablesBytesMax',
     () => usedBytes(machine) / Math.max(1, settings.tablesBytesMax),
+  )
+  registry.scalarCounter(
+    'logloom_table_expired_rows_total',
+    'Rows deleted because their TTL or lease had ended',
+    () => expiredRows.get(broker) ?? 0,
   )
   registry.scalarGauge('logloom_table_watchers', 'Open watches', () => watchers.count)
 }

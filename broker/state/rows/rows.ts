@@ -1,4 +1,4 @@
-// An application's replicated state: an ordered key-value map under one prefix of the state store (architecture.md 5.6).
+// An application's state: an ordered key-value map under one prefix of the state store (architecture.md 5.6).
 //
 //   reads ─► current command ─► not stored yet ─► being stored ─► store
 //

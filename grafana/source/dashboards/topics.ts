@@ -111,6 +111,11 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     }),
   )
   .withPanel(
+    graph('Expired rows', 'Deleted because their TTL or lease had ended.', 'ops', {
+      expired: rate(ofBrokers('logloom_table_expired_rows_total')),
+    }),
+  )
+  .withPanel(
     graph('Watchers and leases', 'Open watches, and live leases in the cluster.', 'short', {
       watchers: `sum(${ofBrokers('logloom_table_watchers')})`,
       leases: `max(${ofCluster('logloom_leases')})`,

@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { httpUrl, scrape, valueOf } from '../../metrics-page.ts'
+import { untilMetric } from '../gateway/scrape.ts'
 
 it('reports tables up to metricsTopicsMax, and counts operations by result', async () => {
   const running = await startBroker({
@@ -29,17 +30,20 @@ it('reports tables up to metricsTopicsMax, and counts operations by result', asy
   await table.get('key')
   await (await fetch(httpUrl(running, '/tables/a/rows/key'))).text()
   await table.watch()[Symbol.asyncIterator]().next()
+  await client.lease({ ttlMs: 600_000 })
+  await table.put('brief', '', { ttlMs: 1 })
+  await untilMetric(running, 'logloom_table_expired_rows_total', rows => rows === 1)
   const page = await scrape(running)
   const expected = {
     'logloom_table_rows{table="a"}': 1,
     'logloom_table_rows{table="_other"}': 2,
     'logloom_table_size_bytes{table="_other"}': 16,
     logloom_tables_usage_ratio: (3 * (8 + 32)) / 2 ** 20,
-    'logloom_operations_total{op="commit",code="ok"}': 3,
+    'logloom_operations_total{op="commit",code="ok"}': 4,
     'logloom_operations_total{op="commit",code="CONFLICT"}': 1,
     'logloom_operations_total{op="lookup",code="ok"}': 2,
     logloom_table_watchers: 1,
-    logloom_leases: 0,
+    logloom_leases: 1,
   }
   const actual = Object.keys(expected).map(series => [series, valueOf(page, series)])
   expect(Object.fromEntries(actual)).toEqual(expected)
