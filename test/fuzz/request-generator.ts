@@ -61,6 +61,7 @@ const topic = text(
   'u',
   'u',
   'compacted',
+  'table',
   'absent',
   '__canary',
   'bad name',
@@ -168,7 +169,70 @@ const fields: Readonly<Record<string, Field>> = {
   description: text('d'),
   expiresAt: number(0, 2 ** 42),
 } // biome-ignore format: one field a line
-const names = Object.keys(fields)
+
+const rowKey = either(text('', 'k', 'k', 'k', 'k/1', 'l', 'k'.repeat(1025)), text('k', 'l'), bytes)
+const table = text(
+  'table',
+  'table',
+  'table',
+  'table',
+  'table',
+  'table',
+  'table',
+  'compacted',
+  'absent',
+  '__proto__',
+)
+const lease = text('absent', '', 'ü', 'x'.repeat(65))
+const ttlMs = number(0, 1, 1, 2000, 2000, 2 ** 40, 2 ** 53 - 1)
+const mostlyNil =
+  (field: Field): Field =>
+  (generator, random) =>
+    random.oneIn(4) ? field(generator, random) : generator.u8(0xc0)
+const check = either(
+  mapOf({ key: rowKey, revision: offset }),
+  mapOf({ from: rowKey, to: rowKey, count: offset, newest: offset }),
+)
+const write = mapOf({ key: rowKey, value: bytes, ttlMs: mostlyNil(ttlMs), lease: mostlyNil(lease) })
+const topicId = mostlyNil(number(1, 4, 2 ** 32, 2 ** 53 - 1))
+
+/** Separate, because these operations give `from` and `to` another type, and reject some fields of others. */
+const tableFields: Readonly<Record<string, Field>> = {
+  table,
+  topicId,
+  key: mostlyNil(rowKey),
+  prefix: mostlyNil(rowKey),
+  from: mostlyNil(rowKey),
+  to: mostlyNil(rowKey),
+  reverse: flag,
+  limit: number(0, 1, 2, 1000, 1001),
+  tables: listOf(
+    mapOf({ table, topicId, checks: mostlyNil(listOf(check)), writes: listOf(write) }),
+  ),
+  leases: mostlyNil(listOf(lease)),
+  lease,
+  ttlMs,
+  after: mostlyNil(text('', '4-0', '4-1', '1-0', '4-9007199254740992', 'x')),
+  ...Object.fromEntries(
+    ['batches', 'commit', 'ack', 'producer', 'config'].map(name => [
+      name,
+      mostlyNil(fields[name] as Field),
+    ]),
+  ),
+  credit: fields['credit'] as Field,
+  ifNotExists: flag,
+}
+
+export const tableOperations: readonly string[] = [
+  'createTable',
+  'listTables',
+  'lookup',
+  'commit',
+  'watch',
+  'grantLease',
+  'renewLease',
+  'endLease',
+]
 
 let generator: MsgpackGenerator | undefined
 
@@ -176,16 +240,18 @@ let generator: MsgpackGenerator | undefined
 export function requestFrom(random: FuzzRandom, operations: readonly string[]): Uint8Array {
   if (generator?.random !== random) generator = new MsgpackGenerator(random, 5000)
   const absent = random.below(6)
-  const chosen = names.filter(() => random.below(40) >= absent)
+  const operation = random.pick(operations)
+  const own = tableOperations.includes(operation) ? tableFields : fields
+  const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)
   generator.text('op')
-  generator.text(random.pick(operations))
+  generator.text(operation)
   generator.text('id')
   generator.uint(random.below(2 ** 31))
   for (const name of chosen) {
     generator.text(name)
-    valueOf(fields[name] as Field, generator, random)
+    valueOf(own[name] as Field, generator, random)
   }
   return generator.end()
 }

@@ -11,6 +11,7 @@ import { kafkaRequests } from './kafka-requests.ts'
 import { logFiles } from './log-files.ts'
 import { requests } from './requests.ts'
 import { snapshots } from './snapshots.ts'
+import { tableCommands } from './table-commands.ts'
 import { arguments_, commandLines, settings, specs } from './texts.ts'
 import { tokens } from './tokens.ts'
 import { chains, metastore, peers } from './values.ts'
@@ -23,6 +24,7 @@ export const targets: readonly Target[] = [
   kafkaRequests,
   httpRecords,
   entries,
+  tableCommands,
   checkpoints,
   logFiles,
   chains,

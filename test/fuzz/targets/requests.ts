@@ -3,6 +3,7 @@
 // Invariants: no internal failure (INTERNAL, an exception, an unhandled rejection); each request gets one reply, and
 // error codes are listed in docs/errors.md; an invalid frame closes only its own connection.
 
+import { applications } from '../../../broker/applications/index.ts'
 import { resolveSettings } from '../../../broker/config/settings.ts'
 import { Gateway } from '../../../broker/gateway/gateway.ts'
 import { operations } from '../../../broker/gateway/operations.ts'
@@ -17,13 +18,15 @@ import { wireLimits } from '../../../wire/limits.ts'
 import { FakeSocket } from '../fake-socket.ts'
 import { FixtureHolder } from '../fixture-holder.ts'
 import { FuzzRandom } from '../random.ts'
-import { requestFrom } from '../request-generator.ts'
+import { requestFrom, tableOperations } from '../request-generator.ts'
 import { Finding, must, type Target } from '../target.ts'
 
 /** A switch costs as much as thousands of other requests. */
 const costly = ['switchLog', 'sealLog', 'moveSegment', 'trimLog', 'verifyLog']
 const removing = ['deleteTopic', 'deleteGroup', 'deleteRecords', 'resetOffsets']
-const often = [...operations.keys()].filter(name => ![...costly, ...removing].includes(name))
+const often = [...operations.keys(), ...tableOperations].filter(
+  name => ![...costly, ...removing].includes(name),
+)
 const seedRandom = new FuzzRandom(1)
 const replyLimits = { elementsMax: wireLimits.replyElementsMax }
 /** The state grows with each topic and group, so the broker is replaced after this many inputs. */
@@ -49,9 +52,14 @@ export const requests: Target = {
       config: { 'cleanup.policy': 'compact' },
     }),
   ],
-  generate: random =>
-    requestFrom(random, random.oneIn(4000) ? costly : random.oneIn(200) ? removing : often),
+  generate: random => requestFrom(random, operationsFor(random)),
   ...holder.target(fixture => fixture.checkWaiting()),
+}
+
+function operationsFor(random: FuzzRandom): readonly string[] {
+  if (random.oneIn(4000)) return costly
+  if (random.oneIn(200)) return removing
+  return random.oneIn(5) ? ['lookup', 'commit'] : often
 }
 
 process.on('unhandledRejection', error => {
@@ -87,6 +95,7 @@ class Fixture {
     }
     this.gateway = new Gateway({
       broker: running.broker,
+      applications,
       settings,
       version: '0',
       serverId: 'fuzz',
@@ -115,6 +124,7 @@ class Fixture {
       { op: 'createTopic', topic: 't', partitions: 3 },
       { op: 'createTopic', topic: 'compacted', config: { 'cleanup.policy': 'compact' } },
       { op: 'createTopic', topic: 'u', partitions: 1 },
+      { op: 'createTable', table: 'table' },
       { op: 'produce', topic: 't', partition: 0, batch },
       { op: 'initProducer' },
       { op: 'openShareGroup', group: 's', topics: ['t'], autoOffsetReset: 'earliest' },
