@@ -14,6 +14,7 @@ export interface PlantedBug {
     | 'interval'
     | 'brokers'
     | 'brokers-interval'
+    | 'tables'
     | 'cluster'
     | 'blocks'
     | 'block-loglet'
@@ -733,4 +734,45 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `data: new TextEncoder().encode(JSON.stringify({ format: 1, trim: tail })) }`,
     scenario: 'zookeeper',
   },
+  {
+    name: 'tables: lookup skips the read barrier',
+    file: 'broker/applications/tables/lookup.ts',
+    find: `await broker.fresh()`,
+    replace: ``,
+    scenario: 'tables',
+  },
+  {
+    name: 'tables: a check ignores the row count',
+    file: 'broker/applications/tables/state/conditions.ts',
+    find: `rows.length === check.count && `,
+    replace: ``,
+    scenario: 'tables',
+  },
+  {
+    name: 'tables: apply ignores conditions',
+    file: 'broker/state/append-machine.ts',
+    find: `(conditions && applications.checkConditions(conditions, context))`,
+    replace: `undefined`,
+    scenario: 'tables',
+  },
+  {
+    name: 'tables: the revision is the offset of the batch',
+    file: 'broker/applications/tables/state/table-machine.ts',
+    find: `encodeHead(baseOffset + offsetDelta,`,
+    replace: `encodeHead(baseOffset,`,
+    scenario: 'tables',
+  },
+  {
+    name: 'tables: a commit needs no live lease',
+    file: 'broker/applications/tables/state/table-machine.ts',
+    find: `if (!this.leases.isLive(lease)) return leaseExpired(lease)`,
+    replace: `void lease`,
+    scenario: 'tables',
+  },
 ]
+
+export function plantedBug(name: string): PlantedBug {
+  const bug = plantedBugs.find(each => each.name === name)
+  if (bug === undefined) throw new Error(`no planted bug ${name}`)
+  return bug
+}

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { plantedBugs } from './bugs.ts'
+import { plantedBug, plantedBugs } from './bugs.ts'
 import { hunt, mutate } from './plant.ts'
 
 describe('planted bugs', () => {
@@ -27,10 +27,9 @@ describe('planted bugs', () => {
     'striped: acks without waiting for earlier positions',
     'reconfigure: takes the tail before the seal',
     'producers: a retried request is appended again',
+    'tables: the revision is the offset of the batch',
   ])('"%s" is found by the simulation', async name => {
-    const bug = plantedBugs.find(b => b.name === name)
-    if (bug === undefined) throw new Error(`no planted bug ${name}`)
-    const verdict = await hunt(bug, 40, 50)
+    const verdict = await hunt(plantedBug(name), 40, 50)
     expect(verdict).toMatchObject({ outcome: 'found' })
   })
 })

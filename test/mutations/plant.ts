@@ -1,11 +1,12 @@
 // Plants a bug: bundles the simulation with one substitution in one source file, and runs it in a child process.
+// The same substitution can be planted in the CLI, for the acceptance programs.
 
 import { spawn } from 'node:child_process'
 import { existsSync } from 'node:fs'
-import { mkdir, readFile } from 'node:fs/promises'
+import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { dirname, join, resolve } from 'node:path'
-import { fileURLToPath } from 'node:url'
-import { build } from 'esbuild'
+import { fileURLToPath, pathToFileURL } from 'node:url'
+import { build, transform } from 'esbuild'
 import type { PlantedBug } from './bugs.ts'
 
 export type Verdict =
@@ -65,6 +66,22 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
   if (bug !== undefined && planted === 0)
     throw new Error(`${bug.name}: the simulation does not load ${bug.file}`)
   return outfile
+}
+
+/** Writes a launcher into `directory` that runs the CLI from `dist`, with the bug; returns its path. */
+export async function cliWith(bug: PlantedBug, directory: string): Promise<string> {
+  const urlOf = (path: string): string => JSON.stringify(pathToFileURL(join(root, path)).href)
+  const { code } = await transform(await mutate(bug), { loader: 'ts', target: 'node20' })
+  const source = JSON.stringify(code.replaceAll(/(from "\.[^"]+)\.ts"/g, '$1.js"'))
+  const hooks = `export const load = (url, context, next) =>
+    url === ${urlOf(`dist/${bug.file.replace(/\.ts$/, '.js')}`)}
+      ? { format: 'module', source: ${source}, shortCircuit: true }
+      : next(url, context)`
+  const launcher = `require('node:module').register('./hooks.mjs', require('node:url').pathToFileURL(__filename))
+    void import(${urlOf('broker/cli/logloom.cjs')})`
+  await writeFile(join(directory, 'hooks.mjs'), hooks)
+  await writeFile(join(directory, 'logloom.cjs'), launcher)
+  return join(directory, 'logloom.cjs')
 }
 
 /** Runs seeds until the bug is found or the budget is used up. */

@@ -3,6 +3,7 @@
 // occur. Checks invariants 1, 2, 6, 7, 8 and 10 of docs/architecture.md section 9, and that every broker ends in the
 // same state.
 
+import { applications } from '../../broker/applications/index.ts'
 import { Broker } from '../../broker/broker.ts'
 import { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
 import { isUnavailable } from '../../broker/engine/healer.ts'
@@ -19,12 +20,13 @@ import { BrokerClients } from './broker-clients.ts'
 import { CheckpointChecker } from './checkpoint-checker.ts'
 import { healMs, stateOfEvent } from './cluster-scenario.ts'
 import { GroupClients, type GroupClientsOptions } from './group-clients.ts'
-import { KeyedClient } from './keyed-client.ts'
+import { KeyedClient, moveOne } from './keyed-client.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { ShareClients } from './share-clients.ts'
 import { SimCluster, type SimClusterOptions, type SimNode, type Started } from './sim-cluster.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
+import { TableClients } from './table-clients.ts'
 import { Process, StalledError, World } from './world.ts'
 
 const runMs = 180_000
@@ -35,6 +37,7 @@ const responseTimeoutMs = 400
 const keyedClient = 4
 const groupClient = 5
 const shareClient = 20
+const tableClient = 40
 const cleaningSettings = {
   retentionCheckIntervalMs: 60,
   logCleanerBackoffMs: 60,
@@ -66,6 +69,8 @@ export interface BrokersOptions
   extends Pick<SimClusterOptions, 'specs' | 'providers' | 'isDiskless' | 'onHeal'> {
   /** Acked entries may be lost. */
   readonly isVolatile?: boolean
+  /** Table clients replace those of groups and of the compacted topic. */
+  readonly hasTables?: boolean
   /** For a log on a storage backend: whether that holds loglets that the chain does not need. */
   readonly hasGarbage?: (chain: Chain) => boolean
 }
@@ -101,14 +106,15 @@ export class BrokersRun {
   private readonly keyed: KeyedClient | undefined
   /** Set in the runs that write frequent checkpoints. */
   private readonly checker: CheckpointChecker | undefined
-  /** Consumer groups and share groups. */
-  private readonly groups: readonly (GroupClients | ShareClients)[]
+  private readonly tables: TableClients | undefined
+  /** Consumer groups and share groups, or tables. */
+  private readonly groups: readonly (GroupClients | ShareClients | TableClients)[]
   private readonly hasGarbage: BrokersOptions['hasGarbage']
   private chaotic = true
   private homesMade = 0
 
   constructor(world: World, options: BrokersOptions = {}) {
-    const { isVolatile = false } = options
+    const { isVolatile = false, hasTables = false } = options
     this.hasGarbage = options.hasGarbage
     this.world = world
     this.driver = new Process(world)
@@ -132,7 +138,7 @@ export class BrokersRun {
       failover: true,
       clientCrash: world.rng.pick([0, 0.02]),
     })
-    if (!isVolatile && world.rng.chance(0.5))
+    if (!isVolatile && !hasTables && world.rng.chance(0.5))
       this.keyed = new KeyedClient({
         world,
         driver: this.driver,
@@ -140,12 +146,15 @@ export class BrokersRun {
         submit: command => this.submit(keyedClient, command),
       })
     const { rng } = world
-    this.groups = isVolatile
-      ? []
-      : [
-          ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
-          ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
-        ]
+    if (hasTables) this.tables = new TableClients(this.clientsFrom(tableClient))
+    this.groups = this.tables
+      ? [this.tables]
+      : isVolatile
+        ? []
+        : [
+            ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
+            ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
+          ]
     this.checker = rng.chance(0.3) ? new CheckpointChecker() : undefined
   }
 
@@ -172,7 +181,8 @@ export class BrokersRun {
     keyed?.catch(error => this.world.fail(error))
     const groups = Promise.all(this.groups.map(group => group.run()))
     groups.catch(error => this.world.fail(error))
-    const rounds = 1 + rng.int(4)
+    // Tables need a longer setup.
+    const rounds = (this.tables === undefined ? 1 : 3) + rng.int(4)
     for (let round = 0; round < rounds; round++) {
       await this.driver.sleep(50 + rng.next() * 300)
       await this.cluster.injectFault()
@@ -254,6 +264,7 @@ export class BrokersRun {
           defer: process.defer,
           log,
           store: new SimStore(store, process, () => this.checker?.onCommit(store)),
+          applications: applications.map(({ state }) => state),
           checkpointsDir,
           checkpoints,
           checkpointSizes: tinyCheckpointSizes,
@@ -266,7 +277,7 @@ export class BrokersRun {
             stampEveryMs: 100,
             sessionTimeoutMs: 700,
             groupSweepIntervalMs: 50,
-            ...(this.keyed === undefined ? {} : cleaningSettings),
+            ...((this.keyed ?? this.tables) === undefined ? {} : cleaningSettings),
           },
           onFatal: fail,
         })
@@ -286,7 +297,12 @@ export class BrokersRun {
     if (isOnBackend) go(this.segmentMover(process, home.broker))
     if (this.checker !== undefined)
       go(this.checkpointer(this.checker, process, home, checkpoints, disk))
-    if (this.keyed !== undefined) go(this.mover(this.keyed, process, home.broker))
+    const { keyed, tables } = this
+    if (keyed !== undefined) go(this.mover(() => keyed.topicId, process, home.broker))
+    if (tables === undefined) return
+    tables.serve(home.broker)
+    go(this.mover(() => rng.pick(tables.tables)?.topicId ?? -1, process, home.broker))
+    go(this.tableObserver(tables, process, home.broker))
   }
 
   private countHeads(log: VirtualLog): void {
@@ -318,6 +334,17 @@ export class BrokersRun {
     }
   }
 
+  private async tableObserver(
+    tables: TableClients,
+    process: Process,
+    broker: Broker,
+  ): Promise<void> {
+    for (;;) {
+      await process.sleep(this.world.rng.next() * 200)
+      await this.tried(() => tables.observe(broker))
+    }
+  }
+
   private async operator(process: Process, broker: Broker): Promise<void> {
     const { rng } = this.world
     for (;;) {
@@ -333,12 +360,12 @@ export class BrokersRun {
     }
   }
 
-  private async mover(keyed: KeyedClient, process: Process, broker: Broker): Promise<void> {
+  private async mover(topicId: () => number, process: Process, broker: Broker): Promise<void> {
     for (;;) {
       await process.sleep(this.world.rng.next() * 200)
       if (!this.chaotic) return
       try {
-        await keyed.moveOne(broker, process)
+        await moveOne(broker, topicId(), process, this.clientsFrom(keyedClient))
       } catch (error) {
         if (error instanceof InvariantError) throw error
         this.reached('move failed')

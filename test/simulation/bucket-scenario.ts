@@ -13,7 +13,7 @@ import { World } from './world.ts'
 const bucketSpecs = ['blocks://sim', 'striped:2:blocks://sim']
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
-export function bucketScenario(seed: number): Promise<RunResult> {
+export function bucketScenario(seed: number, hasTables = false): Promise<RunResult> {
   const world = new World(seed)
   const { rng } = world
   const faults: StoreFaults = {
@@ -28,6 +28,7 @@ export function bucketScenario(seed: number): Promise<RunResult> {
   return runBrokers(world, {
     specs: isDiskless ? bucketSpecs : [...bucketSpecs, 'native'],
     isDiskless,
+    hasTables,
     providers: (process, net, members) => {
       const { self } = net
       const incarnation = members().find(({ node }) => node === self)?.incarnation ?? ''

@@ -87,6 +87,24 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
     ],
   },
   bucket: { seeds: 11, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
+  tables: {
+    seeds: 12,
+    states: [
+      'rows compared with the topic',
+      'commit',
+      'commit of expiring rows',
+      'commit CONFLICT',
+      'commit LEASE_EXPIRED',
+      'table batch produced',
+      'table compacted',
+      'table trimmed',
+      'table deleted',
+      'moves: 1',
+      'checkpoint checked',
+      'crash: torn',
+      'switch',
+    ],
+  },
   register: {
     seeds: 100,
     states: [

@@ -27,10 +27,10 @@ interface Written {
 const keys = 4
 
 export class KeyedClient {
+  topicId = -1
   private readonly options: KeyedClientOptions
   /** By offset; everything that took effect. */
   private readonly written = new Map<number, Written>()
-  private topicId = -1
   private stopping = false
 
   constructor(options: KeyedClientOptions) {
@@ -79,28 +79,6 @@ export class KeyedClient {
     }
   }
 
-  /** Relocates a batch, which may no longer exist, to the tail. Any broker may do that at any time. */
-  async moveOne(broker: Broker, process: Process): Promise<void> {
-    const { reached, world } = this.options
-    const { rng } = world
-    const machine = machineOf(broker)
-    const partition = machine.topics.partition(this.topicId, 0)
-    if (partition === undefined) return
-    const entries = [...machine.topics.entriesFrom(partition, partition.start)]
-    if (entries.length === 0) return
-    const { base, lsn, start } = rng.pick(entries)
-    if (base < partition.start) return
-    const { items } = await broker.read(this.topicId, 0, base, 1)
-    const [item] = items
-    if (item?.kind !== 'batch' || item.offset !== base) return
-    const batch = item.batch.slice()
-    await process.sleep(rng.next() * 150)
-    const header = readBatchHeader(batch)
-    const moves = [{ topicId: this.topicId, partition: 0, base, lsn, start, batch, header }]
-    const decision = await broker.propose({ type: 'relocate', moves })
-    if (decision.ok) reached(`moves: ${String(decision.result?.moved)}`)
-  }
-
   async readBack(broker: Broker): Promise<void> {
     const { reached } = this.options
     const partition = machineOf(broker).topics.partition(this.topicId, 0)
@@ -141,6 +119,32 @@ export class KeyedClient {
   }
 }
 
+/** Relocates a batch, which may no longer exist, to the tail. Any broker may do that at any time. */
+export async function moveOne(
+  broker: Broker,
+  topicId: number,
+  process: Process,
+  { reached, world }: Pick<KeyedClientOptions, 'reached' | 'world'>,
+): Promise<void> {
+  const { rng } = world
+  const machine = machineOf(broker)
+  const partition = machine.topics.partition(topicId, 0)
+  if (partition === undefined) return
+  const entries = [...machine.topics.entriesFrom(partition, partition.start)]
+  if (entries.length === 0) return
+  const { base, lsn, start } = rng.pick(entries)
+  if (base < partition.start) return
+  const { items } = await broker.read(topicId, 0, base, 1)
+  const [item] = items
+  if (item?.kind !== 'batch' || item.offset !== base) return
+  const batch = item.batch.slice()
+  await process.sleep(rng.next() * 150)
+  const header = readBatchHeader(batch)
+  const moves = [{ topicId, partition: 0, base, lsn, start, batch, header }]
+  const decision = await broker.propose({ type: 'relocate', moves })
+  if (decision.ok) reached(`moves: ${String(decision.result?.moved)}`)
+}
+
 function collect(
   served: Map<number, Written>,
   base: number,
@@ -157,6 +161,6 @@ function collect(
 }
 
 /** Reaches into the broker, since only the cleaner normally needs to know where a batch is stored. */
-function machineOf(broker: Broker): StateMachine {
+export function machineOf(broker: Broker): StateMachine {
   return Reflect.get(broker, 'machine') as StateMachine
 }

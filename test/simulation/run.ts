@@ -2,8 +2,8 @@
 //
 //   node run.js [--scenario NAME|all] [--from 1] [--seeds N | --seconds S]
 //
-// Scenarios: log, moves, broker, interval, brokers, brokers-interval, bucket, cluster, blocks, block-loglet, register
-// (the Paxos metastore), zookeeper.
+// Scenarios: log, moves, broker, interval, brokers, brokers-interval, bucket, tables, cluster, blocks, block-loglet,
+// register (the Paxos metastore), zookeeper.
 
 import { pathToFileURL } from 'node:url'
 import { blockLogletScenario } from './block-loglet-scenario.ts'
@@ -14,6 +14,7 @@ import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
+import { tablesScenario } from './tables-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
 
 export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunResult>>> = {
@@ -24,6 +25,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   brokers: brokersScenario,
   'brokers-interval': brokersIntervalScenario,
   bucket: bucketScenario,
+  tables: tablesScenario,
   cluster: clusterScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
