@@ -8,6 +8,7 @@ import { createConnection, createServer, type Server, type Socket } from 'node:n
 import { join } from 'node:path'
 import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
+import { pauseProcess } from '../pause-process.ts'
 import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
 
 export interface ClusterProcessOptions {
@@ -129,6 +130,13 @@ export class ClusterOfProcesses {
     const process = this.processes[i]
     this.processes[i] = undefined
     return process?.kill(signal)
+  }
+
+  /** Stops the node with SIGSTOP. @returns the function that resumes it */
+  pause(i: number): () => void {
+    const { child } = this.processes[i] as BrokerProcess
+    pauseProcess(child)
+    return () => void child.kill('SIGCONT')
   }
 
   /**

@@ -1,0 +1,7 @@
+// Pins the linearizability checker. To update it: go get github.com/anishathalye/porcupine@VERSION
+
+module logloom/porcupine
+
+go 1.21
+
+require github.com/anishathalye/porcupine v1.3.1
