@@ -1035,7 +1035,7 @@ export class Broker {
     this.memberWatch.wake(this.machine.groups.touched)
     this.shareWatch.wake(this.machine.shares.touched)
     this.machine.security.registry.notify()
-    this.machine.applications.afterApply()
+    this.machine.applications.hasChanges = false
     for (const listeners of this.machine.touched.take(this.listeners))
       for (const listener of listeners) listener()
     this.persister.scheduleCommit()

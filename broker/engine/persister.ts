@@ -177,7 +177,7 @@ export class Persister {
     try {
       await this.flush()
     } catch (error) {
-      this.options.onError(error as Error)
+      if (this.fatalError === undefined) this.options.onError(error as Error)
     }
   }
 

@@ -39,8 +39,6 @@ export interface ApplicationMachine {
   /** A rejection undoes the command's changes to rows, but not to the machine's own fields. */
   apply?(command: { readonly type: string }, context: ApplyContext): Outcome
   readonly topics?: TopicHooks
-  /** Called after a run of entries that involved an application, to notify listeners. It must not change the state. */
-  afterApply?(): void
 }
 
 const topicChanges = [

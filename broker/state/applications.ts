@@ -48,7 +48,7 @@ const prefixMin = 32
 const prefixMax = 127
 
 export class Applications {
-  /** Whether an application was involved since the last {@link afterApply}. */
+  /** Set whenever an application may have changed its rows. The caller clears it. */
   hasChanges = false
   private readonly deps: ApplicationsDependencies
   private readonly list: readonly StateApplication[]
@@ -197,12 +197,6 @@ export class Applications {
     const owner = this.ownerOf(topic)
     this.hasChanges ||= owner !== undefined
     owner?.deleted(topic)
-  }
-
-  afterApply(): void {
-    if (!this.hasChanges) return
-    this.hasChanges = false
-    for (const machine of this.machines.values()) machine.afterApply?.()
   }
 
   takeChanges(): readonly PendingCommit[] {

@@ -108,6 +108,8 @@ export class StateMachine {
   private readonly producerMachine: ProducerMachine
   private readonly hash = new StateHash()
   private appliedLsn = 0
+  /** Stays true if apply throws. */
+  private isApplying = false
   private time = 0
   private finalized: number = baseLevel
 
@@ -206,10 +208,10 @@ export class StateMachine {
     this.applications.requireKnown(entry)
     this.appliedLsn = lsn + 1
     this.meter.add(lsn, entry.bytes)
-    if (entry.header.session < 0) return this.open(lsn, entry)
-    const session = this.sessions.admit(lsn, entry)
-    if (session === undefined) return noEffect
-    return { applied: this.drain(session, lsn, entry) }
+    this.isApplying = true
+    const result = entry.header.session < 0 ? this.open(lsn, entry) : this.admit(lsn, entry)
+    this.isApplying = false
+    return result
   }
 
   /** Skips empty positions. */
@@ -260,6 +262,8 @@ export class StateMachine {
    * are most of a commit. Apply may continue during those.
    */
   *gatherChanges(): Steps<Steps<MachineChanges>> {
+    // The next start would skip the rest of that entry, and diverge from the other brokers.
+    if (this.isApplying) throw new Error(`entry ${this.appliedLsn - 1} is only partly applied`)
     const ops: StoreOp[] = []
     const batches = yield* this.topics.takeChanges(ops)
     const lanes = yield* this.producers.takeChanges(ops, this.level >= compactStateLevel)
@@ -321,6 +325,11 @@ export class StateMachine {
     for (const { command: next } of entry.commands)
       if (next.type === 'finalizeLevel') this.finalize(next.level)
     return { applied: [], opened: { id: lsn, node, incarnation } }
+  }
+
+  private admit(lsn: number, entry: ParsedEntry): ApplyResult {
+    const session = this.sessions.admit(lsn, entry)
+    return session === undefined ? noEffect : { applied: this.drain(session, lsn, entry) }
   }
 
   private finalize(level: number): void {

@@ -282,6 +282,14 @@ describe('the state machine', () => {
     expect([machine.applied, machine.topics.byId.size]).toEqual([1, 0])
   })
 
+  it('never stores an entry in which an application has thrown', () => {
+    const { proposer, sequence } = new Pair()
+    const broken = commandOf(counterState, { type: 'add', name: 'a'.repeat(2000), by: 1 })
+    const { parsed } = encodeEntry({ session: 0, sequence, stamp: 0 }, [add(), broken, add()])
+    expect(() => decide(proposer, parsed)).toThrow(RangeError)
+    expect(() => proposer.takeChanges()).toThrow('partly applied')
+  })
+
   it('gives conditions a command code that earlier releases stop at instead of ignoring them', () => {
     const { buffers } = encodeEntry({ session: 0, sequence: 0, stamp: 0 }, [publish([], true)])
     expect(Buffer.concat(buffers)[entryHeaderBytes]).toBe(conditionalPublishCode)
