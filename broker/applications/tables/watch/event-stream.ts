@@ -65,6 +65,7 @@ class RowStream {
   private readonly asJson: boolean
   /** Whether the last event completed a state. */
   private isComplete = true
+  private countedBytes = 0
   private finish = (): void => {}
 
   constructor(http: HttpRequest, asJson: boolean) {
@@ -79,13 +80,15 @@ class RowStream {
 
   /** Resolves after an error, a disconnect, or when the broker stops. */
   async run(watcher: Watcher): Promise<void> {
-    const { caller, context, response } = this.http
+    const { caller, context, message, response } = this.http
     const finished = new Promise<void>(resolve => {
       this.finish = resolve
     })
     const keepAlive = (): void => {
       cancelTimer = context.timers.after(keepAliveMs, keepAlive)
-      if (this.checkCredential() && !this.isFull) response.write(':\n\n')
+      // Node emits no 'close' for a pipelined response that is still queued when its socket closes.
+      if (message.socket.destroyed) this.finish()
+      else if (this.checkCredential() && !this.isFull) response.write(':\n\n')
     }
     let cancelTimer = context.timers.after(keepAliveMs, keepAlive)
     const stops = [
@@ -97,21 +100,21 @@ class RowStream {
     ]
     await finished
     for (const stop of stops) stop()
+    this.countBuffered(0)
   }
 
   send(push: Push): number {
     if (!this.checkCredential()) return 0
-    const { budget } = this.http.context.load
     // An id without data dispatches no event, but a reconnect resumes from it.
     const isProgress = this.isComplete && !push.reset && push.changes.length === 0
     const text = isProgress ? `id: ${push.position}\n\n` : eventOf(push, this.asJson)
     this.isComplete = push.position !== undefined
     this.scheduler.charge(text.length)
-    budget.add('output', text.length)
     void this.http.write(text).then(() => {
-      budget.add('output', -text.length)
+      this.countBuffered(0)
       this.scheduler.pumpStalled()
     })
+    this.countBuffered(this.http.response.writableLength)
     return text.length
   }
 
@@ -119,6 +122,11 @@ class RowStream {
     this.scheduler.end()
     this.http.response.write(`event: error\ndata: ${errorBody(error)}\n\n`)
     this.finish()
+  }
+
+  private countBuffered(bytes: number): void {
+    this.http.context.load.budget.add('output', bytes - this.countedBytes)
+    this.countedBytes = bytes
   }
 
   private checkCredential(): boolean {

@@ -1,12 +1,11 @@
 // Reads a table's past changes from the log, for watchers that catch up.
 
-import { setRecent } from '../../../../wire/lru.ts'
 import type { Broker } from '../../../broker.ts'
 import type { PartitionState } from '../../../state/topics.ts'
 import { openTableBatch } from '../state/table-batch.ts'
 import { type Change, changeOf } from './change.ts'
 
-/** All changes from an offset up to `next`. */
+/** All changes up to `next`, from the requested offset or an earlier one. */
 export interface Chunk {
   readonly changes: readonly Change[]
   readonly next: number
@@ -17,12 +16,21 @@ export interface Chunk {
 }
 
 export const chunkBytes = 256 << 10
-/** After a failover, many watchers resume from the same few positions. */
-const cachedChunksMax = 16
+/** After a failover, thousands of watchers need the same changes. */
+const cachedReadsMax = 16
+
+/** A read that serves the offsets in `[from, to)`. */
+interface CachedRead {
+  readonly topicId: number
+  readonly from: number
+  to: number
+  readonly chunk: Promise<Chunk | undefined>
+}
 
 export class History {
   private readonly broker: Broker
-  private readonly cache = new Map<string, Promise<Chunk | undefined>>()
+  /** Most recently used first. */
+  private cache: readonly CachedRead[] = []
 
   constructor(broker: Broker) {
     this.broker = broker
@@ -30,19 +38,31 @@ export class History {
 
   /** `from` must be below the table's end. @returns undefined if changes were compacted, trimmed or lost */
   read(partition: PartitionState, from: number): Promise<Chunk | undefined> {
-    const id = `${partition.topicId}/${from}`
-    const chunk =
-      this.cache.get(id) ??
-      this.load(partition, from).catch((error: unknown) => {
-        this.cache.delete(id)
-        throw error
-      })
-    setRecent(this.cache, id, chunk, cachedChunksMax)
-    return chunk
+    const { topicId } = partition
+    const read =
+      this.cache.find(each => each.topicId === topicId && each.from <= from && from < each.to) ??
+      this.startRead(partition, from)
+    this.cache = [read, ...this.cache.filter(each => each !== read)].slice(0, cachedReadsMax)
+    return read.chunk
   }
 
   clear(): void {
-    this.cache.clear()
+    this.cache = []
+  }
+
+  private startRead(partition: PartitionState, from: number): CachedRead {
+    const chunk = this.load(partition, from)
+    const read = { topicId: partition.topicId, from, to: from + 1, chunk }
+    chunk.then(
+      loaded => {
+        read.to = Math.max(read.to, loaded?.lastEntry.offset ?? 0)
+      },
+      // The callers get the error, and the next one reads again.
+      () => {
+        read.to = from
+      },
+    )
+    return read
   }
 
   private async load({ topicId, start }: PartitionState, from: number): Promise<Chunk | undefined> {

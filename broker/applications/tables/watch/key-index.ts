@@ -9,7 +9,10 @@ export interface KeySelector {
 }
 
 export function isSelected({ bytes, isPrefix }: KeySelector, key: Uint8Array): boolean {
-  return (isPrefix || key.length === bytes.length) && bytes.every((byte, i) => key[i] === byte)
+  if (isPrefix ? key.length < bytes.length : key.length !== bytes.length) return false
+  // Backwards, because keys tend to share their first bytes.
+  for (let i = bytes.length - 1; i >= 0; i--) if (key[i] !== bytes[i]) return false
+  return true
 }
 
 export class KeyIndex<T> {

@@ -102,13 +102,7 @@ export class Watcher implements PushSource, ChangeListener {
     if (this.queue.length === 0 && this.isAtTail) this.next = change.row.revision
     this.queue.push(change)
     this.queuedBytes += sizeOf(change)
-    if (
-      this.queuedBytes > stalledQueueBytesMax &&
-      (this.queuedBytes > queueBytesMax || !this.mayPush)
-    ) {
-      this.takeQueue()
-      this.queueFrom = undefined
-    }
+    this.boundQueue()
     if (this.queue.length <= 1) this.options.scheduler.pumpSoon(this)
   }
 
@@ -133,6 +127,7 @@ export class Watcher implements PushSource, ChangeListener {
   }
 
   pump(): void {
+    this.boundQueue()
     const isIdle = this.isAtTail && this.queue.length === 0 && !this.owesPosition
     if (this.isReading || isIdle || this.credit <= 0) return
     this.guard(() => {
@@ -149,6 +144,13 @@ export class Watcher implements PushSource, ChangeListener {
 
   private get mayPush(): boolean {
     return this.credit > 0 && this.options.scheduler.mayPush(this)
+  }
+
+  private boundQueue(): void {
+    const bytes = this.queuedBytes
+    if (bytes <= stalledQueueBytesMax || (bytes <= queueBytesMax && this.mayPush)) return
+    this.takeQueue()
+    this.queueFrom = undefined
   }
 
   private takeQueue(): readonly Change[] {
@@ -184,13 +186,8 @@ export class Watcher implements PushSource, ChangeListener {
       this.snapshotEnd = end
       this.unsent = last && { ...keys.range, from: keyAfter(last.key) }
       const isComplete = last === undefined && this.next === end
-      this.guard(() =>
-        this.send(
-          rows.map(row => ({ row })),
-          isComplete,
-          reset,
-        ),
-      )
+      const changes = rows.map(row => ({ row }))
+      this.guard(() => this.send(changes, isComplete, reset))
     } finally {
       caller.output.release(call)
     }
@@ -226,11 +223,8 @@ export class Watcher implements PushSource, ChangeListener {
     const { topic, send } = this.options
     if (isComplete) this.reported = this.next
     this.owesPosition = !isComplete
-    const bytes = send({
-      reset,
-      changes,
-      position: isComplete ? positionOf(topic, this.next) : undefined,
-    })
+    const position = isComplete ? positionOf(topic, this.next) : undefined
+    const bytes = send({ reset, changes, position })
     this.credit -= bytes
     return bytes
   }

@@ -2,6 +2,7 @@
 
 import { expect, it, onTestFinished } from 'vitest'
 import { until } from '../../../until.ts'
+import { cutPower, storedBroker } from '../../data-copies.ts'
 import {
   compactAll,
   eagerCleaner,
@@ -20,7 +21,7 @@ interface Stream {
 }
 
 async function open(
-  { broker }: World,
+  { broker }: Pick<World, 'broker'>,
   query: string,
   headers: Record<string, string> = {},
 ): Promise<Stream> {
@@ -104,6 +105,18 @@ it('starts over after an id that is incomplete, compacted, or from a deleted tab
   expect((await open(world, '')).status).toBe(404)
   await client.admin().createTable('t')
   expect(await resumed(1)).toEqual({ reset: true, changes: [] })
+})
+
+it('starts over after a power cut, which may have lost changes', async () => {
+  const broker = await storedBroker()
+  const client = await openClient(broker.url)
+  await client.admin().createTable('t')
+  await client.table('t').put('a', '1')
+  const stream = await open({ broker }, '')
+  await eventAt(stream, 0)
+  const restarted = await storedBroker({ data: await cutPower(broker) })
+  const resumed = await open({ broker: restarted }, '', after(stream, 0))
+  expect(await eventAt(resumed, 0)).toEqual(stream.events[0])
 })
 
 it('rejects parameters that a watch does not have, and ends at shutdown', async () => {

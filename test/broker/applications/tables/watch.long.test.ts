@@ -1,10 +1,14 @@
 // Watches under faults, checked against the fold of the writes.
 
+import { once } from 'node:events'
+import { get, type IncomingMessage } from 'node:http'
+import { createInterface } from 'node:readline'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { Client, Table, TableState } from '../../../../client/index.ts'
 import { BreakableProxy } from '../../../client/breakable-proxy.ts'
 import { CuttingProxy } from '../../../client/cutting-proxy.ts'
 import { FuzzRandom } from '../../../fuzz/random.ts'
+import { metric } from '../../../metrics-page.ts'
 import { testSeed } from '../../../seed.ts'
 import { until } from '../../../until.ts'
 import { ThreeNodes } from '../../cluster/three-nodes.ts'
@@ -160,6 +164,27 @@ describe('a watch', () => {
     await writer.write(20)
     await checker.caughtUp()
     expect(checker.snapshots).toBe(1)
+  })
+
+  it('as an event stream that is not read buffers little, and later delivers every change', async () => {
+    const world = await startWorld({ slowConsumerMs: 600_000 })
+    const url = `http://127.0.0.1:${world.broker.port}/tables/t/rows`
+    const request = get(url, { headers: { accept: 'text/event-stream' } })
+    const [response] = (await once(request, 'response')) as [IncomingMessage]
+    onTestFinished(() => void response.destroy())
+    await until(() => String(response.read()).includes('"reset"'))
+    // 30 MB, far more than the sockets buffer.
+    const revisions = Array.from({ length: 150 }, (_, i) => i)
+    for (const _ of revisions) await world.table.put('k', 'x'.repeat(200_000))
+    const bufferedBytes = await metric(world.broker, 'logloom_held_bytes{kind="output"}')
+    expect(bufferedBytes).toBeGreaterThan(0)
+    expect(bufferedBytes).toBeLessThan(1 << 20)
+    const received: number[] = []
+    for await (const line of createInterface(response)) {
+      for (const [, revision] of line.matchAll(/"revision":(\d+)/g)) received.push(Number(revision))
+      if (received.at(-1) === revisions.at(-1)) break
+    }
+    expect(received).toEqual(revisions)
   })
 
   it('of a quiet prefix learns of progress, and so resumes although its snapshot was compacted', async () => {

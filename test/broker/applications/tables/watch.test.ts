@@ -109,6 +109,37 @@ describe('table.watch', () => {
     },
   )
 
+  it('yields the difference after a forced trim of the log', async () => {
+    const world = await startWorld()
+    await putAll(world, ['a', 'b'], '1')
+    const { proxy, remote } = await tableBehindProxy(world)
+    const next = watchAsText(remote, { key: 'a' })
+    await next()
+    proxy.cut()
+    await world.table.delete('a')
+    await world.client.admin().trimLog(world.broker.broker.applied, { force: true })
+    proxy.mend()
+    expect(await next()).toEqual({ rows: [], changes: ['-a'], isSnapshot: true })
+  })
+
+  it('agrees with readers about expired rows', async () => {
+    const { table } = await startWorld()
+    const putExpired = async (key: string): Promise<void> => {
+      await table.put(key, '1', { ttlMs: 1 })
+      const writtenAt = Date.now()
+      await until(() => Date.now() > writtenAt + 2)
+    }
+    await putExpired('a')
+    const states = table.watch()
+    expect((await states.next()).value).toMatchObject({ changes: [], isSnapshot: true })
+    await putExpired('b')
+    expect(await table.get('b')).toBeUndefined()
+    const types = []
+    for await (const { changes } of states)
+      if (types.push(...changes.map(({ type }) => type)) === 2) break
+    expect(types).toEqual(['put', 'delete'])
+  })
+
   it('ends when the table is deleted, also if it was recreated during a disconnect', async () => {
     const world = await startWorld()
     const { proxy, remote } = await tableBehindProxy(world)
