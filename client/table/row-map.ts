@@ -1,6 +1,7 @@
 // A Map of rows that iterates in the byte order of their keys. A native Map can only append, so the order is kept
 // separately, as sorted leaves of bounded length: an insert or a delete costs two binary searches and one short splice.
 
+import { partitionPoint } from '../../wire/partition-point.ts'
 import { keyId } from './row.ts'
 
 /** The ID is the {@link keyId}. */
@@ -85,15 +86,4 @@ export class RowMap<K, R extends { readonly key: K }> extends Map<K, R> {
     const leaf = this.#leaves[leafIndex] ?? []
     return { leaf, leafIndex, index: partitionPoint(leaf, entry => entry[0] < id) }
   }
-}
-
-/** The number of leading items for which `isBefore` holds, by binary search. */
-function partitionPoint<T>(items: readonly T[], isBefore: (item: T) => boolean): number {
-  let [low, high] = [0, items.length]
-  while (low < high) {
-    const middle = (low + high) >>> 1
-    if (isBefore(items[middle] as T)) low = middle + 1
-    else high = middle
-  }
-  return low
 }

@@ -113,8 +113,8 @@ class Replica<V, K> {
   }
 
   #commitSnapshot(snapshot: ReadonlyMap<string, RawRow>, changes: RowChange<V, K>[]): void {
-    for (const [id, { key }] of [...this.#rows.entriesById()]) {
-      if (snapshot.has(id)) continue
+    const deleted = [...this.#rows.entriesById()].filter(([id]) => !snapshot.has(id))
+    for (const [id, { key }] of deleted) {
       this.#rows.replace(id, undefined)
       changes.push({ type: 'delete', key })
     }

@@ -1,4 +1,4 @@
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { keyId } from '../../../client/table/row.ts'
 import { RowMap } from '../../../client/table/row-map.ts'

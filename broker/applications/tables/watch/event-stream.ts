@@ -26,7 +26,7 @@ export async function streamRows(
   table: string,
   watchers: Watchers,
 ): Promise<void> {
-  const { context, caller, message, response } = http
+  const { context, caller, message } = http
   const asJson = wantsJson(parseQuery(http.query, ['key', 'prefix', 'as'])['as'])
   const op = 'watch'
   const request = parseWatch({ op, table, ...keyParameters(http.query), credit: 0 })

@@ -1,6 +1,9 @@
 // Reads a table's past changes from the log, for watchers that catch up.
 
+import { partitionPoint } from '../../../../wire/partition-point.ts'
+import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
 import type { Broker } from '../../../broker.ts'
+import type { PushScheduler } from '../../../gateway/push-scheduler.ts'
 import type { PartitionState } from '../../../state/topics.ts'
 import { openTableBatch } from '../state/table-batch.ts'
 import { type Change, changeOf } from './change.ts'
@@ -8,6 +11,8 @@ import { type Change, changeOf } from './change.ts'
 /** All changes up to `next`, from the requested offset or an earlier one. */
 export interface Chunk {
   readonly changes: readonly Change[]
+  /** The same changes, sorted by the first watcher that needs only some of them. */
+  byKey?: readonly Change[]
   readonly next: number
   /** Whether `next` was the table's end. If not, the last log entry may have more changes. */
   readonly isEnd: boolean
@@ -15,7 +20,7 @@ export interface Chunk {
   readonly lastEntry: { readonly lsn: number; readonly offset: number }
 }
 
-export const chunkBytes = 256 << 10
+const chunkBytes = 256 << 10
 /** After a failover, thousands of watchers need the same changes. */
 const cachedReadsMax = 16
 
@@ -27,6 +32,20 @@ interface CachedRead {
   readonly chunk: Promise<Chunk | undefined>
 }
 
+/** The chunk's changes of some keys, in the order of their revisions. */
+export function changesOf(chunk: Chunk, keys: Uint8Array | KeyRange): readonly Change[] {
+  const { from, to } = keys instanceof Uint8Array ? rangeOfKey(keys) : keys
+  if (from.length === 0 && to === undefined) return chunk.changes
+  const sorted = (chunk.byKey ??= chunk.changes.toSorted((a, b) =>
+    compareKeys(a.row.key, b.row.key),
+  ))
+  const indexOf = (key: Uint8Array): number =>
+    partitionPoint(sorted, ({ row }) => compareKeys(row.key, key) < 0)
+  return sorted
+    .slice(indexOf(from), to && indexOf(to))
+    .sort((a, b) => a.row.revision - b.row.revision)
+}
+
 export class History {
   private readonly broker: Broker
   /** Most recently used first. */
@@ -36,12 +55,19 @@ export class History {
     this.broker = broker
   }
 
-  /** `from` must be below the table's end. @returns undefined if changes were compacted, trimmed or lost */
-  read(partition: PartitionState, from: number): Promise<Chunk | undefined> {
+  /**
+   * `from` must be below the table's end. A read that is not cached counts against the scheduler's connection.
+   * @returns undefined if changes were compacted, trimmed or lost
+   */
+  read(
+    partition: PartitionState,
+    from: number,
+    scheduler: PushScheduler,
+  ): Promise<Chunk | undefined> {
     const { topicId } = partition
     const read =
       this.cache.find(each => each.topicId === topicId && each.from <= from && from < each.to) ??
-      this.startRead(partition, from)
+      this.startRead(partition, from, scheduler)
     this.cache = [read, ...this.cache.filter(each => each !== read)].slice(0, cachedReadsMax)
     return read.chunk
   }
@@ -50,8 +76,8 @@ export class History {
     this.cache = []
   }
 
-  private startRead(partition: PartitionState, from: number): CachedRead {
-    const chunk = this.load(partition, from)
+  private startRead(partition: PartitionState, from: number, scheduler: PushScheduler): CachedRead {
+    const chunk = scheduler.trackRead(chunkBytes, this.load(partition, from))
     const read = { topicId: partition.topicId, from, to: from + 1, chunk }
     chunk.then(
       loaded => {

@@ -8,13 +8,6 @@ export interface KeySelector {
   readonly isPrefix: boolean
 }
 
-export function isSelected({ bytes, isPrefix }: KeySelector, key: Uint8Array): boolean {
-  if (isPrefix ? key.length < bytes.length : key.length !== bytes.length) return false
-  // Backwards, because keys tend to share their first bytes.
-  for (let i = bytes.length - 1; i >= 0; i--) if (key[i] !== bytes[i]) return false
-  return true
-}
-
 export class KeyIndex<T> {
   private readonly byKey = new Map<string, Set<T>>()
   private readonly byPrefix = new Map<string, Set<T>>()

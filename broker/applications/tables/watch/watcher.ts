@@ -17,8 +17,8 @@ import type { PartitionState, TopicState } from '../../../state/topics.ts'
 import { lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
 import { type Change, sizeOf } from './change.ts'
-import { chunkBytes } from './history.ts'
-import { isSelected, type KeySelector } from './key-index.ts'
+import { changesOf } from './history.ts'
+import type { KeySelector } from './key-index.ts'
 import { positionOf } from './position.ts'
 import type { ChangeListener, Watchers } from './watchers.ts'
 
@@ -162,8 +162,7 @@ export class Watcher implements PushSource, ChangeListener {
   private readSoon(): void {
     const read = async (): Promise<void> => {
       if (this.isEnded || !this.mayPush) return
-      const step = this.unsent === undefined ? this.sendFromLog() : this.sendPage(this.unsent)
-      await this.options.scheduler.trackRead(chunkBytes, step)
+      await (this.unsent === undefined ? this.sendFromLog() : this.sendPage(this.unsent))
     }
     const done = (): void => {
       this.isReading = false
@@ -194,7 +193,13 @@ export class Watcher implements PushSource, ChangeListener {
   }
 
   private async sendFromLog(): Promise<void> {
-    const chunk = await this.watchers.history.read(this.partition, this.next)
+    const chunk = await this.watchers.history.read(
+      this.partition,
+      this.next,
+      this.options.scheduler,
+    )
+    // Other watchers of the same chunk may have filled the send buffer.
+    if (!this.mayPush) return
     if (chunk === undefined) {
       this.unsent = this.rows
       return
@@ -205,9 +210,7 @@ export class Watcher implements PushSource, ChangeListener {
     const isCut = !isEnd && lastEntry.lsn !== this.openLsn
     const to = isCut ? lastEntry.offset : chunk.next
     this.openLsn = lastEntry.lsn
-    const changes = chunk.changes.filter(
-      ({ row }) => row.revision < to && isSelected(this.options.keys, row.key),
-    )
+    const changes = changesOf(chunk, this.rows).filter(({ row }) => row.revision < to)
     this.guard(() => this.sendChanges(changes, to, (isEnd || isCut) && to >= this.snapshotEnd))
   }
 

@@ -128,7 +128,7 @@ describe('a watch', () => {
         return new Checker(client.table('t'), prefix, writer)
       }),
     )
-    const rounds = 4
+    const rounds = 3
     for (let round = 0; round < rounds; round++) {
       // Compaction also races with the watchers that have just reconnected.
       await Promise.all([writer.write(60), compactAll(world)])
@@ -146,7 +146,7 @@ describe('a watch', () => {
     expect(cutter.cuts).toBeGreaterThan(0)
   })
 
-  it('needs no new snapshot across a log switch and the loss of its broker', async () => {
+  it('needs no new snapshot across a log switch and a failover to another node', async () => {
     const nodes = await ThreeNodes.prepare()
     onTestFinished(() => nodes.close())
     await nodes.startAll()

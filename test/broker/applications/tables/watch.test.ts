@@ -2,6 +2,7 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { Watcher } from '../../../../broker/applications/tables/watch/watcher.ts'
+import { metric } from '../../../metrics-page.ts'
 import { until } from '../../../until.ts'
 import { type Frame, RawClient, rawBatch } from '../../gateway/raw-client.ts'
 import {
@@ -75,10 +76,14 @@ describe('table.watch', () => {
     const next = watchAsText(remote, { prefix: 'a' })
     await next()
     proxy.cut()
-    for (const key of ['a', 'b']) await world.table.put(key, '1')
+    for (const key of ['az', 'b', 'a', '`']) await world.table.put(key, '1')
     await world.table.delete('a')
     proxy.mend()
-    expect(await next()).toEqual({ rows: [], changes: ['a=1', '-a'], isSnapshot: false })
+    expect(await next()).toEqual({
+      rows: ['az=1'],
+      changes: ['az=1', 'a=1', '-a'],
+      isSnapshot: false,
+    })
   })
 
   it.each([
@@ -264,6 +269,20 @@ describe('the watch operation', () => {
     expect(Math.max(...pushes.map(push => changesOf(push).length))).toBe(2)
   })
 
+  it('keeps many watches that catch up together within the send buffer of their connection', async () => {
+    const world = await startWorld()
+    const raw = await rawClient(world)
+    await raw.call('watch', { table: 't', prefix: 'none', credit: 1 })
+    const [first] = await raw.untilPushed(pushes => pushes.length === 1)
+    await world.table.put('k', 'x'.repeat(250_000))
+    // Half of them resume, and half load a snapshot: 25 MB each.
+    const requests = numbered(100).flatMap(() => [{ after: first?.['position'] }, {}])
+    await raw.inOneWrite(() =>
+      Promise.all(requests.map(from => raw.call('watch', { table: 't', credit: 1, ...from }))),
+    )
+    expect(keysOf(await raw.untilPushed(pushes => pushes.length === 201))).toHaveLength(200)
+  })
+
   it('rejects a position that is malformed or beyond the end', async () => {
     const raw = await rawClient(await startWorld())
     await raw.call('watch', { table: 't', credit: 1 })
@@ -288,6 +307,7 @@ describe('the watch operation', () => {
     expect(await raw.errorOf('watch', { table: 't', credit: 1 })).toMatchObject({
       code: 'LIMIT_EXCEEDED',
     })
+    expect(await metric(world.broker, 'logloom_table_watchers')).toBe(5000)
     const onChange = vi.spyOn(Watcher.prototype, 'onChange')
     onTestFinished(() => onChange.mockRestore())
     for (const key of ['nobody', 'user/1234', 'user/0007/cart']) await world.table.put(key, '')
