@@ -1,0 +1,133 @@
+// Watches in a real browser: the SDK and a plain EventSource with a row token, and examples/presence.
+
+import { spawn } from 'node:child_process'
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
+import type { Page } from 'playwright-core'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../bench/free-port.ts'
+import { startBroker } from '../../broker/index.ts'
+import { openClient } from '../broker/applications/tables/watch-helpers.ts'
+import { storedBroker } from '../broker/data-copies.ts'
+import { rootDirectory } from '../repo/sources.ts'
+import { until } from '../until.ts'
+import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
+import { servePage } from './page-server.ts'
+
+const isSkipped = !hasChromium && process.env['CI'] !== 'true'
+const longWait = { timeout: 50_000 }
+
+let browser: Browser
+
+beforeAll(async () => {
+  if (!isSkipped) browser = await openBrowser()
+})
+
+afterAll(() => browser?.close())
+
+it('follows a prefix with a row token across a broker restart', async ({ skip }) => {
+  skip(isSkipped, `${chromiumPath} is missing`)
+  const server = await servePage()
+  onTestFinished(() => server.close())
+  const allowedOrigins = [new URL(server.url).origin]
+  const settings = { authentication: 'required', allowedOrigins, port: await freePort() } as const
+  const first = await storedBroker({ settings })
+  const client = await openClient(first.url, {
+    token: readFileSync(join(first.data, 'admin.token'), 'utf8').trim(),
+  })
+  await client.admin().createTable('carts')
+  const carts = client.table('carts')
+  for (const key of ['ann/tea', 'ann/rice', 'bob/tea']) await carts.put(key, '1')
+  const { token } = await client.admin().mintToken({
+    grants: [{ resource: 'row', pattern: 'prefixed', name: 'carts/ann/', operations: ['read'] }],
+  })
+  const { page } = browser
+  // A document of the origin that runs no script of its own.
+  await page.goto(`${server.url}page.js`)
+  await page.evaluate(`(async () => {
+    const [broker, token] = ['127.0.0.1:${first.port}', '${token}']
+    window.seen = { snapshots: 0 }
+    const { connect } = await import('/logloom.js')
+    const carts = (await connect('ws://' + broker, { token })).table('carts')
+    seen.others = await carts.watch({ prefix: 'bob/' }).next().catch(error => error.code)
+    void (async () => {
+      for await (const { rows, isSnapshot } of carts.watch({ prefix: 'ann/' })) {
+        seen.sdk = [...rows.keys()]
+        if (isSnapshot) seen.snapshots++
+      }
+    })()
+
+    const headers = { authorization: 'Bearer ' + token }
+    await fetch('http://' + broker + '/session', { method: 'POST', credentials: 'include', headers })
+    const rows = new Map()
+    const source = new EventSource('http://' + broker + '/tables/carts/rows?prefix=ann/', { withCredentials: true })
+    source.onmessage = ({ data }) => {
+      const { reset, changes, more } = JSON.parse(data)
+      if (reset) rows.clear(), seen.snapshots++
+      for (const row of changes) row.deleted ? rows.delete(row.key) : rows.set(row.key, row)
+      if (!more) seen.events = [...rows.keys()].sort()
+    }
+  })()`)
+  const expectKeys = (keys: readonly string[]): Promise<void> =>
+    expect
+      .poll(() => page.evaluate('seen'), longWait)
+      .toEqual({ sdk: keys, events: keys, snapshots: 2, others: 'AUTHORIZATION_FAILED' })
+  await expectKeys(['ann/rice', 'ann/tea'])
+  await first.close()
+  await storedBroker({ data: first.data, settings })
+  await carts.delete('ann/tea')
+  for (const key of ['bob/milk', 'ann/milk']) await carts.put(key, '1')
+  await expectKeys(['ann/milk', 'ann/rice'])
+  await page.goto('about:blank')
+  await client.close()
+})
+
+it('examples/presence shows two visitors to each other, and removes the one who leaves', async ({
+  skip,
+}) => {
+  skip(isSkipped, `${chromiumPath} is missing`)
+  const broker = await startBroker({ loglet: 'memory', port: 0 })
+  onTestFinished(() => broker.close())
+  const url = `${await servePresence()}?broker=${broker.url}`
+  const [ann, bob] = [browser.page, await browser.page.context().newPage()]
+  const markup = '<img src=x onerror=alert(1)>'
+  for (const [page, name, status] of [
+    [ann, 'Ann', 'reviewing'],
+    [bob, 'Bob', markup],
+  ] as const) {
+    await page.goto(url)
+    await page.locator('li.own').waitFor(longWait)
+    await page.getByLabel('Name').fill(name)
+    await page.getByLabel('Status').fill(status)
+  }
+  const visitors = (page: Page) =>
+    expect.poll(() => page.locator('li > *').allTextContents(), longWait)
+  for (const page of [ann, bob]) await visitors(page).toEqual(['Ann', 'reviewing', 'Bob', markup])
+  await bob.goto('about:blank')
+  await visitors(ann).toEqual(['Ann', 'reviewing'])
+  expect(await ann.locator('h1').textContent()).toBe('1 in lobby')
+})
+
+/** Runs the README's command on a free port. @returns the page's URL */
+async function servePresence(): Promise<string> {
+  const readme = readFileSync(join(rootDirectory, 'examples/presence/README.md'), 'utf8')
+  const port = await freePort()
+  const command = /^npx esbuild ([^`]+)/m.exec(readme)?.[1] ?? ''
+  const flags = command
+    .replace('8000', `${port}`)
+    .split(/[\s\\]+/)
+    .filter(Boolean)
+  const server = spawn(join(rootDirectory, 'node_modules/.bin/esbuild'), flags, {
+    cwd: rootDirectory,
+  })
+  // esbuild serves until its input ends.
+  onTestFinished(() => void server.stdin.end())
+  const url = `http://127.0.0.1:${port}/`
+  await until(() =>
+    fetch(url).then(
+      ({ ok }) => ok,
+      () => false,
+    ),
+  )
+  return url
+}
