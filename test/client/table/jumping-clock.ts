@@ -38,6 +38,6 @@ export class JumpingClock implements ClientClock {
     this.ahead.nowMs += ms
     this.ahead.wallMs += ms
     const now = this.nowMs()
-    for (const [fire, at] of [...this.#timers]) if (at <= now && this.#timers.has(fire)) fire()
+    for (const [fire, at] of this.#timers) if (at <= now) fire()
   }
 }

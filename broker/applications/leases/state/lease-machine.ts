@@ -103,14 +103,14 @@ export class LeaseMachine implements ApplicationMachine {
       }
       case 'renewLeases':
         for (const id of command.ids) this.renew(id)
-        return done
+        break
       case 'endLease':
         this.end(command.id)
-        return done
+        break
       case 'expireLeases':
         for (const [id, renewals] of command.leases) this.end(id, renewals)
-        return done
     }
+    return done
   }
 
   private grant(id: string, lease: Lease): Outcome {
