@@ -16,7 +16,7 @@ import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { type Requirement, requirements, type TableContext } from './context.ts'
 import { Lease } from './lease.ts'
-import { encodeKey, RowCodec } from './row.ts'
+import { encodeKey, quoteKey, RowCodec } from './row.ts'
 import { watchTable } from './watch.ts'
 
 /** A lock while it is held. Pass it to `tx.require` to fence a transaction. */
@@ -222,7 +222,7 @@ export class LockRequest<V, K, R> {
   }
 
   get #name(): string {
-    return `lock ${JSON.stringify(new TextDecoder().decode(this.#key))} in ${this.#context.name}`
+    return `lock ${quoteKey(this.#key)} in ${this.#context.name}`
   }
 
   #lostError(): LogloomError {
