@@ -10,6 +10,7 @@ export const groups = [
   'workloads',
   'switch',
   'peers',
+  'tables',
   'scale',
   'backends',
   'limits',

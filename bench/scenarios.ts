@@ -30,6 +30,9 @@ import { storage } from './storage/scenario.ts'
 import { storageStart } from './storage/start.ts'
 import { saturatedScenario } from './switch/saturated.ts'
 import { switchScenario } from './switch/scenario.ts'
+import { tableCalls } from './tables/calls.ts'
+import { tableRows } from './tables/rows.ts'
+import { tableWatchers } from './tables/watchers.ts'
 import { workloads } from './workloads/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
@@ -51,6 +54,9 @@ export const scenarios: readonly Scenario[] = [
   fanOut,
   kafka,
   peers,
+  tableCalls,
+  tableRows,
+  tableWatchers,
   nodeScaling,
   topics,
   consumers,

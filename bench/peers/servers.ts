@@ -8,7 +8,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
-import { freePort } from '../free-port.ts'
+import { freePort, freePorts } from '../free-port.ts'
 import { jarsOf, kafkaVersionOf, startKafka } from '../kafka/kafka-server.ts'
 import { startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
@@ -66,27 +66,10 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
   },
 
   nats: async (context, durability) => {
-    const version = versionOf(NATS_SERVER, /v([\d.]+)/)
-    const [major = 0, minor = 0] = version.split('.').map(Number)
-    const isSync = durability === 'sync'
-    if (isSync && major < 3 && minor < 10)
-      throw new NotRunError(
-        `nats-server ${version} cannot sync before an ack: \`sync_interval\` requires 2.10 (set NATS_SERVER)`,
-      )
-    const port = await freePort()
-    const directory = context.directory('nats')
-    const file = join(directory, 'nats.conf')
-    writeFileSync(
-      file,
-      `listen: "127.0.0.1:${port}"\njetstream {\n  store_dir: "${directory}"\n` +
-        `${isSync ? '  sync_interval: always\n' : ''}}\n`,
-    )
-    await startServer(context, NATS_SERVER, ['-c', file], port)
-    return {
-      url: `nats://127.0.0.1:${port}`,
-      version: `nats-server ${version}`,
-      durability: isSync ? '`sync_interval: always`' : 'default (syncs every 2 minutes)',
-    }
+    const { urls, version } = await startNats(context, durability, 1)
+    const how =
+      durability === 'sync' ? '`sync_interval: always`' : 'default (syncs every 2 minutes)'
+    return { url: urls[0] as string, version, durability: how }
   },
 
   kafka: async (context, durability) => {
@@ -112,12 +95,47 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
   },
 }
 
-async function startServer(
+/** Starts NATS with JetStream, as one server or a cluster. @throws NotRunError */
+export async function startNats(
+  context: BenchContext,
+  durability: Durability,
+  nodes: number,
+): Promise<{ readonly urls: string[]; readonly pids: number[]; readonly version: string }> {
+  const version = versionOf(NATS_SERVER, /v([\d.]+)/)
+  const [major = 0, minor = 0] = version.split('.').map(Number)
+  const isSync = durability === 'sync'
+  if (isSync && major < 3 && minor < 10)
+    throw new NotRunError(
+      `nats-server ${version} cannot sync before an ack: \`sync_interval\` requires 2.10 (set NATS_SERVER)`,
+    )
+  const ports = [...(await freePorts(2 * nodes))]
+  const routes = ports.splice(nodes).map(port => `127.0.0.1:${port}`)
+  const routeUrls = JSON.stringify(routes.map(route => `nats://${route}`))
+  const pids = await Promise.all(
+    ports.map((port, i) => {
+      const directory = context.directory('nats')
+      const file = join(directory, 'nats.conf')
+      const lines = [
+        `server_name: n${i}`,
+        `listen: "127.0.0.1:${port}"`,
+        `jetstream { store_dir: "${directory}"${isSync ? ', sync_interval: always' : ''} }`,
+        nodes > 1 ? `cluster { name: bench, listen: "${routes[i]}", routes: ${routeUrls} }` : '',
+      ]
+      writeFileSync(file, `${lines.join('\n')}\n`)
+      return startServer(context, NATS_SERVER, ['-c', file], port)
+    }),
+  )
+  const urls = ports.map(port => `nats://127.0.0.1:${port}`)
+  return { urls, pids, version: `nats-server ${version}` }
+}
+
+/** Starts a program and waits until it listens on `port`. @returns its pid */
+export async function startServer(
   context: BenchContext,
   program: string,
   args: readonly string[],
   port: number,
-): Promise<void> {
+): Promise<number> {
   const server = startProgram(program, args)
   // Its output is not read, and a full pipe would block it.
   server.child.stdout?.resume()
@@ -128,6 +146,7 @@ async function startServer(
       throw new Error(`${program} does not listen on port ${port}`)
     await sleep(50)
   }
+  return server.pid
 }
 
 function accepts(port: number): Promise<boolean> {
@@ -141,7 +160,8 @@ function accepts(port: number): Promise<boolean> {
   })
 }
 
-function versionOf(program: string, pattern: RegExp): string {
+/** @throws NotRunError */
+export function versionOf(program: string, pattern: RegExp): string {
   try {
     const output = execFileSync(program, ['--version'], { encoding: 'utf8' })
     return pattern.exec(output)?.[1] ?? 'of an unknown version'

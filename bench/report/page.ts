@@ -16,6 +16,7 @@ const headings: Readonly<Record<Group, string>> = {
   workloads: '## Application workloads compared with Kafka',
   switch: '## Switching the log under load',
   peers: '## Other brokers',
+  tables: '## Tables',
   scale: '## Scaling',
   backends: '## Storage backends',
   limits: blocks(

@@ -220,13 +220,13 @@ describe('scenarios', () => {
     expect(new Set(scenarios.map(s => s.name)).size).toBe(scenarios.length)
   })
 
-  it('measure every figure at least five times, and all but Kafka in less than 27 minutes', () => {
+  it('measure every figure at least five times, and all but Kafka in less than 30 minutes', () => {
     for (const { params } of scenarios)
       for (const mode of ['short', 'full'] as const) {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
-    // These need KAFKA_HOME, ZOOKEEPER_HOME or MinIO.
+    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd or MinIO.
     const needInstallation = [
       'workloads',
       'kafka',
@@ -234,12 +234,13 @@ describe('scenarios', () => {
       'paper-move',
       'storage',
       'storage-start',
+      'tables-calls',
     ]
     const secondsOf = (some: typeof scenarios): number =>
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
-    ).toBeLessThan(27 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(62 * 60)
+    ).toBeLessThan(30 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(68 * 60)
   })
 })

@@ -72,6 +72,8 @@ describe('npm run bench', () => {
         // CI has the other brokers installed; elsewhere the section reports them as missing.
         if (name === 'peers' && process.env.CI === 'true')
           expect(page).not.toContain('-server is not installed')
+        if (name === 'tables-calls' && process.env.CI === 'true')
+          expect(page).toContain('| put | etcd |')
         const section = page.split('\n### ').find(part => part.startsWith(title)) ?? ''
         expect(section).toContain('|')
         expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
