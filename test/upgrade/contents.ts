@@ -3,6 +3,7 @@
 // It contains only stable data. Queue locks and delays expire, so acquired and available records are treated alike.
 
 import { type Client, connect } from '../../client/index.ts'
+import { tableConfigKey } from '../../wire/tables.ts'
 import { connected, type Dump, dump } from '../broker/snapshot/dump.ts'
 
 export interface Contents {
@@ -15,6 +16,8 @@ export interface Contents {
   readonly keys: readonly unknown[]
   readonly rules: readonly unknown[]
   readonly quotas: readonly unknown[]
+  /** The rows of each table; absent if there are no tables. */
+  readonly tables?: Readonly<Record<string, readonly string[]>>
 }
 
 export async function contentsOf(url: string): Promise<Contents> {
@@ -24,6 +27,9 @@ export async function contentsOf(url: string): Promise<Contents> {
   try {
     const records: Record<string, readonly string[]> = {}
     for (const topic of Object.keys(topics)) records[topic] = await recordsOf(client, topic)
+    const tables: Record<string, readonly string[]> = {}
+    for (const [topic, { config }] of Object.entries(topics))
+      if (tableConfigKey in (config as object)) tables[topic] = await rowsOf(client, topic)
     const assignors: Record<string, string | undefined> = {}
     const queues: Record<string, unknown> = {}
     // Earlier releases reported `sticky` for a group that never had a member.
@@ -39,6 +45,7 @@ export async function contentsOf(url: string): Promise<Contents> {
       keys: await admin.listTokens(),
       rules: (await admin.listAcls()).map(rule => JSON.stringify(rule)).sort(),
       quotas: await admin.listQuotas(),
+      ...(Object.keys(tables).length > 0 && { tables }),
     }
   } finally {
     await client.close()
@@ -55,6 +62,13 @@ async function recordsOf(client: Client, topic: string): Promise<readonly string
     found.push(`${partition}/${offset} ${printed}`)
   }
   return found.sort()
+}
+
+async function rowsOf(client: Client, table: string): Promise<readonly string[]> {
+  const found: string[] = []
+  for await (const { key, value, ...rest } of client.table(table).list())
+    found.push(JSON.stringify([text(key), text(value), rest]))
+  return found
 }
 
 /** Long values are reduced to a prefix and a length; the batch hash covers all bytes. */

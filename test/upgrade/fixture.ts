@@ -23,6 +23,8 @@ export interface Expected {
     readonly groupInstanceId: string
     readonly assignor: string
   }
+  /** The lease of the row `leased` in the table `stock`. */
+  readonly lease?: string
 }
 
 /** Written by write-bucket-fixture.ts. */

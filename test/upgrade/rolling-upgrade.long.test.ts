@@ -8,6 +8,8 @@ import { expect, it } from 'vitest'
 import { hashCheckEvery } from '../../broker/engine/hash-checks.ts'
 import type { Client } from '../../client/index.ts'
 import * as thisClient from '../../client/index.ts'
+import type { Frame } from '../../wire/index.ts'
+import { tableConfigKey } from '../../wire/tables.ts'
 import { cliPath, runCli, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { connected, dump } from '../broker/snapshot/dump.ts'
@@ -26,7 +28,8 @@ it.each(['0.2.0', lastRelease] as const)(
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
-          await upgrade(before, cluster, client, clients, () => countHeads(directory))
+          const gates = [tables, ...(version === '0.2.0' ? storageGates(directory) : [])]
+          await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])
           expect(found).toMatchObject({ ...nothingWrong, acked: found.attempted })
@@ -61,7 +64,7 @@ async function upgrade(
   cluster: ClusterOfProcesses,
   client: Client,
   clients: Clients,
-  heads: () => number,
+  gates: readonly Gate[],
 ): Promise<void> {
   const restart = async (node: number, cli: string, signal: NodeJS.Signals): Promise<void> => {
     await expectAgreement(cluster)
@@ -86,26 +89,72 @@ async function upgrade(
   await restart(0, cliPath, 'SIGTERM')
   await passHashCheck(client)
   expect(await endOf(client, 'of-kafka')).toBe(2)
-  expect(heads()).toBe(0)
-  const switchToAuto = (): Promise<unknown> =>
-    connected(cluster.urls[0] as string, connection =>
-      connection.call('switchLog', { spec: 'striped:auto:native' }),
-    )
-  await expect(switchToAuto()).rejects.toMatchObject({ code: 'UNSUPPORTED_VERSION' })
-  const encrypted = `${(await startBucket()).spec}&sse=AES256`
-  await expect(
-    connected(cluster.urls[0] as string, connection =>
-      connection.call('switchLog', { spec: encrypted }),
-    ),
-  ).rejects.toThrow('needs feature level 16')
+  for (const gate of gates) await gate.expectClosed(cluster.urls)
 
   // The last node: the new feature level is finalized under load. downgrade.long.test.ts covers what follows.
   await restart(2, cliPath, 'SIGTERM')
   await passHashCheck(client)
-  await until(() => heads() > 0)
-  await switchToAuto()
+  for (const gate of gates) await gate.expectOpen(cluster.urls)
   await restart(1, cliPath, 'SIGKILL')
   await passHashCheck(client)
+}
+
+/** A feature that waits for the last node. While it is closed, only the last of `urls` runs the earlier release. */
+interface Gate {
+  expectClosed(urls: readonly string[]): Promise<void>
+  expectOpen(urls: readonly string[]): Promise<void>
+}
+
+const unsupported = { code: 'UNSUPPORTED_VERSION' }
+
+const call = (url: string | undefined, op: string, fields: Frame): Promise<Frame> =>
+  connected(url as string, connection => connection.call(op, fields))
+
+const tables: Gate = {
+  expectClosed: async ([upgraded, , old]) => {
+    const asTopic = { topic: 'stock', partitions: 1, config: { [tableConfigKey]: 'true' } }
+    for (const [op, fields] of [
+      ['createTable', { table: 'stock' }],
+      ['createTopic', asTopic],
+      ['grantLease', { ttlMs: 10_000 }],
+    ] as const)
+      await expect(call(upgraded, op, fields)).rejects.toMatchObject(unsupported)
+    // An old broker ignores unknown fields, so it must never mistake these for a plain topic or publish.
+    await expect(call(old, 'createTopic', asTopic)).rejects.toMatchObject({
+      code: 'INVALID_CONFIG',
+    })
+    await expect(call(old, 'commit', { tables: [] })).rejects.toMatchObject({ code: 'UNKNOWN_OP' })
+  },
+  expectOpen: async urls => {
+    const create = (): Promise<Frame> => call(urls[0], 'createTable', { table: 'stock' })
+    await expect.poll(create).toMatchObject({ created: true })
+    for (const [n, url] of urls.entries()) {
+      const client = await thisClient.connect(url)
+      const stock = client.table<number>('stock', { as: 'json' })
+      await stock.update('apples', (count = 0) => count + 1)
+      expect(await stock.get('apples')).toMatchObject({ value: n + 1 })
+      await client.close()
+    }
+  },
+}
+
+/** Entries with heads, and new loglet specs. */
+function storageGates(directory: string): readonly Gate[] {
+  const switchToAuto = ([url]: readonly string[]): Promise<Frame> =>
+    call(url, 'switchLog', { spec: 'striped:auto:native' })
+  const heads: Gate = {
+    expectClosed: async () => expect(countHeads(directory)).toBe(0),
+    expectOpen: async () => void (await until(() => countHeads(directory) > 0)),
+  }
+  const specs: Gate = {
+    expectClosed: async urls => {
+      await expect(switchToAuto(urls)).rejects.toMatchObject(unsupported)
+      const spec = `${(await startBucket()).spec}&sse=AES256`
+      await expect(call(urls[0], 'switchLog', { spec })).rejects.toThrow('needs feature level 16')
+    },
+    expectOpen: async urls => void (await switchToAuto(urls)),
+  }
+  return [heads, specs]
 }
 
 /** The log files with an entry of version 3: the marker of a head, eight bytes, then the entry's magic and version. */

@@ -1,4 +1,4 @@
-// Data from earlier releases opens intact (records, offsets, groups, keys, ACLs and quotas) and stays usable.
+// Data from earlier releases opens intact (records, rows, offsets, groups, keys, ACLs and quotas) and stays usable.
 // write-fixture.ts wrote the fixtures on another machine.
 
 import { execFileSync } from 'node:child_process'
@@ -44,6 +44,7 @@ describe.each(formats)('data of %s', format => {
         await resumeProducer(connection, expected)
         await resumeQueue(connection)
         if (expected.member !== undefined) await rejoin(connection, expected)
+        if (expected.lease !== undefined) await endLease(connection, expected.lease)
       })
       await append(first.url, expected.contents)
       const then = await contentsOf(first.url)
@@ -131,6 +132,14 @@ async function rejoin(connection: Connection, { member, contents }: Expected): P
   expect(assigned.length).toBe(committed.length)
   for (const { partition, offset } of assigned)
     expect(committed.some(row => row.startsWith(`["orders",${partition},${offset},`))).toBe(true)
+}
+
+/** A lease is still live, and its row ends with it. */
+async function endLease(connection: Connection, lease: string): Promise<void> {
+  await connection.call('renewLease', { lease })
+  await connection.call('endLease', { lease })
+  const { rows } = await connection.call('lookup', { table: 'stock', key: 'leased' })
+  expect(rows).toEqual([])
 }
 
 async function append(url: string, { records }: Contents): Promise<void> {

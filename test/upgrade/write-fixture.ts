@@ -20,6 +20,7 @@ import { forgetMachine, pastClock, tarOptions, writtenAt } from './fixture-clock
 import { type Release, releaseIn } from './release.ts'
 
 type Connection = Awaited<ReturnType<Release['openConnection']>>
+type Sdk = Awaited<ReturnType<Release['client']['connect']>>
 
 /** Small files, so that there are several. */
 const small = 'file,segment.bytes=65536'
@@ -27,6 +28,7 @@ const quick = ['--log-cleaner-backoff-ms', '20', '--retention-check-interval-ms'
 const quickCleaning = [...quick, '--log-cleaner-tail-bytes', '0']
 const quickTrim = [...quick, '--reclaim-bytes-min', '10000']
 const hourMs = 3_600_000
+const centuryMs = 100 * 365 * 24 * hourMs
 
 async function main(folder: string, target: string): Promise<void> {
   const release = await releaseIn(folder)
@@ -135,6 +137,7 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
   await admin.createPartitions('orders', 6)
   // This segment is closed before it is archived, so its data is synced.
   await admin.switchLog(`striped:2:${small},sync=1000ms`)
+  await fillTable(sdk)
   await compact(sdk, url)
   const connection = await release.openConnection(url, {})
   await commit(connection)
@@ -161,8 +164,23 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
   return { apiKey: token, producer }
 }
 
+/** Rows of each stored form: small, large, empty, overwritten, deleted and expiring. */
+async function fillTable(sdk: Sdk): Promise<void> {
+  await sdk.admin().createTable('stock', { config: { 'min.compaction.lag.ms': String(centuryMs) } })
+  const stock = sdk.table('stock')
+  for (let i = 0; i < 12; i++) await stock.put(`fruit/${i % 8}`, `version ${i}`)
+  await stock.put('large', 'value '.repeat(500))
+  await stock.put('é'.repeat(512), '')
+  await stock.put('offer', 'expires', { ttlMs: centuryMs / 2 })
+  await stock.delete('fruit/3')
+  await sdk.transaction(async tx => {
+    tx.put(stock, 'fruit/0', `after ${(await tx.get(stock, 'fruit/0'))?.value}`)
+    tx.send('shipments', { value: 'with a row', timestamp: writtenAt })
+  })
+}
+
 /** A compacted topic with only the newest record of each key, including tombstones. */
-async function compact(sdk: Awaited<ReturnType<Release['client']['connect']>>, url: string) {
+async function compact(sdk: Sdk, url: string) {
   await sdk.admin().createTopic('profiles', { partitions: 1 })
   const producer = sdk.producer({ lingerMs: 5 })
   for (let n = 0; n < 40; n += 4) {
@@ -267,6 +285,10 @@ async function writeAsKafka(url: string): Promise<void> {
   const plain = kafka.producer()
   await plain.connect()
   await plain.send({ topic, messages: messages('plain', 20) })
+  await plain.send({
+    topic: 'stock',
+    messages: [{ key: 'of-kafka', value: 'a put', timestamp: String(writtenAt) }],
+  })
   await plain.disconnect()
   const named = kafka.producer({
     transactionalId: 'of-kafka',
@@ -289,13 +311,13 @@ async function writeAsKafka(url: string): Promise<void> {
 }
 
 /**
- * State that only a killed broker leaves: entries after the persisted state, a group member, and an acquired record.
+ * State that only a killed broker leaves: entries after the persisted state, a group member, and a lease.
  */
 async function writeMore(
   { wire }: Release,
   connection: Connection,
   { producer }: Omit<Expected, 'contents'>,
-): Promise<Pick<Expected, 'producer' | 'member'>> {
+): Promise<Pick<Expected, 'producer' | 'member' | 'lease'>> {
   const { id, epoch, nextSequence } = producer
   const records = [{ key: 'k', value: 'the last one' }]
   const identity = { producerId: id, producerEpoch: epoch, baseSequence: nextSequence }
@@ -309,7 +331,10 @@ async function writeMore(
     return { topic: 'orders', partition, generation, offset: Math.min(partition, 1) }
   })
   await connection.call('commitOffsets', { group: 'live', memberId: 'm1', sequence: 1, offsets })
-  return { producer: { ...producer, nextSequence: nextSequence + 1, last }, member }
+  const lease = String((await connection.call('grantLease', { ttlMs: hourMs }))['lease'])
+  const writes = [{ key: 'leased', value: 'while the lease lasts', lease }]
+  await connection.call('commit', { tables: [{ table: 'stock', writes }] })
+  return { producer: { ...producer, nextSequence: nextSequence + 1, last }, member, lease }
 }
 
 const [folder, target] = process.argv.slice(2)

@@ -15,7 +15,7 @@ import { errorResponse } from '../../loglets/s3/fake-s3.ts'
 import { until } from '../../until.ts'
 import { contentsOf } from '../../upgrade/contents.ts'
 import { logDirNames } from '../../upgrade/layouts.ts'
-import { withLastRelease } from '../../upgrade/releases.ts'
+import { withRelease } from '../../upgrade/releases.ts'
 import { storageBrokers } from '../cluster/storage-brokers.ts'
 import { type NodeName, nodeNames, ThreeNodes } from '../cluster/three-nodes.ts'
 import { read, write } from './bucket.ts'
@@ -147,7 +147,7 @@ describe('a cluster', () => {
     expect(await read(await running('n1'))).toEqual(['a', 'b'])
   })
 
-  it('is left unchanged while a node runs the last release', async () => {
+  it('is left unchanged while a node runs release 0.4.0', async () => {
     const { spec, s3 } = await storageBrokers()
     const storage = spec()
     const nodes = await ThreeNodes.prepare()
@@ -158,7 +158,7 @@ describe('a cluster', () => {
       `--peers=${peers.join()}`,
       '--cluster-secret=a secret that the tests share',
     ]
-    const cli = await withLastRelease(async release => release.cli)
+    const cli = await withRelease('0.4.0', async release => release.cli)
     const [old] = await Promise.all([
       startBrokerProcess({ data: nodes.data('n2'), args: [...args, '--loglet', storage], cli }),
       nodes.start('n1', { peers, loglet: storage }),
