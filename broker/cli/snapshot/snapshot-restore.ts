@@ -10,6 +10,7 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { tableConfigKey } from '../../../wire/tables.ts'
 import { checkNewTopicName } from '../../../wire/topic-name.ts'
 import { canaryTopic } from '../../metrics/canary.ts'
 import { ArchiveReader, type Chunk } from '../../snapshot/archive-reader.ts'
@@ -271,6 +272,8 @@ class SnapshotRestorer {
       this.sentBytes += items.length
       const fields = { index, partition, after, items }
       await window.run(items.length, signal => this.call('restoreBatches', fields, signal))
+      // Storing rows is often throttled, and the requests after a throttled one would back off as out of order.
+      if (tableConfigKey in (archive.topics[index]?.config ?? {})) await window.drained()
     }
     await window.drained()
   }

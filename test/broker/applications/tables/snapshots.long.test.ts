@@ -88,9 +88,9 @@ describe('a restored table', () => {
   it('stops at tablesBytesMax, and can then be dropped or resumed', async () => {
     const source = await brokerAndClient()
     await source.client.admin().createTable('t')
-    // More records than one command takes, and more bytes than the requests in flight.
+    // The first request has more records than one command takes.
     await fill(source.client, 't', 0, 10_500)
-    await fill(source.client, 't', 0, 55, 'x'.repeat(250_000))
+    await fill(source.client, 't', 0, 10, 'x'.repeat(250_000))
     const path = await snapshotOf(source)
     const data = temporaryDirectory()
     const small = await brokerAndClient({ data, loglet: 'file', tablesBytesMax: 2 << 20 })
