@@ -78,14 +78,14 @@ export interface TopicHooks<Opened = unknown> {
  * Builds the proposal for a command of an application. All brokers decode it from the same bytes, so a field that is
  * undefined reaches `apply` as null. `rows` is the number of rows that it reads or writes, if that can be large.
  */
-export function commandOf<C extends { readonly type: string }>(
+export function commandOf(
   application: StateApplication,
-  { type, ...fields }: C,
+  { type, ...fields }: Frame & { readonly type: string },
   options: Pick<ApplicationCommand, 'producer' | 'rows' | 'isUrgent'> = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code
   if (code === undefined) throw new Error(`${application.name} has no command ${type}`)
-  return { type: 'application', code, payload: packFrame(fields as Frame), ...options }
+  return { type: 'application', code, payload: packFrame(fields), ...options }
 }
 
 /** Builds the `conditions` of a publish. `rows` is the number of rows that they cover. See {@link commandOf}. */

@@ -79,7 +79,7 @@ export interface PageOptions {
 }
 
 /** Records that no row of the table has a revision below `before` any longer. */
-export interface RowsRewritten {
+export type RowsRewritten = {
   readonly type: 'rowsRewritten'
   readonly topicId: number
   readonly before: number
