@@ -35,7 +35,10 @@ async function readPage({ broker, seen, topic }: Read): Promise<void> {
 export const rowReaders: readonly Reader[] = [
   sdk('table.list', table => table.list()),
   sdk('table.watch', async function* (table) {
-    for await (const { rows } of table.watch()) return yield* rows.values()
+    for await (const { rows } of table.watch()) {
+      yield* rows.values()
+      break
+    }
   }),
   { name: 'HTTP GET of rows', view: 'rows', reports: {}, read: readPage },
 ]

@@ -56,11 +56,11 @@ describe.each([
     ],
     ['MESSAGE_TOO_LARGE', 'rowKeyBytesMax', [{ key: `${largest.key}k` }]],
     ['MESSAGE_TOO_LARGE', 'rowValueBytesMax', [{ key: 'k', value: `${largest.value}v` }]],
-    ['MESSAGE_TOO_LARGE', 'tableBatchBytesMax', Array(4).fill(largest)],
+    ['MESSAGE_TOO_LARGE', 'tableBatchBytesMax', [largest, largest, largest, largest]],
     [
       'MESSAGE_TOO_LARGE',
       'tableBatchRecordsMax',
-      Array(tableBatchRecordsMax + 1).fill({ key: 'k' }),
+      Array.from({ length: tableBatchRecordsMax + 1 }, () => ({ key: 'k' })),
     ],
   ])('is rejected with %s: %s', async (code, text, records) => {
     expect(openTableBatch(await encode(records))).toMatchObject({

@@ -83,11 +83,11 @@ describe('records for a table', () => {
         code,
         message: expect.stringContaining(text),
       })
-    const bomb = await gzip([...'abcdef'].map(large))
+    const bomb = await gzip(['a', 'b', 'c', 'd', 'e', 'f'].map(large))
     await rejects('produce', { ...target, batch: bomb }, 'MESSAGE_TOO_LARGE', 'tableBatchBytesMax')
-    const half = { ...target, batch: await gzip([...'abc'].map(large)) }
+    const half = { ...target, batch: await gzip(['a', 'b', 'c'].map(large)) }
     await rejects('publish', { batches: [half, half] }, 'MESSAGE_TOO_LARGE', 'tableBatchBytesMax')
-    const many = { ...target, batch: batchOf(Array(6000).fill({ key: 'k' })) }
+    const many = { ...target, batch: batchOf(Array.from({ length: 6000 }, () => ({ key: 'k' }))) }
     await rejects('publish', { batches: [many, many] }, 'LIMIT_EXCEEDED', 'tableBatchRecordsMax')
     const records = [
       { topic: 'plain', value: 'v' },
