@@ -10,7 +10,7 @@ import type { GeneralOperation } from '../service/operations.ts'
 import type { Requests } from '../service/requests.ts'
 import type { KafkaCaller } from './caller.ts'
 import type { ClusterMetadata, Endpoint } from './cluster-metadata.ts'
-import { ApiError, coordinatorCode, kafkaCodeOf, kafkaError } from './errors.ts'
+import { ApiError, coordinatorCode, kafkaCodeOf } from './errors.ts'
 import type { FetchSessionCache } from './fetch/session-cache.ts'
 import type { GroupCoordinator } from './groups/coordinator.ts'
 import type { LargeRequest } from './large-request.ts'
@@ -62,12 +62,7 @@ export function errorFields(
   error: unknown,
 ): { readonly errorCode: number; readonly errorMessage: string } {
   reportError(ctx, 'admin', error)
-  // The retriable code that producers get would be wrong for an admin request, which has no partition leader.
-  const isGated = error instanceof LogloomError && error.code === 'UNSUPPORTED_VERSION'
-  return {
-    errorCode: isGated ? kafkaError.unsupportedVersion : kafkaCodeOf(error),
-    errorMessage: (error as Error).message,
-  }
+  return { errorCode: kafkaCodeOf(error), errorMessage: (error as Error).message }
 }
 
 // Type-erased, for the API registry.

@@ -4,7 +4,6 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { tableConfig } from '../../../../broker/applications/tables/state/topic-rules.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
-import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import { applicationsLevel } from '../../../../broker/state/feature-level.ts'
 import { produce } from '../../../../wire/kafka/messages/records.ts'
 import { createTopics } from '../../../../wire/kafka/messages/topics.ts'
@@ -44,7 +43,7 @@ describe('a cluster', () => {
     const topic = { name: 'new', numPartitions: -1, replicationFactor: -1, assignments: [] }
     const topics = [{ ...topic, configs: [{ name: 'logloom.table', value: 'true' }] }]
     const created = await side.request(createTopics, { topics, timeoutMs: 60_000 }, 7)
-    expect(created.topics).toMatchObject([{ errorCode: kafkaError.unsupportedVersion }])
+    expect(created.topics).toMatchObject([{ errorMessage: expect.stringContaining('upgrade n3') }])
 
     await nodes.start('n3')
     await until(() => n1.broker.levels.has(applicationsLevel))
