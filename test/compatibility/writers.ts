@@ -195,13 +195,7 @@ export const writers: readonly Writer[] = [
   kafkajsWriter,
   ...(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const).flatMap(codec => {
     const plain = kafka(codec)
-    // An open transaction hides its batches whatever their codec, so one writer suffices for it.
-    const states = [
-      'committed',
-      'aborted',
-      ...(codec === 'lz4' ? (['open'] as const) : []),
-    ] as const
-    const transactional = states.map(
+    const transactional = (['committed', 'aborted', 'open'] as const).map(
       (transaction): Writer => ({ ...kafka(codec, transaction), transaction, sameLimitAs: plain }),
     )
     return [plain, ...transactional]
