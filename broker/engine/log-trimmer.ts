@@ -86,8 +86,9 @@ export class LogTrimmer {
         let offset = partition.start
         const deleteBefore = (): void => {
           const target = { topicId: id, partition: partition.partition, before: offset }
+          const forced = machine.applications.isOwned(id) && ({ forced: true } as const)
           if (offset > partition.start)
-            pending.push(propose({ type: 'deleteRecords', ...target, forced: true }))
+            pending.push(propose({ type: 'deleteRecords', ...target, ...forced }))
         }
         for (const entry of topics.entriesFrom(partition, partition.start)) {
           // Same rule as `startPast`.

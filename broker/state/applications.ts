@@ -207,7 +207,8 @@ export class Applications {
     return this.deps.level() >= applicationsLevel
   }
 
-  private isOwned(topicId: number): boolean {
+  /** Whether an application owns the topic. Never true below `applicationsLevel`. */
+  isOwned(topicId: number): boolean {
     const topic = this.deps.topics.byId.get(topicId)
     return topic !== undefined && this.ownerOf(topic) !== undefined
   }
