@@ -147,7 +147,6 @@ export class Broker {
   private readonly stopping = new AbortController()
   /** Background loops, which run until `stopping` is aborted. */
   private readonly loops: Promise<void>[] = []
-  private verifications = 0
   private opened = false
   private failure: Error | undefined
   private closing: Promise<void> | undefined
@@ -417,11 +416,6 @@ export class Broker {
     return this.corruptRanges.size
   }
 
-  /** Changes whenever more batches may have turned out to be unreadable. It is 0 until then. */
-  get damageReports(): number {
-    return this.corruptRanges.size + this.options.log.lostSegments().length + this.verifications
-  }
-
   /**
    * Appends a command to the log, and resolves with its decision once it is applied.
    * @throws THROTTLED, STORAGE_FULL, SHUTTING_DOWN, MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION (no effect); OUTCOME_UNKNOWN
@@ -536,6 +530,11 @@ export class Broker {
     past?: PastRange,
   ): number | Promise<number> {
     return this.reader.offsetAt(topicId, partition, at, past)
+  }
+
+  /** The index entries of a partition from an offset on. Valid until the next entry is applied. */
+  entriesFrom(state: PartitionState, offset: number): Iterable<IndexEntry> {
+    return this.machine.topics.entriesFrom(state, offset)
   }
 
   /** An intermediate offset for deleting records below `before`, if there are too many batches for one command. */
@@ -777,7 +776,6 @@ export class Broker {
   async verifyLog(): Promise<VerifyResult> {
     const { log, readOnly } = this.options
     const result = await verifyLog(log, this.machine, () => this.fresh())
-    this.verifications++
     if (readOnly === undefined) return result
     await this.persister.flush()
     await readOnly.checkNotTrimmed(log, await this.liveBatches.lowest(this.stopping.signal))

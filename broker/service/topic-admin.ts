@@ -155,11 +155,17 @@ export async function deleteRecords(
 ): Promise<Frame> {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
-  const command = { type: 'deleteRecords', topicId: topic.id, partition } as const
+  const forced = await endsLoss(context, topic, partition, request.before)
+  const command = {
+    type: 'deleteRecords',
+    topicId: topic.id,
+    partition,
+    ...(forced && { forced }),
+  } as const
   checkTopicChange(context, { ...command, before: request.before }, topic)
   const policy = cleanupPolicy(topic)
   // The last value of a key may be the oldest record.
-  if (policy.compact && !policy.delete)
+  if (policy.compact && !policy.delete && !forced)
     throw new LogloomError(
       'POLICY_VIOLATION',
       `${topic.name} has cleanup.policy=compact: it keeps the last value of every key, ` +
@@ -175,6 +181,22 @@ export async function deleteRecords(
   }
   const decision = await proposeOrThrow(context, { ...command, before: request.before })
   return { ...decision.result }
+}
+
+/** Whether an application owns the topic, and an unreadable range ends at `offset` or is already deleted. */
+async function endsLoss(
+  context: GatewayContext,
+  topic: TopicState,
+  partition: number,
+  offset: number,
+): Promise<boolean> {
+  const { next, start } = context.topics.partition(topic, partition)
+  if (hooksOf(context, topic) === undefined || offset <= 0 || offset > next) return false
+  if (offset <= start) return true
+  const [item] = (await context.broker.read(topic.id, partition, offset - 1, 1)).items
+  return (
+    item?.kind === 'gap' && item.gap === 'lost' && item.cause === undefined && item.next === offset
+  )
 }
 
 export async function listTopics(

@@ -4,46 +4,44 @@
 //             |--------------|---- trimmed ----|---- changelog ----|
 //                            rows with these revisions are put again
 //
-// A forced trim moves the start past rows that still exist. Unreadable batches are first turned into the same case, by
-// trimming through the last of them: they may hold tombstones, so an earlier put could bring a deleted row back.
+// A forced trim moves the start past rows that still exist. Unreadable batches must first be turned into the same case,
+// by trimming through the last of them: they may hold tombstones, so an earlier put could bring a deleted row back.
+// That deletes history, so this job does it only for batches that a volatile loglet has lost. Other storage may come
+// back or be restored, so the operator decides, with `topic trim`.
 
-import { backendOf } from '../../../loglets/durability.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { expiresHeader, keyAfter, leaseHeader, tableLimits } from '../../../wire/tables.ts'
 import type { Broker } from '../../broker.ts'
-import { gapRetryMs } from '../../engine/remote-gaps.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import { commandOf, conditionsOf } from '../../state/application.ts'
 import type { Command } from '../../state/commands.ts'
-import { hasUnreadableBatches } from '../../state/lost-ranges.ts'
-import { lostOffsets, type PartitionState, type TopicState } from '../../state/topics.ts'
+import type { PartitionState, TopicState } from '../../state/topics.ts'
 import type { Conditions } from './state/conditions.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 
 const intervalMs = 1000
 const throttledMs = 250
-const readBytes = 1 << 20
+const entriesPerSlice = 1000
 /** With its headers and one more row, a page fits in a batch. */
 const page = { limit: tableLimits.commitWritesMax, bytesMax: tableLimits.tableBatchBytesMax / 2 }
 
 export function repairJob(broker: Broker): Job {
-  let damageReports = 0
+  let isFirstRun = true
   return {
     name: 'table-repair',
     consequence: 'the changelogs of tables lack rows, and snapshots fail',
     intervalMs,
     async run(signal) {
-      // Each broker checks the damage that it has found itself.
-      const reported = broker.damageReports
-      if (reported !== damageReports)
+      // A volatile loglet is lost only at a restart.
+      if (isFirstRun)
         for (const topic of [...broker.topics()].filter(isTable))
-          await trimUnreadable(broker, topic, signal)
-      damageReports = reported
+          await trimVolatileLoss(broker, topic, signal)
+      isFirstRun = false
       if (broker.isOldest)
         for (const topic of incomplete(broker)) await rewrite(broker, topic, signal)
     },
@@ -78,46 +76,31 @@ function incomplete(broker: Broker): readonly TopicState[] {
   return [...machine.tableIds()].flatMap(id => broker.topicById(id) ?? []).filter(isIncomplete)
 }
 
-async function trimUnreadable(
-  broker: Broker,
-  topic: TopicState,
-  signal: AbortSignal,
-): Promise<void> {
-  let before = await endOfUnreadable(broker, topic, signal)
-  const isRemote = broker.describeLog().segments.some(({ spec }) => backendOf(spec) !== undefined)
-  // Remote storage can be wrong for a while.
-  if (before !== undefined && isRemote) {
-    await broker.clock.sleep(gapRetryMs, signal)
-    before = await endOfUnreadable(broker, topic, signal)
-  }
-  if (before === undefined) return
-  const command = { type: 'deleteRecords', topicId: topic.id, partition: 0, forced: true } as const
-  for (let step = 0; step < before; ) {
-    step = broker.stepBelow(topic.id, 0, before) ?? before
-    if (!(await tryPropose(broker, { ...command, before: step }, signal))) return
-  }
-}
-
-/** Reads the changelog. @returns the offset after its last unreadable batch, if it has one */
-async function endOfUnreadable(
+async function trimVolatileLoss(
   broker: Broker,
   { id, partitions }: TopicState,
   signal: AbortSignal,
-): Promise<number | undefined> {
+): Promise<void> {
+  const lost = broker.describeLog().segments.filter(s => s.volatile && s.state === 'lost')
+  if (lost.length === 0) return
   const log = partitions[0] as PartitionState
-  const { next: end } = log
-  let [lost, endOfLast] = [0, 0]
-  for (let at = log.start; at < end && broker.topicById(id) !== undefined; ) {
-    const { items, next } = await broker.read(id, 0, Math.max(at, log.start), readBytes)
-    for (const item of items) {
-      if (item.kind !== 'gap' || item.gap !== 'lost') continue
-      lost += item.next - item.offset
-      if (item.next - item.offset < lostOffsets) endOfLast = item.next
-    }
-    at = next
+  let before = 0
+  // Apply may change the index between slices, so each slice starts a new lookup.
+  for (let at = log.start, seen = entriesPerSlice; seen === entriesPerSlice; ) {
     await broker.clock.sleep(0, signal)
+    if (broker.topicById(id) === undefined) return
+    seen = 0
+    for (const { base, length, lsn, span } of broker.entriesFrom(log, at)) {
+      at = base + span
+      if (length > 0 && lost.some(({ start, end }) => start <= lsn && lsn < (end ?? 0))) before = at
+      if (++seen === entriesPerSlice) break
+    }
   }
-  return hasUnreadableBatches(lost) ? endOfLast : undefined
+  const command = { type: 'deleteRecords', topicId: id, partition: 0, forced: true } as const
+  for (let step = 0; step < before; ) {
+    step = broker.stepBelow(id, 0, before) ?? before
+    if (!(await tryPropose(broker, { ...command, before: step }, signal))) return
+  }
 }
 
 /** Puts the rows whose records are trimmed again, a page at a time. */

@@ -307,6 +307,7 @@ class SnapshotCopier {
     const chunks = new PartitionChunks(index, partition, createdAt, this.totals)
     let response: Promise<Frame> = first
     const lostBefore = this.totals.lostOffsets
+    let endOfLoss = start
     for (let next = start; next < end; ) {
       const frame = await response
       this.hold.check()
@@ -325,8 +326,11 @@ class SnapshotCopier {
           chunks.addBatch(uint(item, 'offset'), uint(item, 'timestamp'), bin(item, 'batch'))
         else if (gap === 'trimmed')
           throw this.expired(range, `offsets up to ${uint(item, 'next')} were deleted`)
-        else if (gap === 'lost')
-          chunks.addLost(uint(item, 'offset'), uint(item, 'next'), item['cause'] === 'power-cut')
+        else if (gap === 'lost') {
+          const isPowerCut = item['cause'] === 'power-cut'
+          chunks.addLost(uint(item, 'offset'), uint(item, 'next'), isPowerCut)
+          if (!isPowerCut) endOfLoss = uint(item, 'next')
+        }
       }
       if (next >= end) chunks.endAt(end)
       for (const pieces of chunks.take(next >= end)) await this.writer.chunk('batches', pieces)
@@ -337,7 +341,11 @@ class SnapshotCopier {
         'LOG_LOST',
         `records of table ${range.topic} are unreadable, so the snapshot would lack rows`,
         { topic: range.topic },
-        { hint: 'run `logloom log verify` and retry once the rows are rewritten, or use --force' },
+        {
+          hint:
+            `repair the storage, or run \`logloom topic trim ${range.topic} --before ${endOfLoss}\`, ` +
+            'which deletes older changes and keeps all rows',
+        },
       )
   }
 

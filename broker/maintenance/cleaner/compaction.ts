@@ -245,6 +245,7 @@ export class Compaction {
   private async *batches(run: Run, from: number, to: number): AsyncGenerator<StoredBatch> {
     const { partition, signal, slicer } = run
     const { log, machine, throttle } = this.options
+    const isOwned = machine.applications.isOwned(partition.topicId)
     for (let at = from; at < to; ) {
       const entries: IndexEntry[] = []
       let bytes = 0
@@ -264,11 +265,12 @@ export class Compaction {
         if (slicer.isOver) await slicer.next(signal)
         const read = toStoredBatch(entry, found[i] as Uint8Array | MissingBatch)
         // If it became readable again after the pass, the tombstones for its keys might already be gone.
-        if (read.batch === undefined && isRemoteAt(log.chain, entry.lsn))
+        if (read.batch === undefined && (isOwned || isRemoteAt(log.chain, entry.lsn)))
           throw new LogloomError(
             'LOG_LOST',
             `topic ${run.topic.name}[${partition.partition}] cannot be compacted while offset ${entry.base} is ` +
-              'unreadable: repair the remote storage, or delete the records with `topic trim`',
+              'unreadable: repair the storage, or delete the records with ' +
+              `\`topic trim --before ${entry.base + entry.span}\``,
             { lsn: entry.lsn },
           )
         const isGone = read.batch !== undefined && isAborted(read.batch, entry.base, aborted)

@@ -50,8 +50,7 @@ export function checkTableChange(command: TopicChange, topic?: TopicState): Reje
   if (command.type === 'deleteRecords' && command.forced !== true)
     return rejected(
       'POLICY_VIOLATION',
-      `${name} is a table, so records cannot be deleted by offset: delete rows by key, ` +
-        'or run `logloom log verify` if records are unreadable',
+      `${name} is a table, so it can be trimmed only to the end of an unreadable batch: delete rows by key`,
       { topic: name },
     )
   return undefined

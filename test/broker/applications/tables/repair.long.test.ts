@@ -39,25 +39,20 @@ async function repaired(started: Started): Promise<void> {
   await until(() => (log?.start ?? 0) > 0 && !isRewriting(started))
 }
 
-/** Keeps brokers from starting the repair. Call the result to start it. */
-function deferRepair(): () => void {
-  const deferred: (() => void)[] = []
-  const spy = vi.spyOn(Broker.prototype, 'startJob').mockImplementation(function (
-    this: Broker,
-    job,
-  ) {
-    if (job.name === 'table-repair') deferred.push(() => this.startJob(job))
-  })
+/** Keeps the brokers that start from now on from running the repair. The result runs that of the newest one once. */
+function manualRepair(): () => Promise<unknown> {
+  const spy = vi.spyOn(Broker.prototype, 'startJob').mockImplementation(() => {})
   onTestFinished(() => spy.mockRestore())
-  return () => {
+  return async () => {
+    const job = spy.mock.calls.flat().findLast(({ name }) => name === 'table-repair')
     spy.mockRestore()
-    deferred.at(-1)?.()
+    return (job ?? expect.unreachable()).run(new AbortController().signal)
   }
 }
 
 describe('after a forced trim', () => {
   it('health is degraded and snapshots wait until the rows are rewritten, also across a restart', async () => {
-    const startRepair = deferRepair()
+    const runRepair = manualRepair()
     const options = { data: temporaryDirectory(), loglet: 'file' }
     const first = await brokerAndClient(options)
     await first.client.admin().createTable('t')
@@ -78,8 +73,7 @@ describe('after a forced trim', () => {
       ).rejects.toMatchObject({ code: 'LOG_LOST', retriable: true })
     })
     expect((await snapshot(second, { force: true })).totals.records).toBe(1)
-    startRepair()
-    await expectWholeSnapshot(second)
+    await Promise.all([runRepair(), expectWholeSnapshot(second)])
     expect(second.running.broker.health().status).toBe('ok')
     const after = await expectFold(second.client, 't')
     expect(withoutRevisions(after).join()).toBe(withoutRevisions(before).join())
@@ -130,38 +124,75 @@ describe('after a loss', () => {
     await expectWholeSnapshot(second)
   })
 
-  it('of a corrupt batch, the snapshot that finds it fails, and the next one is whole', async () => {
-    const startRepair = deferRepair()
-    const options = { data: temporaryDirectory(), loglet: 'file' }
+  /** A table whose second batch, the put of `t`, is corrupt. `mend` undoes the corruption. */
+  async function withCorruptBatch() {
+    const options = { data: temporaryDirectory(), loglet: 'file', logCleanerTailBytes: 0 }
     const first = await brokerAndClient(options)
-    await first.client.admin().createTable('t')
+    await first.client.admin().createTable('t', { config: { 'min.compaction.lag.ms': '86400000' } })
     for (const value of ['before', 'to be corrupted', 'after'])
       await first.client.table('t').put(value.slice(0, 1), value)
     await first.close()
-    const log = join(options.data, 'loglets')
-    for (const entry of readdirSync(log, { recursive: true, withFileTypes: true })) {
-      if (!entry.isFile()) continue
-      const path = join(entry.parentPath, entry.name)
-      writeFileSync(
-        path,
-        readFileSync(path, 'latin1').replace('be corrupted', 'be CORRUPTED'),
-        'latin1',
-      )
+    const replace = (from: string, to: string): void => {
+      const log = join(options.data, 'loglets')
+      for (const entry of readdirSync(log, { recursive: true, withFileTypes: true })) {
+        const path = join(entry.parentPath, entry.name)
+        const text = entry.isFile() ? readFileSync(path, 'latin1') : ''
+        if (text.includes(from)) writeFileSync(path, text.replace(from, to), 'latin1')
+      }
     }
+    replace('be corrupted', 'be CORRUPTED')
+    const started = await brokerAndClient(options)
+    const mend = async (): Promise<Started> => {
+      await started.close()
+      replace('be CORRUPTED', 'be corrupted')
+      return brokerAndClient(options)
+    }
+    return { started, mend }
+  }
 
-    const second = await brokerAndClient(options)
-    await expect(snapshot(second)).rejects.toMatchObject({
+  it('of a corrupt batch, snapshots fail until the operator trims through it', async () => {
+    const { started } = await withCorruptBatch()
+    await expect(snapshot(started)).rejects.toMatchObject({
       code: 'LOG_LOST',
-      details: { topic: 't' },
+      hint: expect.stringContaining('logloom topic trim t --before 2'),
     })
-    startRepair()
-    await repaired(second)
-    expect(await expectFold(second.client, 't')).toEqual([
+    const admin = started.client.admin()
+    for (const before of [1, 3])
+      await expect(admin.deleteRecords('t', 0, before)).rejects.toMatchObject({
+        code: 'POLICY_VIOLATION',
+      })
+    // The second call is a retry.
+    for (const _ of [1, 2])
+      expect(await admin.deleteRecords('t', 0, 2)).toMatchObject({ startOffset: 2 })
+    await repaired(started)
+    expect(await expectFold(started.client, 't')).toEqual([
       'a=after@2',
       'b=before@3',
       't=to be corrupted@4',
     ])
-    await expectWholeSnapshot(second)
+    await expectWholeSnapshot(started)
+  })
+
+  it('that the operator undoes, nothing was trimmed and no tombstone was compacted away', async () => {
+    const runRepair = manualRepair()
+    const { started, mend } = await withCorruptBatch()
+    const { client, running } = started
+    await client.table('t').delete('t')
+    await client.table('t').put('last', 'v')
+    expect((await client.admin().verifyLog()).ok).toBe(false)
+    await runRepair()
+    await client.admin().alterTopic('t', {
+      'min.compaction.lag.ms': '0',
+      'min.cleanable.dirty.ratio': '0',
+      'delete.retention.ms': '0',
+    })
+    await until(() => {
+      running.broker.enforceRetention()
+      return running.broker.health().problems.some(text => text.includes('topic trim --before 2'))
+    })
+    const mended = await mend()
+    expect(await expectFold(mended.client, 't')).toEqual(['a=after@2', 'b=before@0', 'last=v@4'])
+    await expectWholeSnapshot(mended)
   })
 
   it('of unsynced writes in a power cut, the rows need no repair', async () => {
@@ -171,11 +202,9 @@ describe('after a loss', () => {
     await fill(first.client, 't', 0, 2)
     const data = temporaryDirectory()
     copyAfterPowerCut(options.data, data)
-    const jobs = vi.spyOn(Broker.prototype, 'startJob')
-    onTestFinished(() => jobs.mockRestore())
+    const runRepair = manualRepair()
     const second = await brokerAndClient({ ...options, data })
-    const [repair] = jobs.mock.calls.flat().filter(({ name }) => name === 'table-repair')
-    await (repair ?? expect.unreachable()).run(new AbortController().signal)
+    await runRepair()
     await second.client.table('t').put('new', 'v')
     expect(await expectFold(second.client, 't')).toEqual([
       'k0=v@0',
