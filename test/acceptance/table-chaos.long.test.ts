@@ -93,13 +93,13 @@ describe.skipIf(!goWorks)('the checks of table-chaos (need Go)', () => {
       await withDirectory(async directory => {
         const cli = await cliWith(plantedBug(bug), directory)
         // An anomaly needs a race, so a run may miss one.
-        for (let run = 0; run < 10 && finds.some(name => !found.has(name)); run++) {
+        for (let run = 0; run < 20 && finds.some(name => !found.has(name)); run++) {
           const { anomalies } = await tableChaos({ seed: testSeed + run, rounds: 1, faults, cli })
           for (const name of Object.keys(anomalies)) found.add(name)
         }
       })
       expect([...found]).toEqual(expect.arrayContaining([...finds]))
     },
-    600_000,
+    900_000,
   )
 })

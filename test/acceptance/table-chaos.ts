@@ -114,18 +114,20 @@ class TableChaosRun {
       ...[...regular, ...hurried].map(client => repeat(() => history.step(client))),
       ...[...regular, ...regular].map(client => repeat(() => transactions.step(client))),
     ].map(task => this.inBackground(task))
+    const progress = (phase: string): Promise<void> =>
+      this.progress(`${phase} the ${fault} of ${url}`, [...regular, ...hurried])
     try {
-      await this.progress()
+      await progress('before')
       const heal = await this.inject(fault, node, pinned)
       try {
-        await this.progress()
+        await progress('during')
         // A node that is paused or cut off has missed acknowledged writes by now, and must not answer from its state.
         tasks.push(this.inBackground(history.list(pinned)))
-        await this.progress()
+        await progress('during')
       } finally {
         await heal()
       }
-      await this.progress()
+      await progress('after')
       this.tally.count(`fault: ${fault}`)
       stop.abort()
       await Promise.all(tasks)
@@ -135,6 +137,8 @@ class TableChaosRun {
     }
     for (const [i, name] of cluster.names.entries())
       if (await cluster.hasEnded(i)) throw new Error(`${name} exited unexpectedly`)
+    // A segment that was opened during the fault has two replicas, and would not survive the next one.
+    for (const each of cluster.urls) await this.until(() => isHealthy(each))
   }
 
   /** @returns the function that ends the fault */
@@ -157,11 +161,23 @@ class TableChaosRun {
     return () => cluster.mend()
   }
 
-  private async progress(): Promise<void> {
-    const { tally } = this
+  /** Waits for calls of each kind to succeed. @throws with the state of the clients and nodes if they do not */
+  private async progress(phase: string, clients: readonly Client[]): Promise<void> {
+    const { tally, cluster } = this
     const before = { ...tally.counts }
-    const kinds = [...callKinds, ...transactionKinds]
-    await this.until(() => kinds.every(kind => tally.of(kind) >= (before[kind] ?? 0) + phaseCalls))
+    const missing = (): string[] =>
+      [...callKinds, ...transactionKinds].filter(
+        kind => tally.of(kind) < (before[kind] ?? 0) + phaseCalls,
+      )
+    try {
+      await this.until(() => missing().length === 0)
+    } catch (cause) {
+      this.failure.signal.throwIfAborted()
+      const statuses = clients.map(client => JSON.stringify(client.currentStatus))
+      const logs = cluster.urls.map((url, i) => `${url}: ${cluster.stderr(i).slice(-2000)}`)
+      const lines = [`too few of ${missing().join(', ')} ${phase}`, ...statuses, ...logs]
+      throw new Error(lines.join('\n'), { cause })
+    }
   }
 
   private async checkFold(url: string): Promise<void> {
@@ -206,6 +222,11 @@ class TableChaosRun {
       }
     })
   }
+}
+
+async function isHealthy(url: string): Promise<boolean> {
+  const response = await fetch(`${url.replace(/^ws/, 'http')}/health`)
+  return ((await response.json()) as { status: string }).status === 'ok'
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
