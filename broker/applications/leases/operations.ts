@@ -1,6 +1,7 @@
 // `grantLease`, `renewLease` and `endLease` (protocol.md 14.5).
 //
 // Any principal may hold leases. Only the owner may renew or end one, because its id is no secret: records name it.
+// Ending a lease deletes its rows, so a scoped token may end only those that were granted with the same scope.
 
 import { createHash } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -27,16 +28,19 @@ export function leaseOperations(broker: Broker): Readonly<Record<string, Applica
   const renewals = new Renewals(command => proposeLeaseCommand(broker, command))
 
   /** @throws AUTHORIZATION_FAILED */
-  const checkOwner = async (id: string, principal: Principal): Promise<void> => {
+  const authorize = async (id: string, principal: Principal, isEnd: boolean): Promise<void> => {
     // Another broker may just have granted it.
     if (!machine.isLive(id)) await broker.fresh()
-    const owner = machine.get(id)?.owner ?? null
-    if (owner === null || principal.mechanism === 'none' || owner === ownerName(principal)) return
+    const { owner = null, token = null } = machine.get(id) ?? {}
+    if (owner === null || principal.mechanism === 'none') return
+    const isOwner = owner === ownerName(principal)
+    const scope = isEnd ? scopeDigest(principal) : undefined
+    if (isOwner && (scope === undefined || token?.startsWith(scope) === true)) return
     throw new LogloomError(
       'AUTHORIZATION_FAILED',
-      `lease ${id} belongs to another principal`,
+      `lease ${id} belongs to ${isOwner ? 'a token with other grants' : 'another principal'}`,
       { principal: principal.name },
-      { hint: 'only the principal that was granted a lease can renew or end it' },
+      { hint: 'use the credential that the lease was granted to, or let the lease expire' },
     )
   }
 
@@ -44,12 +48,15 @@ export function leaseOperations(broker: Broker): Readonly<Record<string, Applica
     grantLease: operation(parseTtl, async (ttlMs, principal) => {
       broker.levels.require('a lease', applicationsLevel)
       const id = broker.random.hex(idBytes)
-      const holders = { owner: ownerName(principal) ?? null, token: tokenDigest(principal) }
-      await proposeLeaseCommand(broker, { type: 'grantLease', id, ttlMs, ...holders })
+      const owner = ownerName(principal) ?? null
+      const scope = scopeDigest(principal)
+      // Scoped tokens have no id. Those with the same principal, grants and expiry time count as one.
+      const token = scope === undefined ? null : `${scope}/${principal.expiresAt}`
+      await proposeLeaseCommand(broker, { type: 'grantLease', id, ttlMs, owner, token })
       return { lease: id, ttlMs }
     }),
     renewLease: operation(parseId, async (id, principal) => {
-      await checkOwner(id, principal)
+      await authorize(id, principal, false)
       if (machine.isLive(id)) await renewals.add(id)
       // A lease never comes back, so one that is live now was live when the renewal was applied.
       const lease = machine.get(id)
@@ -58,7 +65,7 @@ export function leaseOperations(broker: Broker): Readonly<Record<string, Applica
       throw new LogloomError(code, message, details)
     }),
     endLease: operation(parseId, async (id, principal) => {
-      await checkOwner(id, principal)
+      await authorize(id, principal, true)
       if (machine.isLive(id)) await proposeLeaseCommand(broker, { type: 'endLease', id })
       return {}
     }),
@@ -96,9 +103,9 @@ function parseId(frame: Frame): string {
   )
 }
 
-/** Scoped tokens have no id. Those with the same principal, grants and expiry time count as one. */
-function tokenDigest({ name, scope, expiresAt }: Principal): string | null {
-  if (scope === undefined) return null
-  const claims = JSON.stringify([name, scope, expiresAt])
+/** The same for a refreshed token, unless its grants have changed. */
+function scopeDigest({ name, scope }: Principal): string | undefined {
+  if (scope === undefined) return undefined
+  const claims = JSON.stringify([name, scope])
   return createHash('sha256').update(claims).digest('base64url').slice(0, 16)
 }

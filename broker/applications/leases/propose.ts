@@ -9,7 +9,7 @@ import { type LeaseCommand, leaseState } from './state/lease-machine.ts'
 export async function proposeLeaseCommand(broker: Broker, command: LeaseCommand): Promise<void> {
   const rows =
     'ids' in command ? command.ids.length : 'leases' in command ? command.leases.length : 1
-  // Rejecting renewals under overload would take locks from healthy holders.
-  const isUrgent = command.type === 'renewLeases'
+  // Under overload, healthy holders must keep their locks and failed ones must lose them.
+  const isUrgent = command.type === 'renewLeases' || command.type === 'expireLeases'
   acceptedOrThrow(await broker.propose(commandOf(leaseState, command, { rows, isUrgent })))
 }

@@ -21,7 +21,7 @@ export type Lease = {
   readonly ttlMs: number
   /** See `ownerName`. Null if authentication was off. */
   readonly owner: string | null
-  /** A digest of the scoped token that requested it. */
+  /** Identifies the scoped token that requested it. */
   readonly token: string | null
   readonly renewals: number
 }

@@ -29,7 +29,7 @@ it('grants, renews and ends a lease, on any connection', async () => {
   await other.close()
 })
 
-it('a scoped token has its own limit, and cannot renew or end a lease of its principal', async () => {
+it('a scoped token has its own limit, and cannot end a lease of its principal or of other grants', async () => {
   const { broker, client } = await startSecuredWorld()
   const page = async (name: string): Promise<RawClient> => {
     const { token } = await client.admin().mintToken({
@@ -46,19 +46,27 @@ it('a scoped token has its own limit, and cannot renew or end a lease of its pri
     expect(await ann.errorOf(op, { lease })).toMatchObject({ code: 'AUTHORIZATION_FAILED' })
   await Promise.all(range(1000).map(() => ann.call('grantLease', { ttlMs })))
   expect(await ann.errorOf('grantLease', { ttlMs })).toMatchObject({ code: 'LIMIT_EXCEEDED' })
-  await bob.call('renewLease', { lease: (await bob.call('grantLease', { ttlMs }))['lease'] })
+  const bobs = { lease: (await bob.call('grantLease', { ttlMs }))['lease'] }
+  expect(await ann.errorOf('endLease', bobs)).toMatchObject({ code: 'AUTHORIZATION_FAILED' })
+  // A refreshed token may have other grants.
+  await (await page('t/bob2')).call('renewLease', bobs)
+  await (await page('t/bob')).call('endLease', bobs)
 })
 
-it('renews while the append backlog is full', async () => {
+it('renews and expires leases while the append backlog is full', async () => {
   const backlogBytesMax = 100_000
   const { broker: running, client } = await startWorld({ backlogBytesMax, batchBytesMax: 50_000 })
   const { broker } = running
   const { id } = await client.lease({ ttlMs })
   const filler = commandOf(leaseState, { type: 'endLease', id: 'x' })
   const flood = Promise.allSettled(range(5000).map(() => broker.propose(filler)))
-  await proposeLeaseCommand(broker, { type: 'renewLeases', ids: [id] })
+  // The lease ends only if it has been renewed once.
+  await Promise.all([
+    proposeLeaseCommand(broker, { type: 'renewLeases', ids: [id] }),
+    proposeLeaseCommand(broker, { type: 'expireLeases', leases: [[id, 1]] }),
+  ])
   expect((await flood).at(-1)).toMatchObject({ reason: { code: 'THROTTLED' } })
-  expect(broker.machineOf(leaseState).get(id)?.renewals).toBe(1)
+  expect(broker.machineOf(leaseState).isLive(id)).toBe(false)
 })
 
 it('renewals share bounded commands, and none joins a command that is in flight', async () => {
