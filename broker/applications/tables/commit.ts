@@ -32,7 +32,8 @@ export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
   parse: parseCommit,
   rule: mayCommitRows,
   hasByteStrings: () => true,
-  hasRecords,
+  // Checks take space in the log too, so they count toward the produce quota.
+  hasRecords: isLogged,
   handle: commit,
 }
 
@@ -44,9 +45,7 @@ export async function commit(
 ): Promise<Frame> {
   const { tables, batches = [], commit: consumed, ack, producer } = request
   checkRequest(request)
-  // A lane has no gaps, so a request with a sequence number is logged even if it writes nothing.
-  if (!hasRecords(request) && (consumed ?? ack ?? producer) === undefined)
-    return testOnly(context, request)
+  if (!isLogged(request)) return testOnly(context, request)
   let topics: readonly TopicState[] = []
   const { response, added } = await publishWith(
     context,
@@ -89,7 +88,9 @@ async function testOnly(context: GatewayContext, request: TableCommitRequest): P
   }
 }
 
-function hasRecords({ tables, batches = [] }: TableCommitRequest): boolean {
+/** A lane has no gaps, so a request with a sequence number is logged even if it writes nothing. */
+function isLogged({ tables, batches = [], commit, ack, producer }: TableCommitRequest): boolean {
+  if ((producer ?? commit ?? ack) !== undefined) return true
   return batches.length > 0 || tables.some(({ writes = [] }) => writes.length > 0)
 }
 

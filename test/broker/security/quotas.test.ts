@@ -65,6 +65,19 @@ describe("a principal's quota", () => {
     await Promise.all([one.call('ping'), other.call('ping')])
   })
 
+  it.each([
+    ['writes', { writes: [{ key: 'k', value: 'x'.repeat(200_000) }] }],
+    ['logged checks', { checks: Array(200).fill({ key: 'x'.repeat(1000), revision: null }) }],
+  ])('on bytes counts the %s of a commit', async (_, fields) => {
+    await admin.admin().createTable('alice.table', { ifNotExists: true })
+    const alice = await authenticate('alice')
+    const { producerId: id } = await alice.call('initProducer')
+    await admin.admin().setQuota('User:alice', { producerByteRate: 1000 })
+    const tables = [{ table: 'alice.table', ...fields }]
+    const response = await alice.call('commit', { tables, producer: { id, epoch: 0, sequence: 0 } })
+    expect(response['throttleMs']).toBeGreaterThan(0)
+  })
+
   it('on connections is reported by the CLI with a hint, not as an outage', async () => {
     await admin.admin().setQuota('User:alice', { connections: 1 })
     await authenticate('alice')
