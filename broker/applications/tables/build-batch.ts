@@ -7,9 +7,12 @@ import {
   type RecordInput,
 } from '../../../wire/batches/batch-builder.ts'
 import { expiresHeader, leaseHeader } from '../../../wire/tables.ts'
-import type { PartitionBatch } from '../../state/commands.ts'
+import { conditionsOf } from '../../state/application.ts'
+import type { Command, PartitionBatch } from '../../state/commands.ts'
 import { requireLimit } from './limits.ts'
 import type { Write } from './requests.ts'
+import type { Conditions } from './state/conditions.ts'
+import { type Row, tableState } from './state/table-machine.ts'
 
 /** Covers the builder's worst case for a record without headers, so that it rarely grows its buffer. */
 const recordOverheadBytes = 80
@@ -25,6 +28,18 @@ export function tableBatch(topicId: number, writes: readonly Write[], now: numbe
   const batch = builder.build()
   requireLimit(batch.length - batchHeaderBytes, 'bytes of writes to a table', 'tableBatchBytesMax')
   return { topicId, partition: 0, batch, header: readBatchHeader(batch) }
+}
+
+/** A command that appends the batch only if none of the rows has changed, even if they are overdue. */
+export function replaceRows(
+  rows: readonly Pick<Row, 'key' | 'revision'>[],
+  batch: PartitionBatch,
+): Command {
+  const checks = rows.map(({ key, revision }) => ({ key, revision }))
+  const tables = [{ topicId: batch.topicId, checks }]
+  const value: Conditions = { tables, leases: [], ignoresExpiry: true }
+  const conditions = conditionsOf(tableState, value, rows.length)
+  return { type: 'publish', batches: [batch], expect: [], conditions }
 }
 
 function recordOf(write: Write, now: number): RecordInput {

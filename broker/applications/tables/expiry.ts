@@ -3,17 +3,16 @@
 
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import type { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { rejectionError } from '../../service/propose.ts'
-import { conditionsOf } from '../../state/application.ts'
-import { tableBatch } from './build-batch.ts'
-import type { Conditions } from './state/conditions.ts'
+import { replaceRows, tableBatch } from './build-batch.ts'
 import type { RowHead } from './state/row-format.ts'
 import { tableState } from './state/table-machine.ts'
 
 /** Per command. Even the longest keys then fit into one batch. */
-export const expiryRowsMax = 500
+const expiryRowsMax = 500
 const concurrentTablesMax = 8
 /** The cost of checking a table, for {@link scanLimits}. */
 const tableCost = 50
@@ -30,7 +29,12 @@ export function rowExpiryJob(broker: Broker): Job {
     intervalMs: 250,
     run: async signal => {
       let hasMore = true
-      while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker)
+      try {
+        while (hasMore && broker.isOldest && !signal.aborted) hasMore = await sweep(broker)
+      } catch (error) {
+        // Backpressure is not a failure: the next run continues.
+        if ((error as LogloomError).code !== 'THROTTLED') throw error
+      }
     },
   }
 }
@@ -82,15 +86,9 @@ async function proposeTombstones(
   rows: readonly RowHead[],
 ): Promise<void> {
   if (rows.length === 0) return
-  const checks = rows.map(({ key, revision }) => ({ key, revision }))
-  const conditions: Conditions = { tables: [{ topicId, checks }], leases: [], ignoresExpiry: true }
   const tombstones = rows.map(({ key }) => ({ key }))
-  const decision = await broker.propose({
-    type: 'publish',
-    batches: [tableBatch(topicId, tombstones, broker.now)],
-    expect: [],
-    conditions: conditionsOf(tableState, conditions, rows.length),
-  })
+  const batch = tableBatch(topicId, tombstones, broker.now)
+  const decision = await broker.propose(replaceRows(rows, batch))
   if (decision.ok) expiredRows.set(broker, (expiredRows.get(broker) ?? 0) + rows.length)
   if (decision.ok || decision.code === 'UNKNOWN_TOPIC') return
   if (decision.code !== 'CONFLICT') throw rejectionError(decision)

@@ -17,10 +17,10 @@ import type { Broker } from '../../broker.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
-import { commandOf, conditionsOf } from '../../state/application.ts'
+import { commandOf } from '../../state/application.ts'
 import type { Command } from '../../state/commands.ts'
 import type { PartitionState, TopicState } from '../../state/topics.ts'
-import type { Conditions } from './state/conditions.ts'
+import { replaceRows } from './build-batch.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 
@@ -127,14 +127,7 @@ async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): 
 /** Takes effect only if none of the rows has changed. An overdue row stays overdue. */
 function putAgain(topicId: number, rows: readonly Row[], now: number): Command {
   const batch = encodeBatch(rows.map(recordOf), { now })
-  const checks = rows.map(({ key, revision }) => ({ key, revision }))
-  const conditions: Conditions = { tables: [{ topicId, checks }], leases: [], ignoresExpiry: true }
-  return {
-    type: 'publish',
-    batches: [{ topicId, partition: 0, batch, header: readBatchHeader(batch) }],
-    expect: [],
-    conditions: conditionsOf(tableState, conditions, rows.length),
-  }
+  return replaceRows(rows, { topicId, partition: 0, batch, header: readBatchHeader(batch) })
 }
 
 function recordOf({ key, value, expiresAt, lease }: Row): RecordInput {

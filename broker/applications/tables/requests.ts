@@ -77,7 +77,7 @@ export function parseLookup(frame: Frame): LookupRequest {
 }
 
 /** The intersection of `prefix` and `[from, to)`; undefined without any of them. @throws INVALID_REQUEST */
-export function parseRange(frame: Frame): KeyRange | undefined {
+function parseRange(frame: Frame): KeyRange | undefined {
   const prefix = optBytes(frame, 'prefix')
   const from = optBytes(frame, 'from') ?? allKeys.from
   const to = optBytes(frame, 'to')

@@ -21,7 +21,7 @@ export interface TableChecks {
 export interface Conditions {
   readonly tables: readonly TableChecks[]
   readonly leases: readonly string[]
-  /** For the command that deletes overdue rows. Otherwise, a check that covers such a row fails. */
+  /** For the broker's own commands that delete or rewrite rows. Otherwise, a check that covers such a row fails. */
   readonly ignoresExpiry?: true
 }
 
@@ -82,8 +82,10 @@ export function isConditions(value: unknown): value is Conditions {
   return isListOf(tables, isTableChecks) && isListOf(leases, isLeaseId)
 }
 
+export const leaseIdPattern = /^[!-~]{1,64}$/
+
 export function isLeaseId(value: unknown): boolean {
-  return typeof value === 'string' && /^[!-~]{1,64}$/.test(value)
+  return typeof value === 'string' && leaseIdPattern.test(value)
 }
 
 function isTableChecks(value: unknown): boolean {

@@ -13,6 +13,7 @@ import {
   storedHeaderBytes,
 } from '../../../batches/stored-batch.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
+import { leaseIdPattern } from './conditions.ts'
 
 /** A put, or a delete if `value` is null. The key and the value are views of the batch. */
 export interface TableRecord {
@@ -60,7 +61,6 @@ function bodyBytesMax({ count, span }: StoredHeader): number {
 }
 
 const decimal = /^\d{1,15}$/
-const leaseId = /^[!-~]{1,64}$/
 
 function toTableRecord(record: BatchRecord, index: number): TableRecord {
   const { headers, key, offsetDelta, value } = record
@@ -78,7 +78,7 @@ function toTableRecord(record: BatchRecord, index: number): TableRecord {
     return pattern.test(text) ? text : invalid(index, `the header ${name} must be ${expected}`)
   }
   const expires = reserved(expiresHeader, decimal, 'Unix milliseconds, in up to 15 decimal digits')
-  const lease = reserved(leaseHeader, leaseId, 'the id of a lease')
+  const lease = reserved(leaseHeader, leaseIdPattern, 'the id of a lease')
   return {
     offsetDelta,
     key,
