@@ -12,7 +12,8 @@ import { until } from '../../until.ts'
 import { storageBrokers, withClient } from '../cluster/storage-brokers.ts'
 import { ThreeNodes } from '../cluster/three-nodes.ts'
 
-const options = { drainMs: 100, entryBytesMax: 4 << 20 }
+/** The cleaner would fetch the table's batches. */
+const options = { drainMs: 100, entryBytesMax: 4 << 20, logCleanerBackoffMs: 3_600_000 }
 const valueBytes = 250 << 10
 /** Rows per entry: heads below and above the 256 KiB that a log server caches. */
 const sizes = [1, 4, 1, 4]

@@ -1,6 +1,6 @@
 // The metrics of tables and leases.
 
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { httpUrl, scrape, valueOf } from '../../metrics-page.ts'
@@ -33,6 +33,8 @@ it('reports tables up to metricsTopicsMax, and counts operations by result', asy
   await client.lease({ ttlMs: 600_000 })
   await table.put('brief', '', { ttlMs: 1 })
   await untilMetric(running, 'logloom_table_expired_rows_total', rows => rows === 1)
+  // The real value drops whenever the state is stored.
+  vi.spyOn(running.broker, 'unstoredRowBytes', 'get').mockReturnValue(123)
   const page = await scrape(running)
   const expected = {
     'logloom_table_rows{table="a"}': 1,
@@ -44,8 +46,8 @@ it('reports tables up to metricsTopicsMax, and counts operations by result', asy
     'logloom_operations_total{op="lookup",code="ok"}': 2,
     logloom_table_watchers: 1,
     logloom_leases: 1,
+    logloom_unstored_row_bytes: 123,
   }
   const actual = Object.keys(expected).map(series => [series, valueOf(page, series)])
   expect(Object.fromEntries(actual)).toEqual(expected)
-  expect(valueOf(page, 'logloom_unstored_row_bytes')).toBe(running.broker.unstoredRowBytes)
 })

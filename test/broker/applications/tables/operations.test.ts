@@ -1,6 +1,6 @@
 // createTable, listTables, lookup and commit on the wire (protocol.md 14).
 
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { StartBrokerOptions } from '../../../../broker/index.ts'
 import { tableLimits } from '../../../../wire/tables.ts'
 import { useFileBroker } from '../../file-broker.ts'
@@ -15,6 +15,12 @@ async function start(options: Partial<StartBrokerOptions> = {}): Promise<RawClie
   onTestFinished(() => raw.ws.terminate())
   await raw.call('createTable', { table: 't', ifNotExists: true })
   return raw
+}
+
+/** Background jobs also write to the log. @returns the number of commits proposed since this call */
+function countCommits(): () => number {
+  const { mock } = vi.spyOn(files.broker().broker, 'propose')
+  return () => mock.calls.filter(([{ type }]) => type === 'publish').length
 }
 
 const writing = (...writes: readonly Frame[]): Frame => ({ tables: [{ table: 't', writes }] })
@@ -154,7 +160,7 @@ describe('commit', () => {
 
   it('is not logged if it only checks', async () => {
     const raw = await start()
-    const { applied } = files.broker().broker
+    const commits = countCommits()
     const checking = (revision: number | null): Frame => ({
       tables: [{ table: 't', checks: [{ key: 'k', revision }] }],
     })
@@ -163,7 +169,7 @@ describe('commit', () => {
       offsets: [],
     })
     expect(await raw.errorOf('commit', checking(0))).toMatchObject({ code: 'CONFLICT', check: 0 })
-    expect(files.broker().broker.applied).toBe(applied)
+    expect(commits()).toBe(0)
   })
 
   it('does not mistake the revisions of a recreated table for those that were read', async () => {
@@ -196,7 +202,7 @@ describe('commit', () => {
 it('input beyond a limit is rejected by its name, and nothing is logged', async () => {
   const raw = await start()
   await raw.call('createTable', { table: 'small', config: { 'max.message.bytes': 200 } })
-  const { applied } = files.broker().broker
+  const commits = countCommits()
   const put = { key: 'k', value: 'v' }
   const long = 'x'.repeat(rowKeyBytesMax + 1)
   const checking = (check: Frame): Frame => ({
@@ -244,7 +250,7 @@ it('input beyond a limit is rejected by its name, and nothing is logged', async 
   ]
   for (const [op, fields, reason] of cases)
     expect((await raw.errorOf(op, { table: 't', ...fields })).message).toContain(reason)
-  expect(files.broker().broker.applied).toBe(applied)
+  expect(commits()).toBe(0)
 })
 
 it('full tables accept only writes that add no bytes', async () => {
