@@ -2,10 +2,14 @@
 // read-only scoped token and is HttpOnly and SameSite=Strict.
 
 import type { IncomingMessage } from 'node:http'
+import { LogloomError } from '../../../wire/errors.ts'
 import type { Grant } from '../../security/grant.ts'
+import { isWithin } from '../../security/scope.ts'
 import type { HttpRequest } from './request.ts'
 
 const name = 'logloom_session'
+/** Browsers silently drop a cookie with a larger name and value (RFC 6265bis). */
+const cookieBytesMax = 4096
 const readOnly: readonly Grant[] = [
   { resource: 'topic', pattern: 'literal', name: '*', operations: ['read', 'describe'] },
 ]
@@ -18,6 +22,14 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
   }
   const { principal } = http.caller
   const { token, expiresAt } = authenticator.mint(principal, readOnlyScope(principal.scope))
+  const actual = name.length + token.length
+  if (actual > cookieBytesMax)
+    throw new LogloomError(
+      'LIMIT_EXCEEDED',
+      `the session cookie would have ${actual} bytes, the limit is ${cookieBytesMax} (cookieBytesMax)`,
+      { limit: cookieBytesMax, actual },
+      { hint: 'use a token with fewer or shorter read grants' },
+    )
   const seconds = Math.max(1, Math.floor((expiresAt - Date.now()) / 1000))
   const cookie = `${name}=${token}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
   http.json(200, JSON.stringify({ expiresAt, expiresInMs: seconds * 1000 }), {
@@ -26,7 +38,8 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
 }
 
 /** The part of a scope that reads topics and rows. If there is none, minting fails. */
-function readOnlyScope(scope: readonly Grant[] = []): readonly Grant[] {
+function readOnlyScope(scope: readonly Grant[] = readOnly): readonly Grant[] {
+  if (isWithin(readOnly, scope)) return readOnly
   const grants = scope
     .filter(({ resource }) => resource === 'topic' || resource === 'row')
     .filter(({ operations }) => operations.includes('read'))

@@ -4,7 +4,7 @@ import { once } from 'node:events'
 import { type IncomingHttpHeaders, type IncomingMessage, request } from 'node:http'
 import { buffer } from 'node:stream/consumers'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import type { Client } from '../../../../client/index.ts'
+import type { Client, ScopeGrant } from '../../../../client/index.ts'
 import { tableLimits } from '../../../../wire/tables.ts'
 import { SecureBroker } from '../../security/secure-broker.ts'
 
@@ -300,6 +300,19 @@ describe('a token for some rows', () => {
     expect(await outcome('GET', `${rows}/bob/1`)).toBe('404 UNKNOWN_ROW')
     expect(await outcome('DELETE', `${rows}/bob/1`, ann)).toBe(denied)
     expect(await outcome('DELETE', `${rows}/ann/1`, cookie)).toBe('401 AUTHENTICATION_REQUIRED')
+  })
+
+  it('gets no session cookie that a browser would drop', async () => {
+    const read = { pattern: 'literal', operations: ['read'] } as const
+    const long = [...'abcd'].map(
+      key => ({ ...read, resource: 'row', name: `t/${key.repeat(900)}` }) as const,
+    )
+    const sessionOf = async (...grants: readonly ScopeGrant[]): Promise<string> => {
+      const { token } = await client.admin().mintToken({ grants })
+      return outcome('POST', '/session', { authorization: `Bearer ${token}` })
+    }
+    expect(await sessionOf(...long)).toBe('413 LIMIT_EXCEEDED')
+    expect(await sessionOf(...long, { ...read, resource: 'topic', name: '*' })).toBe('200')
   })
 
   it('needs both permissions for a conditional write, whatever its precondition', async () => {
