@@ -95,14 +95,13 @@ export function printRows(name: string, o: RangeOptions): Promise<void> {
   }
   return withBroker(o.url, async client => {
     const table = tableOf(client, name)
+    // A signal kills the process, so that the exit code shows that the output is incomplete.
+    if (o.follow !== true) return print(table.list(range), lineOf)
     const stop = new AbortController()
     const { signal } = stop
     const release = onStopSignal(() => stop.abort())
     try {
-      if (o.follow === true)
-        for await (const { changes } of table.watch({ prefix, signal }))
-          await print(changes, lineOf)
-      else await print(table.list({ ...range, signal }), lineOf)
+      for await (const { changes } of table.watch({ prefix, signal })) await print(changes, lineOf)
     } catch (error) {
       if (!signal.aborted) throw error
     } finally {

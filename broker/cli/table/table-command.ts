@@ -4,6 +4,7 @@ import { type Command, Option } from 'commander'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { describeTopic, requireTable } from '../admin/topic-command.ts'
 import { withBroker } from '../base/broker-client.ts'
+import { UsageError } from '../base/exit-codes.ts'
 import {
   duration,
   examples,
@@ -50,9 +51,13 @@ export function addTableCommand(program: Command): void {
     (name: string, _, command: Command) =>
       describeTopic(name, globalsOf(command), { isTable: true }),
   )
-  add('delete <table>', 'delete a table with all its rows', 'delete stock').action(
-    (name: string, _, command: Command) => deleteTable(name, globalsOf(command)),
-  )
+  add('delete <table>', 'delete a table with all its rows', 'delete stock')
+    .allowExcessArguments()
+    .action((name: string, _, command: Command) => {
+      if (command.args.length === 1) return deleteTable(name, globalsOf(command))
+      const hint = 'to delete a row, use `logloom table remove TABLE KEY`'
+      throw new UsageError('table delete: expected one table, and no key', hint)
+    })
   add(
     'get <table> <key>',
     "print a row's value; exits with 3 if there is no such row",

@@ -51,6 +51,7 @@ describe('logloom table', () => {
     })
     expect(await stdout('__complete fish table get ')).toBe('values\nstock\n')
     expect(await logloom('table delete plain')).toMatchObject(failure(1, 'NOT_A_TABLE'))
+    expect(await logloom('table delete stock k')).toMatchObject(failure(2, 'table remove'))
     expect(await stdout('table delete stock')).toBe('deleted stock\n')
     expect(await admin.listTopics()).toMatchObject([{ topic: 'plain' }])
   })
@@ -117,6 +118,16 @@ describe('logloom table', () => {
     const piped = start(['table', 'rows', 'stock', '--follow'], { env: env() })
     piped.child.stdout.destroy()
     expect(await piped.exited).toMatchObject({ code: 0, stderr: '' })
+  })
+
+  it('does not exit with 0 if a signal cuts a listing short', async () => {
+    const table = await stock()
+    await Promise.all([...'abcdefgh'].map(key => table.put(key, 'v'.repeat(200_000))))
+    const { child, exited } = start(['table', 'rows', 'stock'], { env: env() })
+    // The rows do not fit in the pipe, so the command is still running when its first output arrives.
+    child.stdout.once('data', () => child.kill('SIGTERM'))
+    await exited
+    expect(child.signalCode).toBe('SIGTERM')
   })
 
   it('prints JSON that produce loads into another table, with expiry times', async () => {
