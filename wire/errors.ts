@@ -50,14 +50,14 @@ const table = {
     'a topic cannot become a table: create one with `logloom table create`, and copy the records into it',
   ),
   UNKNOWN_ROW: noRetry('see `logloom table rows` for the existing rows'),
-  CONFLICT: noRetry('a row has changed since it was read: read it again and retry'),
+  CONFLICT: noRetry('read the row again, and retry if the write still applies'),
   LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
   POLICY_VIOLATION: noRetry(
     'set cleanup.policy=compact,delete on the topic first, or write a tombstone for each key to delete',
   ),
   READ_ONLY: noRetry('send writes to a broker that was started without --read-only'),
   INVALID_RECORD: noRetry(
-    'give every record of a topic with cleanup.policy=compact a key, or change the policy',
+    'correct the record; in a table or a topic with cleanup.policy=compact, each record needs a key',
   ),
   BATCH_CORRUPT: noRetry('encode the batch again; its header, length or CRC is wrong'),
   MESSAGE_TOO_LARGE: noRetry('send smaller batches, or raise the limit named in the message'),
