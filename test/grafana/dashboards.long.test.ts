@@ -126,7 +126,9 @@ describe.skipIf(!hasPrometheus)(
       const [first] = await prometheus.query(
         'min(min_over_time(logloom_log_open_segment_index[1h]))',
       )
-      const clients = await Promise.all(cluster.urls.map(url => connect(url)))
+      // A switch is not retried, so a broker that stalls on a busy machine must not lose its connection.
+      const patient = { brokerTimeoutMs: 60_000 }
+      const clients = await Promise.all(cluster.urls.map(url => connect(url, patient)))
       const admins = clients.map(client => client.admin())
       for (const [i, spec] of [striped, 'native', striped].entries())
         await admins[i]?.switchLog(spec)

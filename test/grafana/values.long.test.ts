@@ -18,6 +18,9 @@ import { DashboardView } from './dashboard.ts'
 import { eventually, hasPrometheus, Prometheus } from './prometheus.ts'
 import { alertConditions } from './queries.ts'
 
+/** A switch is not retried, so a broker that stalls on a busy machine must not lose its connection. */
+const patient = { brokerTimeoutMs: 60_000 }
+
 describe.skipIf(!hasPrometheus)(
   'the panels of a standalone broker (needs Prometheus)',
   { timeout: 90_000 },
@@ -49,7 +52,7 @@ describe.skipIf(!hasPrometheus)(
         startBrokerProcess({ data: join(directory, 'neighbor') }),
       ])
       instance = new URL(broker.url).host
-      client = await connect(broker.url)
+      client = await connect(broker.url, patient)
       const other = await connect(neighbor.url)
       await other.admin().createTopic({ topic: 'orders', partitions: 9 })
       await other.close()
@@ -178,7 +181,7 @@ describe.skipIf(!hasPrometheus)(
 
     it('turn green after a restart, and still count four switches', async () => {
       broker = await start(Number(new URL(broker.url).port))
-      client = await connect(broker.url)
+      client = await connect(broker.url, patient)
       const overview = view('overview')
       await eventually(() => overview.stat('Log available')).toEqual({ value: 1, color: 'green' })
       await eventually(() => overview.stat('Brokers down')).toEqual({ value: 0, color: 'green' })
