@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { applications } from '../../../broker/applications/index.ts'
 import { startApplications } from '../../../broker/gateway/application.ts'
 import { startBroker } from '../../../broker/index.ts'
+import { GatewayStats } from '../../../broker/load/stats.ts'
 import type { GatewayContext } from '../../../broker/service/context.ts'
 import type { Frame } from '../gateway/raw-client.ts'
 import { AclMatrix } from './acl-matrix.ts'
@@ -27,7 +28,7 @@ describe('the matrix', () => {
   it('has every operation', async () => {
     const other = await startBroker({ loglet: 'memory', port: 0 })
     await other.close()
-    const context = { broker: other.broker } as GatewayContext
+    const context = { broker: other.broker, stats: new GatewayStats(1) } as GatewayContext
     const known = Object.keys(startApplications(applications, context).operations).sort()
     const listings = ['listTopics', 'listTables', 'listGroups']
     expect([...new Set([...rows.map(({ op }) => op), ...listings])].sort()).toEqual(known)

@@ -67,7 +67,7 @@ describe("a principal's quota", () => {
 
   it.each([
     ['writes', { writes: [{ key: 'k', value: 'x'.repeat(200_000) }] }],
-    ['logged checks', { checks: Array(200).fill({ key: 'x'.repeat(1000), revision: null }) }],
+    ['logged checks', { checks: Array.from({ length: 200 }, () => ({ key: 'x'.repeat(1000) })) }],
   ])('on bytes counts the %s of a commit', async (_, fields) => {
     await admin.admin().createTable('alice.table', { ifNotExists: true })
     const alice = await authenticate('alice')

@@ -34,6 +34,7 @@ export type LeaseCommand =
   /** Ends each lease whose count of renewals is still the given one. */
   | { readonly type: 'expireLeases'; readonly leases: readonly (readonly [string, number])[] }
 
+export const leaseIdPattern = /^[!-~]{1,64}$/
 /** Bounds the time that apply takes for one command. */
 export const leasesPerCommandMax = 500
 

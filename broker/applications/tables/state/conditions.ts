@@ -5,6 +5,7 @@
 
 import { type KeyRange, tableLimits } from '../../../../wire/tables.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
+import { leaseIdPattern } from '../../leases/state/lease-machine.ts'
 import type { RowHead } from './row-format.ts'
 
 /** Null means that there is no row. */
@@ -81,8 +82,6 @@ export function isConditions(value: unknown): value is Conditions {
   const { tables, leases } = fieldsOf(value)
   return isListOf(tables, isTableChecks) && isListOf(leases, isLeaseId)
 }
-
-export const leaseIdPattern = /^[!-~]{1,64}$/
 
 export function isLeaseId(value: unknown): boolean {
   return typeof value === 'string' && leaseIdPattern.test(value)

@@ -13,7 +13,7 @@ import {
   storedHeaderBytes,
 } from '../../../batches/stored-batch.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { leaseIdPattern } from './conditions.ts'
+import { leaseIdPattern } from '../../leases/state/lease-machine.ts'
 
 /** A put, or a delete if `value` is null. The key and the value are views of the batch. */
 export interface TableRecord {
