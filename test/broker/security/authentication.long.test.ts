@@ -286,6 +286,13 @@ describe('a JWT with a scope', () => {
     expect(await may('publish', write)).toBe('AUTHORIZATION_FAILED')
     const grants = [{ resource: 'topic', pattern: 'literal', name: 'other', operations: ['write'] }]
     expect(await may('mintToken', { grants }, scope)).toBe('AUTHORIZATION_FAILED')
+    await (await other.connect()).admin().createTable('carts')
+    const lookup = (key: string): Promise<unknown> =>
+      may('lookup', { table: 'carts', key }, 'row:carts/ann/*:read')
+    expect([await lookup('ann/1'), await lookup('bob/1')]).toEqual([
+      undefined,
+      'AUTHORIZATION_FAILED',
+    ])
     await other.close()
   })
 
