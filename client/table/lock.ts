@@ -2,7 +2,7 @@
 // The row's revision is the fencing token. Locks are neither fair nor reentrant.
 
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
-import { type Frame, LogloomError } from '../../wire/index.ts'
+import { LogloomError } from '../../wire/index.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import {
   asLogloomError,
@@ -140,11 +140,12 @@ export class LockRequest<V, K, R> {
   async #put(lease: Lease, signal: AbortSignal | undefined): Promise<LockRow | undefined> {
     const { committer, name: table } = this.#context
     const key = this.#key
+    committer.assertOpen()
     lease.signal.throwIfAborted()
     const writes = [{ key, value: this.#value, lease: lease.id }]
     const put = committer
       .commit({ tables: [{ table, checks: [{ key, revision: null }], writes }] })
-      .then((response: Frame) => ({
+      .then(response => ({
         table,
         topicId: uintAt(response, 'topicIds', 0),
         key,
@@ -160,6 +161,8 @@ export class LockRequest<V, K, R> {
         (cause: unknown) => isInDoubt(asLogloomError(cause)) && abandon(lease),
       )
       if (hasCode(error, 'CONFLICT') && error !== signal?.reason) return undefined
+      // Closing the client ends its leases.
+      if (error === lease.signal.reason) committer.assertOpen()
       throw error
     }
   }

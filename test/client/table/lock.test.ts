@@ -1,4 +1,5 @@
 import { once } from 'node:events'
+import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
 import { tableBatch } from '../../../broker/applications/tables/build-batch.ts'
@@ -59,26 +60,32 @@ describe('a lock', () => {
     expect(await table.tryLock('k', () => 7, { lease })).toEqual({ acquired: true, result: 7 })
   })
 
-  it('stops waiting on a timeout, an abort, the end of its lease or a close', async () => {
+  it('stops waiting on a timeout, an abort or the end of its lease', async () => {
     const one = await client()
     const table = await numbers(one)
     const { release } = await hold(await numbers(await client()))
     expect(await table.tryLock('k', never, { ttlMs })).toEqual({ acquired: false })
     const [abort, lease] = [new AbortController(), await one.lease({ ttlMs })]
-    const [timed, aborted, leased, closed] = [
-      { timeoutMs: 20 },
-      { signal: abort.signal },
-      { lease },
-      {},
-    ].map(options => table.lock('k', never, options).catch((error: unknown) => error))
+    const [timed, aborted, leased] = [{ timeoutMs: 20 }, { signal: abort.signal }, { lease }].map(
+      options => table.lock('k', never, options).catch((error: unknown) => error),
+    )
     expect(await timed).toMatchObject(errorWith('TIMEOUT', 'lock "k" in t'))
     abort.abort('enough')
     expect(await aborted).toBe('enough')
     await lease.end()
     expect(await leased).toMatchObject({ code: 'LEASE_EXPIRED' })
-    await one.close()
-    expect(await closed).toMatchObject({ code: 'CONNECTION_CLOSED' })
     await release()
+  })
+
+  it('fails with CONNECTION_CLOSED if the client closes at any step of waiting', async () => {
+    await (await numbers(await client())).put('k', 0)
+    for (const iterations of range(16)) {
+      const one = await client()
+      const waiting = one.table('t').lock('k', never, { ttlMs })
+      const failed = expect(waiting).rejects.toMatchObject({ code: 'CONNECTION_CLOSED' })
+      for (const _ of range(iterations)) await setImmediate()
+      await Promise.all([one.close(), failed])
+    }
   })
 
   it.each(['own', 'given'])(
@@ -167,13 +174,16 @@ it('followers see each leader, and a candidate takes over when the leader goes',
   const nextLeader = (): Promise<number> =>
     until(async () => (await states.next()).value?.rows.get('leader')?.value)
   const nodes = [await client(), await client()]
+  let isLed = false
+  const lead = ({ signal }: Lock): Promise<unknown> => ((isLed = true), once(signal, 'abort'))
   const terms = nodes.map((node, value) =>
     node
       .table<number>('t', { as: 'json' })
-      .lock('leader', ({ signal }) => once(signal, 'abort'), { value, ttlMs })
+      .lock('leader', lead, { value, ttlMs })
       .catch((error: unknown) => error),
   )
   const first = await nextLeader()
+  await until(() => isLed)
   await nodes[first]?.close()
   expect(await terms[first]).toMatchObject({ code: 'LEASE_EXPIRED' })
   expect(await nextLeader()).toBe(1 - first)
