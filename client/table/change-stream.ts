@@ -128,7 +128,6 @@ class Subscription {
   }
 
   close(error: unknown): void {
-    if (this.#sub !== undefined) this.#link.unsubscribe(this.#sub)
     this.#queue = []
     this.#end(error)
   }
@@ -153,6 +152,8 @@ class Subscription {
   }
 
   #end(error: unknown): void {
+    // Also after the broker has ended it, because the link would keep its sink.
+    if (this.#sub !== undefined) this.#link.unsubscribe(this.#sub)
     this.#sub = undefined
     this.#ended ??= { error }
     this.#changed.notify()
