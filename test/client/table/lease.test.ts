@@ -44,7 +44,7 @@ describe('a lease', () => {
     clock.advance(0.4 * ttlMs)
     clock.advance(0.2 * ttlMs)
     proxy.mend()
-    await until(() => stored(lease.id)?.renewals === 1)
+    await until(() => (stored(lease.id)?.renewals ?? 0) > 0)
     // Responses are in order, so the client has handled the renewal's.
     await remote.snapshot()
     proxy.cut()

@@ -265,7 +265,8 @@ describe('the watch operation', () => {
     expect(pushes.flatMap(changesOf).map(({ revision }) => revision)).toEqual(
       numbered(17).map(Number),
     )
-    expect(pushes.filter(push => 'position' in push).map(offsetOf)).toEqual(ends)
+    // A periodic progress report may repeat a position.
+    expect([...new Set(pushes.filter(push => 'position' in push).map(offsetOf))]).toEqual(ends)
     expect(Math.max(...pushes.map(push => changesOf(push).length))).toBe(2)
   })
 
