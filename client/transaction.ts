@@ -81,7 +81,7 @@ export class Transaction {
     checkOptions(rowRangeOptions, range)
     const view = this.#attempt.view(context.name)
     for await (const row of view.list(scanOf(range))) {
-      this.#assertOpen()
+      this.#attempt.assertOpen()
       context.topicId = view.topicId
       yield context.codec.decode(row)
     }
@@ -126,7 +126,7 @@ export class Transaction {
     record: OutgoingRecord<NoInfer<T>>,
     options: { readonly partition?: number } = {},
   ): void {
-    this.#assertOpen()
+    this.#attempt.assertOpen()
     topicName(topic)
     checkRecord(record, true)
     checkOptions(sendOptions, options)
@@ -141,7 +141,7 @@ export class Transaction {
    * @throws INVALID_REQUEST if earlier records are still in flight; run the consumer with `order: 'partition'`
    */
   commit(consumed: object): void {
-    this.#assertOpen()
+    this.#attempt.assertOpen()
     const origin = origins.get(consumed)
     if (origin === undefined)
       throw invalidRequest('tx.commit expects a record or batch from a consumer')
@@ -155,7 +155,7 @@ export class Transaction {
 
   /** Acknowledges a queue record as part of the transaction. @throws INVALID_REQUEST */
   ack(record: object): void {
-    this.#assertOpen()
+    this.#attempt.assertOpen()
     const origin = queueOrigins.get(record)
     if (origin === undefined) throw invalidRequest('tx.ack expects a record from a queue')
     const { queue, held } = origin
@@ -213,9 +213,5 @@ export class Transaction {
     throw invalidRequest('a transaction expects a table from client.table() of the same client', {
       field: 'table',
     })
-  }
-
-  #assertOpen(): void {
-    this.#attempt.assertOpen()
   }
 }

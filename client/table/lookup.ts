@@ -44,8 +44,6 @@ export interface Scan {
 /** Rows as they were at one moment. */
 export interface Page {
   readonly topicId: number
-  /** The next offset of the table's topic at that moment. */
-  readonly end: number
   readonly rows: readonly RawRow[]
   readonly more: boolean
 }
@@ -65,7 +63,6 @@ export async function lookup(
   }
   return {
     topicId: uintOf(response, 'topicId'),
-    end: uintOf(response, 'end'),
     rows: rows as readonly unknown[] as readonly RawRow[],
     more: response['more'] === true,
   }
@@ -93,7 +90,7 @@ export function scanOf({ prefix = '', from = '', to, reverse, limit }: RowRange<
   }
 }
 
-export function isEmptyRange({ from, to }: KeyRange): boolean {
+function isEmptyRange({ from, to }: KeyRange): boolean {
   return to !== undefined && compareKeys(from, to) >= 0
 }
 

@@ -8,7 +8,7 @@ import { type Change, changeOf } from './change.ts'
 import { History } from './history.ts'
 import { KeyIndex, type KeySelector } from './key-index.ts'
 
-export const progressIntervalMs = 5000
+const progressIntervalMs = 5000
 
 export interface ChangeListener {
   /** Called inside apply, so it must only queue the change. */
