@@ -53,7 +53,7 @@ const table = {
   CONFLICT: noRetry('read the row again, and retry if the write still applies'),
   LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
   POLICY_VIOLATION: noRetry(
-    'set cleanup.policy=compact,delete on the topic first, or write a tombstone for each key to delete',
+    'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
   ),
   READ_ONLY: noRetry('send writes to a broker that was started without --read-only'),
   INVALID_RECORD: noRetry(
