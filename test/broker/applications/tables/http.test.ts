@@ -304,7 +304,7 @@ describe('a token for some rows', () => {
 
   it('gets no session cookie that a browser would drop', async () => {
     const read = { pattern: 'literal', operations: ['read'] } as const
-    const long = [...'abcd'].map(
+    const long = ['a', 'b', 'c', 'd'].map(
       key => ({ ...read, resource: 'row', name: `t/${key.repeat(900)}` }) as const,
     )
     const sessionOf = async (...grants: readonly ScopeGrant[]): Promise<string> => {

@@ -122,7 +122,7 @@ describe('logloom table', () => {
 
   it('does not exit with 0 if a signal cuts a listing short', async () => {
     const table = await stock()
-    await Promise.all([...'abcdefgh'].map(key => table.put(key, 'v'.repeat(200_000))))
+    await Promise.all(Array.from({ length: 8 }, (_, i) => table.put(`k${i}`, 'v'.repeat(200_000))))
     const { child, exited } = start(['table', 'rows', 'stock'], { env: env() })
     // The rows do not fit in the pipe, so the command is still running when its first output arrives.
     child.stdout.once('data', () => child.kill('SIGTERM'))
