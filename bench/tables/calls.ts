@@ -26,6 +26,8 @@ const storeNames: Readonly<Record<StoreKind, string>> = {
 }
 const operationNames = { put: 'put', get: 'get', cas: 'compare-and-set' } as const
 const ratiosMin = { put: 2, get: 2, cas: 1 } as const
+/** Three brokers on two cores take that long to compile their hot paths. */
+const warmUpRounds = 3
 
 export const tableCalls = scenario<CallsParams, CallsResult>({
   name: 'tables-calls',
@@ -36,7 +38,7 @@ export const tableCalls = scenario<CallsParams, CallsResult>({
     short: { rounds: 5, seconds: 1.5, nodes: [1, 3], callers: 64, keys: 50 },
     full: { rounds: 15, seconds: 5, nodes: [1, 3], callers: 64, keys: 1000 },
   },
-  seconds: p => p.nodes.length * (15 + (p.rounds + 2) * 9 * p.seconds),
+  seconds: p => p.nodes.length * (15 + (p.rounds + warmUpRounds) * 9 * p.seconds),
   run: async (p, context) => {
     const results: CallsResult[] = []
     for (const nodes of p.nodes)
@@ -86,7 +88,7 @@ async function run(p: CallsParams, nodes: number, context: BenchContext): Promis
       if (!(error instanceof NotRunError)) throw error
       notRun.push(error.message)
     }
-  for (const side of sides) await measureRound(side, 2 * p.seconds)
+  for (const side of sides) await measureRound(side, warmUpRounds * p.seconds)
   const rounds = await alternate(context, p.rounds, sides, side => measureRound(side, p.seconds))
   const rows = sides.map(({ kind, store: { version } }, i) => {
     const figuresOf = (operation: Operation): Figures => {
