@@ -59,9 +59,7 @@ export class Output implements ResponseBudget {
       this.socket.cork()
       setImmediate(() => this.flush())
     }
-    const [whole] = chunks
-    if (chunks.length === 1 && whole !== undefined) this.socket.send(whole)
-    else this.socket.sendChunks(chunks)
+    this.socket.sendChunks(chunks)
     this.recount()
     return this.socket.bufferedAmount <= this.settings.outputBytesMax
   }

@@ -85,5 +85,5 @@ function send(
 ): Promise<Frame> {
   if (!stamp) return link.channel.request(op, fields, { timeoutMs })
   const producer = { id: stamp.producerId, epoch: stamp.producerEpoch, sequence: stamp.sequence }
-  return link.channel.request(op, { ...fields, producer }, { timeoutMs })
+  return link.channel.request(op, { producer, ...fields }, { timeoutMs })
 }

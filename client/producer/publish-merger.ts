@@ -146,7 +146,7 @@ export class PublishMerger {
       if (options.renew === undefined) throw error
       return options.renew(error)
     }
-    return this.#lane.run(opOf(fields), fields, { ...options, timeoutMs, renew })
+    return this.#lane.run(opOf(fields), fields, { signal: options.signal, timeoutMs, renew })
   }
 
   /**

@@ -6,6 +6,8 @@
 import type { Writable } from 'node:stream'
 
 const maskBit = 0x80
+/** Copying a small message costs less than a vectored write. */
+const copyBelowBytes = 1024
 
 /**
  * Writes a message directly to the stream, bypassing ws, which needs one contiguous buffer per message. Ordering is
@@ -13,14 +15,15 @@ const maskBit = 0x80
  */
 export function writeBinary(stream: Writable, chunks: readonly Uint8Array[], masked = false): void {
   const length = chunks.reduce((sum, chunk) => sum + chunk.length, 0)
-  stream.write(binaryFrameHeader(length, masked))
-  for (const chunk of chunks) stream.write(chunk)
+  const header = binaryFrameHeader(length, masked)
+  if (length < copyBelowBytes) stream.write(Buffer.concat([header, ...chunks]))
+  else for (const chunk of [header, ...chunks]) stream.write(chunk)
 }
 
 /** `masked` adds an all-zero mask, because client frames must be masked. */
 export function binaryFrameHeader(length: number, masked = false): Buffer {
   const lengthBytes = length < 126 ? 0 : length < 0x1_0000 ? 2 : 8
-  const header = Buffer.alloc(2 + lengthBytes + (masked ? 4 : 0))
+  const header = Buffer.allocUnsafe(2 + lengthBytes + (masked ? 4 : 0)).fill(0)
   header[0] = 0x82
   header[1] = (masked ? maskBit : 0) | (lengthBytes === 0 ? length : lengthBytes === 2 ? 126 : 127)
   if (lengthBytes === 2) header.writeUInt16BE(length, 2)

@@ -104,7 +104,7 @@ export class RequestChannel {
       }
       const id = this.nextId++
       // Pack first, because this throws if a frame cannot carry the fields.
-      const chunks = this.pack({ ...fields, op, id }, zeroCopyField)
+      const chunks = this.pack(Object.assign({}, fields, { op, id }), zeroCopyField)
       if (this.frameBytesMax !== undefined) checkRequestLimits(op, chunks, this.frameBytesMax)
       const deadline =
         timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeoutMs
