@@ -123,12 +123,12 @@ export class Applications {
     }
   }
 
-  /** Marks a proposal as inline if apply needs its records. */
+  /** Marks a proposal as inline if apply needs its records. The flag comes first: a leading spread is slow in V8. */
   markInline(command: Command): Command {
     if (command.type === 'produce' || command.type === 'restoreBatches')
-      return this.isOwned(command.topicId) ? { ...command, inline: true } : command
+      return this.isOwned(command.topicId) ? { inline: true, ...command } : command
     if (command.type === 'publish' && command.batches.some(({ topicId }) => this.isOwned(topicId)))
-      return { ...command, inline: true }
+      return { inline: true, ...command }
     return command
   }
 

@@ -56,7 +56,7 @@ export class CommandParser {
       throw new EntryFormatError(`a command ends at byte ${this.at} instead of ${end}`)
     if (!this.has(flagInline)) return { command, batchStarts: this.batchStarts }
     if (this.has(flagDetached)) throw new EntryFormatError('an inline command is detached')
-    return { command: { ...command, inline: true } as ParsedCommand, batchStarts: this.batchStarts }
+    return { command: { inline: true, ...command } as ParsedCommand, batchStarts: this.batchStarts }
   }
 
   private payload(code: number, end: number): ParsedCommand {
@@ -114,14 +114,12 @@ export class CommandParser {
       partition: this.u32(),
       ...this.batch(this.u32()),
     }))
+    const command: ParsedCommand = this.has(flagPresent)
+      ? { type: 'publish', producer, batches, expect }
+      : { type: 'publish', batches, expect }
+    if (prefix === undefined) return command
     // Fields read from the bytes after the map take precedence.
-    return {
-      ...(code === publishCommitCode ? { commit: prefix } : prefix),
-      type: 'publish',
-      ...(this.has(flagPresent) ? { producer } : undefined),
-      batches,
-      expect,
-    }
+    return Object.assign(code === publishCommitCode ? { commit: prefix } : prefix, command)
   }
 
   private move(): Move<SummarizedBatch> {

@@ -102,15 +102,15 @@ export function commandBytes(command: Command): number {
   return commandHeaderBytes + packControl(command).length
 }
 
-/** Caches packed control commands between measuring and encoding them. */
-const packedControls = new WeakMap<Command, Uint8Array>()
+/** Caches packed control commands and publish prefixes between measuring and encoding them. */
+const packedMaps = new WeakMap<Command, Uint8Array>()
 
 /** Packs a control command as a msgpack map. Call it in advance to spread the cost of proposing many commands. */
 export function packControl(command: Command): Uint8Array {
-  const known = packedControls.get(command)
+  const known = packedMaps.get(command)
   if (known !== undefined) return known
   const packed = packFrame(controlFields(command))
-  packedControls.set(command, packed)
+  packedMaps.set(command, packed)
   return packed
 }
 
@@ -125,7 +125,7 @@ export function writeCommand(writer: EntryWriter, command: Command, body?: Entry
   if (command.type === 'restoreBatches') return writeRestored(writer, command, body)
   writeHeader(writer, command, controlCode(command), 0)
   writer.bytes(packControl(command))
-  packedControls.delete(command)
+  packedMaps.delete(command)
   return []
 }
 
@@ -170,7 +170,10 @@ function writePublish(writer: EntryWriter, command: Of<'publish'>, body?: EntryW
   const flags = command.producer === undefined ? 0 : flagPresent
   writeHeader(writer, command, publishCode(command), flags, body)
   const prefix = publishPrefix(command)
-  if (prefix !== undefined) writer.bytes(prefix)
+  if (prefix !== undefined) {
+    writer.bytes(prefix)
+    packedMaps.delete(command)
+  }
   writer.reserve(publishHeaderBytes + command.expect.length * 16)
   writer.u64(command.producer?.id ?? 0)
   writer.u32(command.producer?.epoch ?? 0)
@@ -239,14 +242,17 @@ function publishCode({ maps, commit, ack, conditions }: Of<'publish'>): number {
 function publishPrefix(command: Of<'publish'>): Uint8Array | undefined {
   const code = publishCode(command)
   if (code === typeCodes.publish) return undefined
+  const known = packedMaps.get(command)
+  if (known !== undefined) return known
   const { maps, commit, ack, conditions: all } = command
   const conditions = all && { application: all.application, payload: all.payload }
   const fields: Record<string, unknown> =
     code === publishCommitCode ? { ...commit } : definedFields({ maps, commit, ack, conditions })
   const map = packFrame(fields)
-  const bytes = new Uint8Array(4 + map.length)
-  new DataView(bytes.buffer).setUint32(0, map.length)
+  const bytes = Buffer.allocUnsafe(4 + map.length)
+  bytes.writeUInt32BE(map.length)
   bytes.set(map, 4)
+  packedMaps.set(command, bytes)
   return bytes
 }
 
@@ -265,5 +271,7 @@ function controlFields(command: Command): Record<string, unknown> {
 }
 
 function definedFields(fields: Readonly<Record<string, unknown>>): Record<string, unknown> {
-  return Object.fromEntries(Object.entries(fields).filter(([, value]) => value !== undefined))
+  const defined: Record<string, unknown> = {}
+  for (const key of Object.keys(fields)) if (fields[key] !== undefined) defined[key] = fields[key]
+  return defined
 }

@@ -6,6 +6,7 @@
 
 import { crc32 } from '../bytes/crc32.ts'
 import { setU64 } from '../bytes/u64.ts'
+import { viewOf } from '../bytes/view.ts'
 import { LogloomError } from '../errors.ts'
 
 /** Strings are stored as UTF-8. Use the array form to repeat a header name. */
@@ -70,7 +71,7 @@ export class BatchBuilder {
   constructor(options: BatchBuilderOptions) {
     this.options = options
     this.buffer = options.memory ?? new Uint8Array(Math.min(options.bytesMax, 4096) + bodyStart)
-    this.view = new DataView(this.buffer.buffer)
+    this.view = viewOf(this.buffer)
   }
 
   get count(): number {

@@ -22,7 +22,7 @@ export function tableBatch(topicId: number, writes: readonly Write[], now: numbe
   let bytes = batchHeaderBytes + 5
   for (const { key, value } of writes)
     bytes += recordOverheadBytes + key.length + (value?.length ?? 0)
-  const memory = new Uint8Array(bytes)
+  const memory = Buffer.allocUnsafe(bytes)
   const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY, now, memory })
   for (const write of writes) builder.tryAppend(recordOf(write, now))
   const batch = builder.build()
