@@ -13,7 +13,7 @@ export interface BenchContext {
   /** Registers a cleanup that always runs when the scenario ends, in reverse order of registration. */
   defer(cleanup: () => Promise<void> | void): void
   /** Reports progress. */
-  tick(message: string): void
+  readonly tick: (message: string) => void
 }
 
 const prefix = 'logloom-bench-'

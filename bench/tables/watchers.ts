@@ -80,10 +80,8 @@ async function startSide(context: BenchContext, watchers: number, writes: number
   /** Starts a watch. Calling the result waits for its next change. */
   const watch = async (n: number, prefix: string): Promise<() => Promise<unknown>> => {
     const client = clients[n % clients.length] as Client
-    const states = client
-      .table('carts', { as: 'bytes', keyAs: 'text' })
-      .watch({ prefix })
-      [Symbol.asyncIterator]()
+    const carts = client.table('carts', { as: 'bytes', keyAs: 'text' })
+    const states = carts.watch({ prefix })[Symbol.asyncIterator]()
     await states.next()
     return () => states.next()
   }
