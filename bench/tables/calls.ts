@@ -27,7 +27,7 @@ const storeNames: Readonly<Record<StoreKind, string>> = {
 const operationNames = { put: 'put', get: 'get', cas: 'compare-and-set' } as const
 const ratiosMin = { put: 2, get: 2, cas: 1 } as const
 /** Three brokers on two cores take that long to compile their hot paths. */
-const warmUpRounds = 3
+const warmUpRounds = 2
 
 export const tableCalls = scenario<CallsParams, CallsResult>({
   name: 'tables-calls',
@@ -38,7 +38,7 @@ export const tableCalls = scenario<CallsParams, CallsResult>({
     short: { rounds: 5, seconds: 1.5, nodes: [1, 3], callers: 64, keys: 50 },
     full: { rounds: 15, seconds: 5, nodes: [1, 3], callers: 64, keys: 1000 },
   },
-  seconds: p => p.nodes.length * (15 + (p.rounds + warmUpRounds) * 9 * p.seconds),
+  seconds: p => p.nodes.length * (15 + (p.rounds + warmUpRounds) * 13.5 * p.seconds),
   run: async (p, context) => {
     const results: CallsResult[] = []
     for (const nodes of p.nodes)
@@ -71,6 +71,7 @@ interface Side {
   readonly callers: BenchProcess
 }
 
+type Counted = { readonly calls: number; readonly seconds: number }
 type Sample = { readonly perSecond: number } & Pick<Figures, 'serverUs' | 'clientUs'>
 type Round = Readonly<Record<Operation, Sample>>
 
@@ -109,13 +110,15 @@ async function run(p: CallsParams, nodes: number, context: BenchContext): Promis
 
 async function measureRound({ store, callers }: Side, duration: number): Promise<Round> {
   const serverMs = (): number => store.pids.reduce((sum, pid) => sum + cpuMsOf(pid), 0)
+  const call = async (operation: Operation, seconds: number): Promise<Counted> => {
+    callers.writeLine(`${operation} ${seconds}`)
+    return JSON.parse(await callers.line()) as Counted
+  }
   const measure = async (operation: Operation): Promise<Sample> => {
+    // An idle process first has to regain its heap size and caches.
+    await call(operation, duration / 2)
     const before = { server: serverMs(), client: cpuMsOf(callers.pid) }
-    callers.writeLine(`${operation} ${duration}`)
-    const { calls, seconds } = JSON.parse(await callers.line()) as Record<
-      'calls' | 'seconds',
-      number
-    >
+    const { calls, seconds } = await call(operation, duration)
     return {
       perSecond: calls / seconds,
       serverUs: ((serverMs() - before.server) * 1000) / calls,

@@ -241,6 +241,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(30 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(68 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(70 * 60)
   })
 })
