@@ -260,6 +260,11 @@ export class GroupMember {
       return
     }
     const error = LogloomError.fromWire(frame['error'] as WireError)
+    // No other process has this member's ID: a stalled broker has applied one of its own earlier joins late.
+    if (error.code === 'MEMBER_FENCED' && this.#settings.groupInstanceId === undefined) {
+      void this.#join(link)
+      return
+    }
     this.#events.onLost(error)
     if (error.code !== 'UNKNOWN_MEMBER') {
       this.#fail(error)

@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Client, Consumer, ConsumerOptions, GroupRecord } from '../../../client/index.ts'
+import { connected } from '../../broker/snapshot/dump.ts'
 import { until } from '../../until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 
@@ -258,6 +259,22 @@ describe('a consumer', () => {
     await until(() => c.assignment.length === 4)
     await c.close()
     await third
+  })
+
+  it('keeps its partitions when a stalled broker applies its earlier join late', async () => {
+    const a = (await topic(4)).consumer(options())
+    const seen: unknown[] = []
+    const running = a.run(({ value }) => void seen.push(value))
+    await until(() => a.assignment.length === 4)
+    const member = () => [...(broker().broker.group('g')?.members.values() ?? [])][0]
+    await connected(broker().url, async connection => {
+      await connection.call('joinGroup', { group: 'g', memberId: member()?.id, topics: ['t'] })
+    })
+    await produce(10)
+    await Promise.race([running, until(() => seen.length === 10)])
+    expect(a.assignment).toHaveLength(4)
+    await a.close()
+    await running
   })
 
   it('retries a record, then dead-letters it', async () => {
