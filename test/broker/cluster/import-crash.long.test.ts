@@ -1,5 +1,5 @@
 // Imports a local log with real processes: the first node is killed at each step while clients keep writing, and a node
-// of the last release is rejected.
+// of release 0.4.0 is rejected.
 
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
@@ -17,7 +17,7 @@ import {
   startBrokerProcess,
 } from '../../acceptance/broker-process.ts'
 import { until } from '../../until.ts'
-import { withLastRelease } from '../../upgrade/releases.ts'
+import { withRelease } from '../../upgrade/releases.ts'
 import { type NodeName, nodeNames, ThreeNodes } from './three-nodes.ts'
 
 /** Empty for a missing file. The node may delete one at any time. */
@@ -55,7 +55,7 @@ let oldCli: string
 
 // Building a release blocks this process, so it must not happen during a concurrent test.
 beforeAll(async () => {
-  oldCli = await withLastRelease(async ({ cli }) => cli)
+  oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
 }, 300_000)
 
 async function prepare({ onTestFinished }: TestContext) {
@@ -170,7 +170,7 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
   await Promise.all([idempotent.disconnect(), transactional.disconnect()])
 }, 240_000)
 
-it.concurrent('needs this release on all nodes, but not on the standalone broker', async test => {
+it.concurrent('needs a release after 0.4.0 on all nodes, but not on the standalone broker', async test => {
   const { nodes, start, asNode } = await prepare(test)
   const standalone = await start('n1', [], oldCli)
   const client = await connect(standalone.url)
