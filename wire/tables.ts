@@ -2,8 +2,10 @@
 
 export {
   compareKeys,
+  intersectRanges,
   type KeyRange,
   keyAfter,
+  keyText,
   rangeOfKey,
   rangeOfPrefix,
 } from './bytes/key-range.ts'

@@ -1,8 +1,8 @@
 // An in-memory state store, for brokers without a data directory, tests and simulation. It is not durable.
 
+import { keyText } from '../../wire/bytes/key-range.ts'
 import { SortedMap } from './sorted-map.ts'
 import {
-  keyText,
   type StateStore,
   type StoreOp,
   type StorePair,

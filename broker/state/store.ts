@@ -48,8 +48,3 @@ export function isFull(
 export function sizeOfPair([key, value]: StorePair): number {
   return key.length + value.length
 }
-
-/** A key as a string, for maps and sets. One character per byte keeps the bytewise order. */
-export function keyText(key: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, undefined, key) as string
-}

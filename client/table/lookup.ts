@@ -3,6 +3,7 @@
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import {
   compareKeys,
+  intersectRanges,
   type KeyRange,
   keyAfter,
   rangeOfPrefix,
@@ -81,10 +82,7 @@ export function scanOf({ prefix = '', from = '', to, reverse, limit }: RowRange<
   const lower = encodeBound('from', from)
   const upper = to === undefined ? undefined : encodeBound('to', to)
   return {
-    range: {
-      from: compareKeys(lower, outer.from) > 0 ? lower : outer.from,
-      to: upper && (!outer.to || compareKeys(upper, outer.to) < 0) ? upper : outer.to,
-    },
+    range: intersectRanges(outer, { from: lower, to: upper }),
     reverse: reverse === true,
     limit: limit === undefined ? Number.POSITIVE_INFINITY : nonNegativeInteger('limit', limit),
   }

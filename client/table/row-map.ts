@@ -2,9 +2,9 @@
 // separately, as sorted leaves of bounded length: an insert or a delete costs two binary searches and one short splice.
 
 import { partitionPoint } from '../../wire/partition-point.ts'
-import { keyId } from './row.ts'
+import { keyText } from '../../wire/tables.ts'
 
-/** The ID is the {@link keyId}. */
+/** The ID is the {@link keyText}. */
 type Entry<R> = readonly [id: string, row: R]
 
 const leafLengthMax = 512
@@ -21,7 +21,7 @@ export class RowMap<K, R extends { readonly key: K }> extends Map<K, R> {
 
   /** Binary keys are compared by content. */
   override get(key: K): R | undefined {
-    return key instanceof Uint8Array ? this.byId(keyId(key)) : super.get(key)
+    return key instanceof Uint8Array ? this.byId(keyText(key)) : super.get(key)
   }
 
   override has(key: K): boolean {

@@ -52,11 +52,6 @@ export function encodeBound(field: string, key: unknown): Uint8Array {
   return bytes
 }
 
-/** A string that identifies a key in a `Map`. These strings sort like the keys. */
-export function keyId(key: Uint8Array): string {
-  return Reflect.apply(String.fromCharCode, undefined, key) as string
-}
-
 /** A key as it appears in error messages. */
 export function quoteKey(key: Uint8Array): string {
   return JSON.stringify(new TextDecoder().decode(key))

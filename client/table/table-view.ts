@@ -5,11 +5,11 @@
 // all checks hold at commit, everything that the transaction has seen is the table's state at that moment.
 
 import type { Frame } from '../../wire/index.ts'
-import { compareKeys, type KeyRange } from '../../wire/tables.ts'
+import { compareKeys, type KeyRange, keyText } from '../../wire/tables.ts'
 import type { Check, TableCommit, Write } from './commit-request.ts'
 import type { Requirement } from './context.ts'
 import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
-import { checkLimit, keyId, type RawRow, type Row } from './row.ts'
+import { checkLimit, type RawRow, type Row } from './row.ts'
 
 /** A row in a transaction. One that the transaction has written has no revision yet. */
 export interface TransactionRow<V, K = string> extends Omit<Row<V, K>, 'revision'> {
@@ -51,7 +51,7 @@ export class TableView {
   }
 
   async get(key: Uint8Array): Promise<VisibleRow | undefined> {
-    const id = keyId(key)
+    const id = keyText(key)
     const write = this.#writes.get(id)
     if (write) return rowOfWrite(write)
     if (this.#isKnown(id, key)) return this.#seen.get(id)
@@ -72,7 +72,7 @@ export class TableView {
     let left = scan.limit
     const pageLimit = (): number => (left === 0 ? 0 : left + deletes)
     for await (const [page, range] of pagesOf(fields => this.#read(fields), scan, pageLimit)) {
-      const stored = new Map(page.rows.map(row => [keyId(row.key), row]))
+      const stored = new Map(page.rows.map(row => [keyText(row.key), row]))
       const read: RangeRead = { range, count: 0, newest: null }
       for (const [id, key] of sortedKeys([stored, this.#seen, writes], range, reverse)) {
         const row = stored.get(id)
@@ -95,7 +95,7 @@ export class TableView {
 
   /** Only the last write of a key is sent. */
   write(write: Write): void {
-    this.#writes.set(keyId(write.key), write)
+    this.#writes.set(keyText(write.key), write)
   }
 
   require(requirement: Requirement): void {
@@ -113,7 +113,7 @@ export class TableView {
     const ranges = new Map<string, Check>()
     for (const { range, count, newest } of this.#rangeReads) {
       const { from, to } = range
-      const id = JSON.stringify([keyId(from), to && keyId(to), count, newest])
+      const id = JSON.stringify([keyText(from), to && keyText(to), count, newest])
       ranges.set(id, { from, ...(to && { to }), count, newest })
     }
     checks.push(...ranges.values())

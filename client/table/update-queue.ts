@@ -2,8 +2,8 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { keyText } from '../../wire/tables.ts'
 import type { ClientClock } from '../base/clock.ts'
-import { keyId } from './row.ts'
 
 export class UpdateQueue {
   readonly #clock: ClientClock
@@ -23,7 +23,7 @@ export class UpdateQueue {
     update: () => Promise<R>,
     ...signals: readonly (AbortSignal | undefined)[]
   ): Promise<R> {
-    const id = `${table}/${keyId(key)}`
+    const id = `${table}/${keyText(key)}`
     const earlier = this.#tails.get(id)
     const done = earlier ? this.#waitFor(earlier, signals).then(update) : update()
     const tail: Promise<unknown> = Promise.allSettled([earlier, done]).then(

@@ -3,11 +3,12 @@
 // Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
 // a transaction. A snapshot after the first one is yielded as its difference from the replica.
 
+import { keyText } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { type Push, type RawChange, streamChanges } from './change-stream.ts'
 import type { TableContext } from './context.ts'
-import { encodeBound, encodeKey, keyId, type RawRow, type Row } from './row.ts'
+import { encodeBound, encodeKey, type RawRow, type Row } from './row.ts'
 import { RowMap } from './row-map.ts'
 
 /** Without `prefix` or `key`, the whole table is watched. */
@@ -107,8 +108,8 @@ class Replica<V, K> {
     }
     for (const change of changes ?? []) {
       if (this.#snapshot === undefined) this.#staged.push(change)
-      else if (change.value === null) this.#snapshot.delete(keyId(change.key))
-      else this.#snapshot.set(keyId(change.key), change as RawRow)
+      else if (change.value === null) this.#snapshot.delete(keyText(change.key))
+      else this.#snapshot.set(keyText(change.key), change as RawRow)
     }
   }
 
@@ -124,7 +125,7 @@ class Replica<V, K> {
 
   #commit(change: RawChange, changes: RowChange<V, K>[]): void {
     const row = change.value === null ? undefined : this.#context.codec.decode(change as RawRow)
-    const previous = this.#rows.replace(keyId(change.key), row)
+    const previous = this.#rows.replace(keyText(change.key), row)
     if (row !== undefined) changes.push({ type: 'put', ...row })
     else if (previous !== undefined)
       changes.push({ type: 'delete', key: previous.key, revision: change.revision })

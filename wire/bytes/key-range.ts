@@ -32,3 +32,16 @@ export function rangeOfPrefix(prefix: Uint8Array): KeyRange {
   to[last] = (to[last] as number) + 1
   return { from: prefix, to }
 }
+
+/** The keys that are in both ranges. If there are none, `from` is not below `to`. */
+export function intersectRanges(a: KeyRange, b: KeyRange): KeyRange {
+  return {
+    from: compareKeys(a.from, b.from) > 0 ? a.from : b.from,
+    to: a.to === undefined || (b.to !== undefined && compareKeys(b.to, a.to) < 0) ? b.to : a.to,
+  }
+}
+
+/** A key as a string, for maps and sets. One character per byte keeps the bytewise order. */
+export function keyText(key: Uint8Array): string {
+  return Reflect.apply(String.fromCharCode, undefined, key) as string
+}

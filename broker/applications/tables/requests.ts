@@ -4,7 +4,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { compareKeys, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
+import { intersectRanges, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
 import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
 import { commit } from '../../gateway/parse/groups.ts'
 import { publishedBatches } from '../../gateway/parse/records.ts'
@@ -83,11 +83,7 @@ function parseRange(frame: Frame): KeyRange | undefined {
   const to = optBytes(frame, 'to')
   if (prefix === undefined)
     return from === allKeys.from && to === undefined ? undefined : { from, to }
-  const end = rangeOfPrefix(prefix).to
-  return {
-    from: compareKeys(from, prefix) > 0 ? from : prefix,
-    to: to === undefined || (end !== undefined && compareKeys(end, to) < 0) ? end : to,
-  }
+  return intersectRanges(rangeOfPrefix(prefix), { from, to })
 }
 
 export function parseCommit(frame: Frame): TableCommitRequest {

@@ -7,16 +7,11 @@
 // Nothing is recorded while there is no base, except during a checkpoint. The base is dropped once so much has changed
 // that a full checkpoint is cheaper, which bounds the log. All writes to the store MUST go through this class.
 
+import { keyText } from '../../../wire/bytes/key-range.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { changeLogHeadKey, changeLogKey } from '../keys.ts'
 import { decodeOps, encodedSizeOf, encodeOps } from '../op-codec.ts'
-import {
-  keyText,
-  type StateStore,
-  type StoreOp,
-  type StorePair,
-  type StoreRange,
-} from '../store.ts'
+import type { StateStore, StoreOp, StorePair, StoreRange } from '../store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { pageBytesMax, rowsPerPage } from './scan.ts'
 

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { keyId } from '../../../client/table/row.ts'
 import { RowMap } from '../../../client/table/row-map.ts'
+import { keyText } from '../../../wire/tables.ts'
 import { testSeed } from '../../seed.ts'
 
 it('iterates like a sorted Map, while leaves split and become empty', () => {
@@ -36,7 +36,7 @@ it('iterates like a sorted Map, while leaves split and become empty', () => {
 it('finds binary keys by content', () => {
   const rows = new RowMap<Uint8Array, { key: Uint8Array }>()
   for (const key of [Uint8Array.of(255), Uint8Array.of(1, 0), Uint8Array.of(1)])
-    rows.replace(keyId(key), { key })
+    rows.replace(keyText(key), { key })
   const visited: number[][] = []
   rows.forEach((_, key) => void visited.push([...key]))
   expect(visited).toEqual([[1], [1, 0], [255]])
