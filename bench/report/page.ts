@@ -45,7 +45,7 @@ const method = [
 ].join('\n')
 
 /** Keeps the rows of the runs table within the line limit. */
-const namesPerRow = 3
+const namesLengthMax = 32
 
 export function benchmarksPage(
   scenarios: readonly Scenario[],
@@ -146,7 +146,8 @@ function runsOf(measured: readonly MeasuredScenario[], common: readonly string[]
   )) {
     const last = rows.at(-1)
     const label = isFull ? `${name} (full)` : name
-    if (last?.run.begun === run.begun && last.names.length < namesPerRow) last.names.push(label)
+    if (last?.run.begun === run.begun && [...last.names, label].join(', ').length <= namesLengthMax)
+      last.names.push(label)
     else rows.push({ run, names: [label] })
   }
   return blocks(
