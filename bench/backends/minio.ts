@@ -1,12 +1,12 @@
 // Runs a single-drive MinIO server with one bucket.
 
-import { existsSync, mkdirSync } from 'node:fs'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { BenchContext } from '../context.ts'
 import { freePorts } from '../free-port.ts'
 import { startProgram } from '../processes.ts'
-import { NotRunError } from '../scenario.ts'
+import { installedProgram } from './installed.ts'
 
 export interface Minio {
   /** On 127.0.0.1. */
@@ -24,12 +24,7 @@ const startTimeoutMs = 60_000
 
 /** @throws {NotRunError} if MinIO is not installed */
 export async function startMinio(context: BenchContext): Promise<Minio> {
-  const { LOGLOOM_TEST_ENGINES = '' } = process.env
-  const program = join(LOGLOOM_TEST_ENGINES, 'bin/minio')
-  if (LOGLOOM_TEST_ENGINES === '' || !existsSync(program))
-    throw new NotRunError(
-      'MinIO is not installed: run `test/backends/install.sh DIR` and set `LOGLOOM_TEST_ENGINES=DIR`',
-    )
+  const program = installedProgram('MinIO')
   const data = context.directory('minio')
   mkdirSync(join(data, bucket))
   const [port = 0, consolePort] = await freePorts(2)

@@ -1,16 +1,15 @@
 // Starts the compared key-value stores, which all sync before they acknowledge a write, and their callers.
 
 import { execFileSync } from 'node:child_process'
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { packageVersion } from '../../broker/host/package-version.ts'
+import { installedProgram } from '../backends/installed.ts'
 import { startBroker, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
 import { freePorts } from '../free-port.ts'
 import { startNats, startServer, versionOf } from '../peers/servers.ts'
 import { type BenchProcess, scriptOf, startProcess, startProgram } from '../processes.ts'
-import { NotRunError } from '../scenario.ts'
 import type { StoreKind } from './result.ts'
 
 export interface Store {
@@ -37,12 +36,7 @@ export const stores: Readonly<
   },
 
   etcd: async (context, nodes) => {
-    const { LOGLOOM_TEST_ENGINES = '' } = process.env
-    const program = join(LOGLOOM_TEST_ENGINES, 'bin/etcd')
-    if (LOGLOOM_TEST_ENGINES === '' || !existsSync(program))
-      throw new NotRunError(
-        'etcd is not installed: run `test/backends/install.sh DIR` and set `LOGLOOM_TEST_ENGINES=DIR`',
-      )
+    const program = installedProgram('etcd')
     const callers = buildEtcdCallers(context)
     const ports = await freePorts(2 * nodes)
     const urls = ports.map(port => `http://127.0.0.1:${port}`)
