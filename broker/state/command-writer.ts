@@ -43,7 +43,7 @@ export function batchesOf(command: Command): readonly CommandBatch[] {
   return command.type === 'restoreBatches' ? command.items : []
 }
 
-export function isInline(command: Command): boolean {
+function isInline(command: Command): boolean {
   return (command as { readonly inline?: true }).inline === true
 }
 

@@ -19,6 +19,7 @@ import type { StateParts } from './state-parts.ts'
 import type { TopicRegistry } from './topic-registry.ts'
 import {
   isHidden,
+  mergeConfig,
   type PartitionState,
   partitionEpochsMax,
   partitionsMax,
@@ -266,13 +267,6 @@ export class TopicMachine {
     this.hash.number(offset)
     this.deps.touched.add(partition)
   }
-}
-
-type Config = TopicState['config']
-
-function mergeConfig(before: Config, config: Config, unset: readonly string[] = []): Config {
-  const kept = Object.entries(before).filter(([key]) => !unset.includes(key))
-  return { ...Object.fromEntries(kept), ...config }
 }
 
 function topicResult(topic: TopicState, created: boolean): Readonly<Record<string, unknown>> {

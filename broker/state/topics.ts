@@ -97,6 +97,14 @@ export interface TopicState {
   restore?: TopicRestore
 }
 
+type Config = TopicState['config']
+
+/** A topic's configuration after a command has set `config` and removed `unset`. */
+export function mergeConfig(before: Config, config: Config, unset: readonly string[] = []): Config {
+  const kept = Object.entries(before).filter(([key]) => !unset.includes(key))
+  return { ...Object.fromEntries(kept), ...config }
+}
+
 /** The offset after a batch. */
 export function endOf({ base, span }: IndexEntry): number {
   return base + span

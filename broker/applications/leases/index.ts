@@ -21,7 +21,7 @@ export const leases: Application = {
   }),
 }
 
-export function leaseExpiryJob(broker: Broker): Job {
+function leaseExpiryJob(broker: Broker): Job {
   const timer = new LeaseTimer({
     machine: broker.machineOf(leaseState),
     clock: broker.clock,

@@ -14,11 +14,18 @@ import type { Write } from './requests.ts'
 import type { Conditions } from './state/conditions.ts'
 import { type Row, tableState } from './state/table-machine.ts'
 
+/** A client's write, or a stored row that is put again with its expiry time. */
+type RowWrite = Write & Pick<Row, 'expiresAt'>
+
 /** Covers the builder's worst case for a record without headers, so that it rarely grows its buffer. */
 const recordOverheadBytes = 80
 
 /** `now` is the records' timestamp, and the start of their TTL. @throws LIMIT_EXCEEDED */
-export function tableBatch(topicId: number, writes: readonly Write[], now: number): PartitionBatch {
+export function tableBatch(
+  topicId: number,
+  writes: readonly RowWrite[],
+  now: number,
+): PartitionBatch {
   let bytes = batchHeaderBytes + 5
   for (const { key, value } of writes)
     bytes += recordOverheadBytes + key.length + (value?.length ?? 0)
@@ -42,10 +49,13 @@ export function replaceRows(
   return { type: 'publish', batches: [batch], expect: [], conditions }
 }
 
-function recordOf(write: Write, now: number): RecordInput {
+function recordOf(write: RowWrite, now: number): RecordInput {
   const { key, ttlMs, lease } = write
   const value = write.value ?? null
-  if (lease !== undefined) return { key, value, headers: [[leaseHeader, lease]] }
-  if (ttlMs !== undefined) return { key, value, headers: [[expiresHeader, String(now + ttlMs)]] }
-  return { key, value }
+  const expiresAt = ttlMs === undefined ? write.expiresAt : now + ttlMs
+  if (expiresAt === undefined && lease === undefined) return { key, value }
+  const headers: [name: string, value: string][] = []
+  if (expiresAt !== undefined) headers.push([expiresHeader, String(expiresAt)])
+  if (lease !== undefined) headers.push([leaseHeader, lease])
+  return { key, value, headers }
 }

@@ -9,10 +9,8 @@
 // That deletes history, so this job does it only for batches that a volatile loglet has lost. Other storage may come
 // back or be restored, so the operator decides, with `topic trim`.
 
-import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
-import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { expiresHeader, keyAfter, leaseHeader, tableLimits } from '../../../wire/tables.ts'
+import { keyAfter, tableLimits } from '../../../wire/tables.ts'
 import type { Broker } from '../../broker.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { degraded, type Finding } from '../../host/health.ts'
@@ -20,7 +18,7 @@ import { acceptedOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
 import type { Command } from '../../state/commands.ts'
 import type { PartitionState, TopicState } from '../../state/topics.ts'
-import { replaceRows } from './build-batch.ts'
+import { replaceRows, tableBatch } from './build-batch.ts'
 import { type Row, type RowsRewritten, tableState } from './state/table-machine.ts'
 import { isTable } from './state/topic-rules.ts'
 
@@ -112,30 +110,15 @@ async function rewrite(broker: Broker, topic: TopicState, signal: AbortSignal): 
     if (!broker.isOldest || broker.topicById(topic.id) === undefined) return
     const { rows, more } = machine.range(topic.id, { from }, page)
     const trimmed = rows.filter(({ revision }) => revision < start)
-    // After a conflict, the same page has fewer such rows.
-    if (
-      trimmed.length > 0 &&
-      !(await tryPropose(broker, putAgain(topic.id, trimmed, broker.now), signal))
-    )
-      continue
+    if (trimmed.length > 0) {
+      const putAgain = replaceRows(trimmed, tableBatch(topic.id, trimmed, broker.now))
+      // After a conflict, the same page has fewer such rows.
+      if (!(await tryPropose(broker, putAgain, signal))) continue
+    }
     from = more ? keyAfter((rows.at(-1) as Row).key) : undefined
   }
   const command: RowsRewritten = { type: 'rowsRewritten', topicId: topic.id, before: start }
   await tryPropose(broker, commandOf(tableState, command), signal)
-}
-
-/** Takes effect only if none of the rows has changed. An overdue row stays overdue. */
-function putAgain(topicId: number, rows: readonly Row[], now: number): Command {
-  const batch = encodeBatch(rows.map(recordOf), { now })
-  return replaceRows(rows, { topicId, partition: 0, batch, header: readBatchHeader(batch) })
-}
-
-function recordOf({ key, value, expiresAt, lease }: Row): RecordInput {
-  const headers = {
-    ...(expiresAt !== undefined && { [expiresHeader]: String(expiresAt) }),
-    ...(lease !== undefined && { [leaseHeader]: lease }),
-  }
-  return { key, value, headers }
 }
 
 /** Waits while the broker is overloaded. @returns false if a row has changed, or the table was deleted */

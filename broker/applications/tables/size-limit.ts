@@ -2,6 +2,7 @@
 // concurrent writes can exceed it by the size of those in flight.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import { keyText } from '../../../wire/tables.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { type TableMachine, tableState } from './state/table-machine.ts'
 
@@ -33,7 +34,7 @@ export function checkTablesSize(
   if (growth <= free) return
   // Only near the limit is it worth reading the rows that the changes replace.
   growth = 0
-  const last = new Map(changes.map(change => [Buffer.from(change.key).toString('latin1'), change]))
+  const last = new Map(changes.map(change => [keyText(change.key), change]))
   for (const change of last.values()) {
     const old = machine.head(topicId, change.key)
     growth += sizeOf(change)

@@ -4,7 +4,7 @@
 import { tableConfigKey } from '../../../../wire/tables.ts'
 import type { TopicChange } from '../../../state/application.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
-import type { TopicState } from '../../../state/topics.ts'
+import { mergeConfig, type TopicState } from '../../../state/topics.ts'
 import { noKafkaTransactions } from './table-batch.ts'
 
 type Config = TopicState['config']
@@ -31,7 +31,6 @@ export function checkTableChange(command: TopicChange, topic?: TopicState): Reje
   if (topic === undefined) return undefined
   const { name } = topic
   if (command.type === 'alterTopic' || command.type === 'addPartitions') {
-    const { config, unset = [] } = command
     if (!isTable(topic))
       return isTable(command)
         ? invalidConfig(
@@ -41,8 +40,7 @@ export function checkTableChange(command: TopicChange, topic?: TopicState): Reje
           )
         : undefined
     if (command.type === 'addPartitions') return onePartition(name, command.partitions)
-    const kept = Object.entries(topic.config).filter(([key]) => !unset.includes(key))
-    return checkConfig(name, { ...Object.fromEntries(kept), ...config })
+    return checkConfig(name, mergeConfig(topic.config, command.config, command.unset))
   }
   if (!isTable(topic)) return undefined
   if (command.type === 'addToTransaction')

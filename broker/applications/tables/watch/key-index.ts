@@ -1,5 +1,6 @@
 // Finds the watchers of a key. A search costs one hash lookup per distinct prefix length, however many watchers exist.
 
+import { keyText } from '../../../../wire/tables.ts'
 import { addTo, removeFrom } from '../../../state/set-map.ts'
 
 /** One key, or all keys with a prefix. */
@@ -14,23 +15,19 @@ export class KeyIndex<T> {
   private readonly byPrefixLength = new Map<number, Set<T>>()
 
   add({ bytes, isPrefix }: KeySelector, item: T): void {
-    addTo(isPrefix ? this.byPrefix : this.byKey, latin1(bytes), item)
+    addTo(isPrefix ? this.byPrefix : this.byKey, keyText(bytes), item)
     if (isPrefix) addTo(this.byPrefixLength, bytes.length, item)
   }
 
   remove({ bytes, isPrefix }: KeySelector, item: T): void {
-    removeFrom(isPrefix ? this.byPrefix : this.byKey, latin1(bytes), item)
+    removeFrom(isPrefix ? this.byPrefix : this.byKey, keyText(bytes), item)
     if (isPrefix) removeFrom(this.byPrefixLength, bytes.length, item)
   }
 
   forEachMatch(key: Uint8Array, visit: (item: T) => void): void {
-    const text = latin1(key)
+    const text = keyText(key)
     this.byKey.get(text)?.forEach(visit)
     for (const length of this.byPrefixLength.keys())
       if (length <= text.length) this.byPrefix.get(text.slice(0, length))?.forEach(visit)
   }
-}
-
-function latin1({ buffer, byteOffset, length }: Uint8Array): string {
-  return Buffer.from(buffer, byteOffset, length).toString('latin1')
 }
