@@ -61,6 +61,8 @@ export const scaleOutLevel = 15
 export const remoteStateLevel = 16
 /** Applications on the log: tables and leases. */
 export const applicationsLevel = 17
+/** Kafka 4 compatibility: UPGRADING.md lists what it adds. */
+export const kafka4Level = 18
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

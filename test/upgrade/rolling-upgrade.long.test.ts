@@ -28,7 +28,7 @@ it.each(['0.2.0', lastRelease] as const)(
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
-          const gates = [tables, ...(version === '0.2.0' ? storageGates(directory) : [])]
+          const gates = version === '0.2.0' ? [tables, ...storageGates(directory)] : []
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])
