@@ -68,7 +68,7 @@ const table = {
   INVALID_TXN_STATE: noRetry(
     'abort the transaction and begin a new one; `logloom transaction list` shows open transactions',
   ),
-  INVALID_GROUP: noRetry('use 1 to 249 visible ASCII characters'),
+  INVALID_GROUP: noRetry('use 1 to 32,767 bytes of UTF-8'),
   UNKNOWN_GROUP: noRetry('see `logloom group list` for the existing groups'),
   TOKEN_EXISTS: noRetry('choose another tokenId'),
   UNKNOWN_TOKEN: noRetry('see `logloom token list` for the existing API keys'),

@@ -20,7 +20,7 @@ export interface PendingJoin {
   hasLeft: boolean
 }
 
-/** Identifies a member across groups. Neither name can contain spaces. */
+/** Identifies a member across groups. Member ids contain no spaces, so the key is unique. */
 export function memberKey(group: string, memberId: string): string {
   return `${group} ${memberId}`
 }

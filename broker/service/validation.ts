@@ -1,9 +1,9 @@
 // Validation of request fields that several operations share.
 
 import { LogloomError } from '../../wire/errors.ts'
+import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import {
-  groupNameLengthMax,
   memberIdLengthMax,
   offsetsPerCommitMax,
   topicsPerMemberMax,
@@ -11,12 +11,12 @@ import {
 
 /** @throws INVALID_GROUP */
 export function checkGroupName(name: string): string {
-  if (/^[\x21-\x7e]+$/.test(name) && name.length <= groupNameLengthMax) return name
+  if (isGroupName(name)) return name
   throw new LogloomError(
     'INVALID_GROUP',
     `invalid group name ${JSON.stringify(name.slice(0, 40))}: ` +
-      `use 1 to ${groupNameLengthMax} visible ASCII characters (groupNameLengthMax)`,
-    { limit: groupNameLengthMax, actual: name.length },
+      `use 1 to ${groupNameBytesMax} bytes of UTF-8 (groupNameBytesMax)`,
+    { limit: groupNameBytesMax, actual: Buffer.byteLength(name) },
   )
 }
 

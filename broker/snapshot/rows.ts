@@ -7,16 +7,13 @@
 import { getU64, putU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
+import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import { readBinding } from '../security/check-binding.ts'
 import { checkPrincipal, principalLengthMax } from '../security/principal-name.ts'
 import { type Quota, quotaKinds } from '../security/quota.ts'
 import { isScramVerifier } from '../security/scram.ts'
-import {
-  groupNameLengthMax,
-  memberIdLengthMax,
-  offsetMetadataLengthMax,
-} from '../state/group-limits.ts'
+import { memberIdLengthMax, offsetMetadataLengthMax } from '../state/group-limits.ts'
 import { type Assignor, assignors } from '../state/groups/group.ts'
 import type {
   RestoredGroup,
@@ -327,19 +324,15 @@ function text(value: unknown, label: string, lengthMax: number): string {
   return value
 }
 
+/** Kafka clients may commit offsets for a group with an empty name. */
 function groupName(value: unknown): string {
-  return visibleAscii(text(value, 'a group name', groupNameLengthMax))
+  const name = text(value, 'a group name', groupNameBytesMax)
+  if (name === '' || isGroupName(name)) return name
+  throw new RowsError(`a group name must be at most ${groupNameBytesMax} bytes of UTF-8`)
 }
 
 /** Validates a transactional id as the state stores it: prefixed with its principal, if there is one. */
 function ownedId(id: string): string {
   if (/^[^\p{Cc}\p{Cs}]+$/u.test(id)) return id
   throw new RowsError('a transactional id is empty or has control characters')
-}
-
-function visibleAscii(name: string): string {
-  if (/^[\x21-\x7e]+$/.test(name)) return name
-  throw new RowsError(
-    `${JSON.stringify(name.slice(0, 40))} must contain only visible ASCII characters`,
-  )
 }

@@ -12,6 +12,7 @@ import { unsyncedMsOf } from '../../loglets/durability.ts'
 import { withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
 import { isAuto, leafOf, parseSpec } from '../../loglets/spec.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { isLegacyGroupName } from '../../wire/group-name.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { featureLevel, firstFeatureLevel } from '../host/release-level.ts'
 import type { Command, CommandType } from './commands.ts'
@@ -96,6 +97,7 @@ const levels: Partial<Record<CommandType, number>> = {
 
 /** The level that a broker needs to read the command. */
 export function levelOf(command: Command): number {
+  if (hasNewGroupFields(command)) return kafka4Level
   if ('inline' in command || (command.type === 'publish' && command.conditions !== undefined))
     return applicationsLevel
   if (command.type === 'produce') {
@@ -118,6 +120,16 @@ export function levelOf(command: Command): number {
   if (command.type === 'restoreState' && hasManyUnfinished(command.shares)) return delaysLevel
   const isMapped = command.type === 'publish' && command.maps !== undefined
   return isMapped ? partitionsLevel : (levels[command.type] ?? firstFeatureLevel)
+}
+
+/** Whether the command has a group name that brokers below `kafka4Level` reject. */
+function hasNewGroupFields(command: Command): boolean {
+  const isNew = (named?: { readonly group: string }): boolean =>
+    named !== undefined && !isLegacyGroupName(named.group)
+  if (command.type === 'publish') return isNew(command.commit) || isNew(command.ack)
+  if (command.type === 'restoreState')
+    return [...(command.groups ?? []), ...(command.shares ?? [])].some(isNew)
+  return 'group' in command && isNew(command)
 }
 
 function hasLeaderEpochs(command: Command): boolean {

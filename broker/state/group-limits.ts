@@ -1,6 +1,5 @@
 // Limits on consumer group requests (docs/limits.md).
 
-export const groupNameLengthMax = 249
 /** Also applies to instance ids and transactional ids. */
 export const memberIdLengthMax = 128
 /** Topics that a member subscribes to by name. */

@@ -11,6 +11,7 @@ import { aclBindingsMax, apiKeysMax } from '../../broker/state/security/security
 import * as queues from '../../broker/state/share-limits.ts'
 import { partitionsMax } from '../../broker/state/topics.ts'
 import { entryBytesMax, stripesMax } from '../../loglets/index.ts'
+import { groupNameBytesMax } from '../../wire/group-name.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
@@ -48,7 +49,7 @@ it('docs/limits.md has the values that the broker enforces', () => {
     'consumer groups': groupsMax,
     'members per group': groupMembersMax,
     'topics per member': groups.topicsPerMemberMax,
-    'characters in a group name': groups.groupNameLengthMax,
+    'bytes in a group name (UTF-8)': groupNameBytesMax,
     'characters in a member, instance or transactional id': groups.memberIdLengthMax,
     'partitions per commit or reset': groups.offsetsPerCommitMax,
     'characters of offset metadata': groups.offsetMetadataLengthMax,

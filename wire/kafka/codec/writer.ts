@@ -13,6 +13,9 @@ const copyBelowBytes = 4096
 /** Longer strings are faster with TextEncoder. */
 const asciiLengthMax = 64
 
+/** Kafka's limit in all versions. An error message that quotes a long name is truncated to it. */
+const stringBytesMax = 32_767
+
 const utf8 = new TextEncoder()
 
 export class KafkaWriter {
@@ -104,7 +107,7 @@ export class KafkaWriter {
       this.ascii(value)
       return
     }
-    const bytes = value === null ? null : utf8.encode(value)
+    const bytes = value === null ? null : utf8.encode(value).subarray(0, stringBytesMax)
     const length = bytes?.length ?? -1
     if (this.flexible) this.uvarint(length + 1)
     else this.int16(length)
