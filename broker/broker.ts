@@ -87,6 +87,7 @@ import {
 } from './state/feature-level.ts'
 import type { Claim } from './state/groups/claim.ts'
 import type { Group } from './state/groups/group.ts'
+import type { GroupConfig } from './state/groups/group-configs.ts'
 import { type MemberView, memberViewOf } from './state/groups/member-view.ts'
 import type { PastRange } from './state/past.ts'
 import type { Producer } from './state/producers.ts'
@@ -678,6 +679,11 @@ export class Broker {
    */
   onMember(group: string, memberId: string, listener: () => number): () => void {
     return this.memberWatch.on(group, memberId, listener)
+  }
+
+  /** The configs of the groups that have any, by name. */
+  get groupConfigs(): ReadonlyMap<string, GroupConfig> {
+    return this.machine.groupConfigs.byName
   }
 
   /** The share group with this name, if it exists. */

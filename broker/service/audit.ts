@@ -28,6 +28,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['deleteRecords', fields('topic', 'partition', 'before')],
   ['resetOffsets', fields('group', 'topics', 'to', 'dryRun')],
   ['deleteGroup', fields('group')],
+  ['alterGroupConfig', fields('group', 'config', 'remove', 'dryRun')],
   ['openSnapshot', fields('security')],
   ['restoreTopic', fields('restore', 'index')],
   ['restoreState', fields('restore', 'kind')],

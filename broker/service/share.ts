@@ -3,6 +3,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { topicsPerMemberMax } from '../state/group-limits.ts'
+import { deliveryCountLimitDefault } from '../state/groups/group-configs.ts'
 import { type AckRun, ackTypes, type OffsetRun, type ShareAck } from '../state/share/commands.ts'
 import {
   acksPerRequestMax,
@@ -20,8 +21,6 @@ import type { AcknowledgeRequest, OpenShareGroupRequest, RecordRun, Requests } f
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import { abortFetch, lockMsOf } from './share-fetch.ts'
 import { boundedRows, checkCount, checkGroupName, checkMemberId, checkRange } from './validation.ts'
-
-const deliveryCountLimitDefault = 5
 
 /** Creates the group if necessary, and adds these topics to it. */
 export async function openShareGroup(

@@ -109,6 +109,7 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   commitClassicOffsets: 81,
   deleteOffsets: 82,
   finalizeLevel: 90,
+  alterGroupConfig: 116,
 }
 export const typeNames = new Map(
   Object.entries(typeCodes).map(([name, code]) => [code, name as CoreType]),

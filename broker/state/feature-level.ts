@@ -91,6 +91,7 @@ const levels: Partial<Record<CommandType, number>> = {
   arrangeClassicGroup: kafkaLevel,
   commitClassicOffsets: kafkaLevel,
   deleteOffsets: kafkaLevel,
+  alterGroupConfig: kafka4Level,
   ...Object.fromEntries(snapshotCommandTypes.map(type => [type, snapshotsLevel])),
   ...Object.fromEntries(transactionCommandTypes.map(type => [type, kafkaLevel])),
 }

@@ -24,11 +24,13 @@
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
 //   24                               progress of the index migration (index-migration.ts)
+//   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
 //
 // topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.
 
+import { createHash } from 'node:crypto'
 import { getU32, putU32, putU64, readU64 } from '../../wire/bytes/u64.ts'
 
 export const metaKey = Uint8Array.of(1)
@@ -63,6 +65,10 @@ export const groupKey = (groupId: number): Uint8Array => key(8, [], groupId)
 
 export const groupOffsetKey = (groupId: number, topicId: number, partition: number): Uint8Array =>
   ownedPartitionKey(9, groupId, topicId, partition)
+
+/** A name can be longer than a key. */
+export const groupConfigKey = (group: string): Uint8Array =>
+  Uint8Array.of(31, ...createHash('sha256').update(group).digest().subarray(0, 16))
 
 export const shareGroupKey = (groupId: number): Uint8Array => key(12, [], groupId)
 export const sharePartitionKey = (
@@ -144,9 +150,7 @@ export const changeLogHeadKey = Uint8Array.of(255, 1)
 export const markKey = (lsn: number): Uint8Array => key(11, [], lsn)
 
 /** All keys with one prefix byte. */
-export function prefixRange(
-  prefix: 2 | 3 | 4 | 5 | 6 | 7 | 8 | 9 | 10 | 11 | 12 | 13 | 14 | 15 | 16 | 17 | 18 | 19 | 22,
-): {
+export function prefixRange(prefix: number): {
   low: Uint8Array
   high: Uint8Array
 } {

@@ -28,6 +28,7 @@ import {
 } from './feature-level.ts'
 import { notCoordinator } from './groups/classic-machine.ts'
 import type { Coordinated, GroupCommand } from './groups/commands.ts'
+import { GroupConfigs } from './groups/group-configs.ts'
 import { GroupMachine } from './groups/group-machine.ts'
 import { GroupRegistry } from './groups/registry.ts'
 import { metaKey } from './keys.ts'
@@ -94,6 +95,7 @@ export class StateMachine {
   readonly sessions: Sessions
   readonly groups: GroupMachine
   readonly shares: ShareMachine
+  readonly groupConfigs: GroupConfigs
   readonly security: SecurityMachine
   readonly restores: RestoreMachine
   readonly transactions: TransactionMachine
@@ -132,6 +134,7 @@ export class StateMachine {
     this.producers = producers
     this.groups = groups
     this.shares = shares
+    this.groupConfigs = new GroupConfigs(store, shares.registry, hash)
     this.meter = new LogMeter(store)
     this.sessions = new Sessions(store)
     this.sessions.onClose = session => groups.sessionClosed(session.id, this.time)
@@ -174,6 +177,7 @@ export class StateMachine {
     this.sessions.load()
     this.groups.registry.load()
     this.shares.registry.load()
+    this.groupConfigs.load()
     this.security.registry.load()
   }
 
@@ -272,6 +276,7 @@ export class StateMachine {
     yield* this.sessions.takeChanges(ops)
     yield* this.groups.registry.takeChanges(ops)
     yield* this.shares.registry.takeChanges(ops)
+    this.groupConfigs.takeChanges(ops)
     this.security.registry.takeChanges(ops)
     this.meter.takeChanges(ops)
     ops.push({
@@ -444,6 +449,8 @@ export class StateMachine {
       case 'releaseRecords':
       case 'sweepShareGroups':
         return toDecision(this.applyShareCommand(command), context)
+      case 'alterGroupConfig':
+        return toDecision(this.groupConfigs.alter(command), context)
       case 'createToken':
       case 'revokeToken':
       case 'sweepTokens':
@@ -507,9 +514,10 @@ export class StateMachine {
   private applyShareCommand(command: ShareCommand): Outcome {
     const isOther =
       command.type !== 'sweepShareGroups' && this.groups.registry.byName.has(command.group)
-    return isOther
-      ? wrongGroupKind(command.group, 'consumer')
-      : this.shares.apply(command, this.time)
+    if (isOther) return wrongGroupKind(command.group, 'consumer')
+    const outcome = this.shares.apply(command, this.time)
+    if (command.type === 'openShareGroup') this.groupConfigs.shareGroupOpened(command.group)
+    return outcome
   }
 }
 

@@ -21,6 +21,7 @@ import {
 import { parseConfigEntries, requireValue } from '../config-entries.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { findDuplicates } from '../find-duplicates.ts'
+import { alterGroupConfigs, describeGroupConfigs, listGroupResources } from './group-configs.ts'
 
 interface Resource {
   readonly resourceType: number
@@ -36,9 +37,6 @@ const readOnlyReasons: Readonly<Record<number, string>> = {
     'broker settings can only be changed at startup: see docs/configuration.md',
   [resourceTypes.brokerLogger]: 'the log level can only be changed at startup, with --log-level',
   [resourceTypes.clientMetrics]: 'client metrics (KIP-714) are not supported',
-  [resourceTypes.group]:
-    'per-group settings are not supported: set groupConsumerSessionTimeoutMs or ' +
-    'groupConsumerHeartbeatIntervalMs for all groups at startup',
 }
 
 export const describeConfigs = defineHandler({
@@ -84,7 +82,6 @@ function synonymsOf({ fallback, name, source, value }: DescribedConfig) {
 const withoutConfigs: ReadonlySet<number> = new Set([
   resourceTypes.brokerLogger,
   resourceTypes.clientMetrics,
-  resourceTypes.group,
 ])
 
 async function configsOf(
@@ -97,6 +94,7 @@ async function configsOf(
     await ctx.topics.fresh()
     return describeTopicConfigs(context.settings, (await ctx.topics.find(name)).config)
   }
+  if (resourceType === resourceTypes.group) return describeGroupConfigs(ctx, name)
   if (withoutConfigs.has(resourceType)) return []
   if (resourceType !== resourceTypes.broker)
     throw new ApiError(kafkaError.invalidRequest, `unknown resource type ${resourceType}`)
@@ -191,6 +189,10 @@ async function alterResource(
 ) {
   const { resourceName: topic, resourceType } = resource
   try {
+    if (resourceType === resourceTypes.group) {
+      await alterGroupConfigs(ctx, resource.resourceName, dryRun, computeChanges)
+      return { ...resource, errorCode: 0 }
+    }
     if (resourceType !== resourceTypes.topic)
       throw new ApiError(
         kafkaError.invalidRequest,
@@ -215,9 +217,11 @@ export const listConfigResources = defineHandler({
     const listed = includes(resourceTypes.topic) ? await ctx.run('listTopics', undefined) : {}
     const topics = (listed['topics'] as readonly Frame[] | undefined) ?? []
     const brokers = includes(resourceTypes.broker) ? ctx.metadata.brokers(ctx.localEndpoint) : []
+    const groups = includes(resourceTypes.group) ? await listGroupResources(ctx) : []
     return {
       errorCode: 0,
       resources: [
+        ...groups.map(resourceName => ({ resourceName, resourceType: resourceTypes.group })),
         ...topics.map(({ topic }) => ({
           resourceName: String(topic),
           resourceType: resourceTypes.topic,
