@@ -59,12 +59,14 @@ export type {
   TokenListing,
 } from './admin/security-admin.ts'
 export type {
+  AlteredTopic,
   CreatedTable,
   CreatedTopic,
   NewTopic,
   TableListing,
   TopicDescription,
   TopicListing,
+  TopicSetting,
   TopicSettings,
 } from './admin/topic-admin.ts'
 export type { ClientClock } from './base/clock.ts'

@@ -8,6 +8,8 @@ export const wireLimits = {
   frameBytesMax: 2 * mib,
   /** Largest batch including its header, in bytes. */
   batchBytesMax: mib + 64,
+  /** Largest batch of a topic with a higher `max.message.bytes`. It must fit in a log entry of 16 MiB. */
+  topicBatchBytesMax: 15 * mib,
   /** Largest decompressed batch body. Bounds what a reader allocates for a small batch that declares a large body. */
   batchRawBytesMax: 64 * mib,
   /** Records plus headers per batch: as many as fit in 1 MiB. Each becomes an object, however well it compresses. */

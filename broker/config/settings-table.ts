@@ -267,9 +267,16 @@ const requests = {
   socketRequestMaxBytes: bytes(32 * mib, 'Kafka request size', {
     limit: 'the connection is closed',
   }),
-  batchBytesMax: bytes(wireLimits.batchBytesMax, 'batch size, including its header', {
-    limit: '`MESSAGE_TOO_LARGE`',
-  }),
+  batchBytesMax: bytes(
+    wireLimits.batchBytesMax,
+    'default `max.message.bytes`: batch size, including its header',
+    { limit: '`MESSAGE_TOO_LARGE`' },
+  ),
+  topicBatchBytesMax: bytes(
+    wireLimits.topicBatchBytesMax,
+    "cap on a topic's `max.message.bytes`; if you set `batchBytesMax`, it defaults to that",
+    { limit: '`MESSAGE_TOO_LARGE`' },
+  ),
   recordsPerPublishMax: count(1000, 'records per `publish`', { limit: '`LIMIT_EXCEEDED`' }),
   fetchBytesMax: bytes(4 * mib, 'cap on `maxBytes` of a `fetch`'),
   fetchWaitMsMax: ms(60_000, 'cap on `maxWaitMs` of a `fetch`'),

@@ -54,6 +54,8 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
     const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], settingsTable[name])
     resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
   }
+  if (isExplicit('batchBytesMax', sources) && !isExplicit('topicBatchBytesMax', sources))
+    resolved.topicBatchBytesMax = resolved.batchBytesMax
   if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
   else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (resolved.readOnly === true && resolved.storage === '')
@@ -112,6 +114,7 @@ const frameOverheadBytes = 1024
 function checkLimits(settings: Settings): void {
   const ordered = [
     ['batchBytesMax', 'frameBytesMax', frameOverheadBytes],
+    ['batchBytesMax', 'topicBatchBytesMax', 0],
     ['outputBytesHigh', 'outputBytesMax', 0],
     ['fetchBytesMax', 'outputBytesMax', frameOverheadBytes],
     ['batchBytesMax', 'backlogBytesMax', frameOverheadBytes],

@@ -4,99 +4,12 @@
 import { configSources } from '../../wire/kafka/messages/configs.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import type { Settings } from '../config/settings.ts'
+import { describeTopicSettings, topicSetting } from '../config/topic-settings.ts'
 
 /** Kafka's config type codes. */
 export const configTypes = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
 
-interface ConfigDef {
-  readonly type: keyof typeof configTypes
-  readonly default: string | ((settings: Settings) => string)
-  readonly doc: string
-}
-
-const noEffect = 'Has no effect in Logloom.'
-const forever = '9223372036854775807'
-
-const define = (type: ConfigDef['type'], value: string, doc = noEffect): ConfigDef => ({
-  type,
-  default: value,
-  doc,
-})
-
-const topicConfigs: Readonly<Record<string, ConfigDef>> = {
-  'cleanup.policy': define(
-    'list',
-    'delete',
-    'The retention policy for old records: delete, compact, or both.',
-  ),
-  'compression.gzip.level': define('int', '-1'),
-  'compression.lz4.level': define('int', '9'),
-  'compression.type': define(
-    'string',
-    'producer',
-    `${noEffect} Batches keep the producer's compression.`,
-  ),
-  'compression.zstd.level': define('int', '3'),
-  'delete.retention.ms': define('long', '86400000', 'How long compaction retains tombstones.'),
-  'errors.deadletterqueue.group.enable': define('boolean', 'false'),
-  'file.delete.delay.ms': define('long', '60000'),
-  'flush.messages': define(
-    'long',
-    forever,
-    `${noEffect} The log syncs before it acknowledges a write.`,
-  ),
-  'flush.ms': define('long', forever, `${noEffect} The log syncs before it acknowledges a write.`),
-  'follower.replication.throttled.replicas': define('list', ''),
-  'index.interval.bytes': define('int', '4096'),
-  'leader.replication.throttled.replicas': define('list', ''),
-  'local.retention.bytes': define('long', '-2'),
-  'local.retention.ms': define('long', '-2'),
-  'max.compaction.lag.ms': define('long', forever),
-  'max.decompressed.message.bytes': define('int', '2147483639'),
-  'max.message.bytes': {
-    type: 'int',
-    default: ({ batchBytesMax }) => String(batchBytesMax),
-    doc: 'Maximum batch size, including an 8-byte Logloom header.',
-  },
-  'message.timestamp.after.max.ms': define('long', '3600000', `${noEffect} The limit is one hour.`),
-  'message.timestamp.before.max.ms': define('long', forever),
-  'message.timestamp.type': define(
-    'string',
-    'CreateTime',
-    'Whether records from Kafka producers keep their own timestamp or get the log append time.',
-  ),
-  'min.cleanable.dirty.ratio': define(
-    'double',
-    '0.5',
-    'Minimum uncompacted fraction of a partition before it is compacted.',
-  ),
-  'min.compaction.lag.ms': define('long', '0', 'Records younger than this are not compacted.'),
-  'min.insync.replicas': define('int', '1', `${noEffect} Replication is configured per log.`),
-  preallocate: define('boolean', 'false'),
-  'remote.copy.lag.bytes': define('long', '-1'),
-  'remote.copy.lag.ms': define('long', '0'),
-  'remote.log.copy.disable': define('boolean', 'false'),
-  'remote.log.delete.on.disable': define('boolean', 'false'),
-  'remote.storage.enable': define('boolean', 'false'),
-  'retention.bytes': {
-    type: 'long',
-    default: ({ logRetentionBytes }) => String(logRetentionBytes),
-    doc: 'Maximum bytes retained per partition; -1 for no limit.',
-  },
-  'retention.ms': {
-    type: 'long',
-    default: ({ logRetentionMs }) => String(logRetentionMs),
-    doc: 'How long records are retained; -1 for no limit.',
-  },
-  'segment.bytes': define('int', '1073741824'),
-  'segment.index.bytes': define('int', '10485760'),
-  'segment.jitter.ms': define('long', '0'),
-  'segment.ms': define('long', '604800000'),
-  'unclean.leader.election.enable': define('boolean', 'false'),
-}
-
-/** Shown only for tables. It is read-only, which also keeps MirrorMaker from copying it to a Kafka cluster. */
-const tableDef = define('boolean', 'false', 'The topic is a Logloom table. Set only at creation.')
+const noEffect = 'Has no effect in Logloom'
 
 /** Broker settings under Kafka's names, all read-only: type, value, and the name of the Logloom setting. */
 const brokerConfigs: Readonly<
@@ -146,24 +59,20 @@ export function describeTopicConfigs(
   settings: Settings,
   config: Readonly<Record<string, string>>,
 ): readonly DescribedConfig[] {
-  const defs =
-    tableConfigKey in config ? { ...topicConfigs, [tableConfigKey]: tableDef } : topicConfigs
-  return Object.entries(defs).map(([name, { default: defaultValue, doc, type }]) => {
-    const override = config[name]
-    const fallback = typeof defaultValue === 'string' ? defaultValue : defaultValue(settings)
-    const value = override ?? fallback
-    return {
+  return describeTopicSettings(settings, config).map(
+    ({ name, value, defaultValue, source, definition: { type, doc, instead } }) => ({
       name,
       // In Kafka's order.
       value: name === 'cleanup.policy' ? value.split(',').sort().join(',') : value,
+      // This also keeps MirrorMaker from copying it to a Kafka cluster.
       readOnly: name === tableConfigKey,
       isSensitive: false,
-      source: override === undefined ? configSources.default : configSources.topic,
+      source: configSources[source],
       type: configTypes[type],
-      documentation: doc,
-      ...(override === undefined ? {} : { fallback }),
-    }
-  })
+      documentation: doc ?? `${noEffect}${instead === undefined ? '' : `: ${instead}`}.`,
+      ...(source === 'topic' && { fallback: defaultValue }),
+    }),
+  )
 }
 
 export function describeBrokerConfigs(settings: Settings): readonly DescribedConfig[] {
@@ -174,10 +83,10 @@ export function describeBrokerConfigs(settings: Settings): readonly DescribedCon
     isSensitive: false,
     source: configSources.static,
     type: configTypes[type],
-    documentation: setting === '' ? noEffect : `The Logloom broker setting ${setting}.`,
+    documentation: setting === '' ? `${noEffect}.` : `The Logloom broker setting ${setting}.`,
   }))
 }
 
 export function isList(name: string): boolean {
-  return topicConfigs[name]?.type === 'list'
+  return topicSetting(name)?.type === 'list'
 }

@@ -12,6 +12,7 @@ import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
 import type { ProduceRequest } from './requests.ts'
+import { messageBytesMax } from './topic-config.ts'
 import { hooksOf, prepareBatch } from './topic-hooks.ts'
 
 export function produce(
@@ -99,13 +100,6 @@ export function keyMissing(topic: string, index: number): LogloomError {
       'which keeps the last record of each key',
     { topic, index },
   )
-}
-
-/** The topic's limit, capped by the broker's. */
-export function messageBytesMax(context: GatewayContext, topic: TopicState): number {
-  const topicLimit = topic.config['max.message.bytes']
-  const limit = context.settings.batchBytesMax
-  return topicLimit === undefined ? limit : Math.min(Number(topicLimit), limit)
 }
 
 /** Validates a partition count. @throws INVALID_PARTITIONS */

@@ -22,18 +22,13 @@ import type { GatewayContext } from './context.ts'
 import { offsetsOf } from './duplicates.ts'
 import { commitOf } from './groups.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
-import {
-  checkKeys,
-  checkPartitions,
-  keyMissing,
-  messageBytesMax,
-  sealedAndRetried,
-} from './produce.ts'
+import { checkKeys, checkPartitions, keyMissing, sealedAndRetried } from './produce.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
 import type { ProduceRequest, PublishedRecord, PublishRequest } from './requests.ts'
 import { shareAckOf } from './share.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
+import { messageBytesMax } from './topic-config.ts'
 import type { Creator } from './topic-directory.ts'
 import { hooksOf, prepareOwned } from './topic-hooks.ts'
 

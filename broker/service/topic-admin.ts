@@ -11,7 +11,12 @@ import type { Quota } from '../security/quota.ts'
 import type { Command } from '../state/commands.ts'
 import { epochAt } from '../state/past.ts'
 import { cleanupPolicy } from '../state/topic-policy.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
+import {
+  lastStableOffset,
+  mergeConfig,
+  type PartitionState,
+  type TopicState,
+} from '../state/topics.ts'
 import { asOfPosition } from './as-of.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
@@ -28,7 +33,7 @@ import type {
   NoParams,
   Requests,
 } from './requests.ts'
-import { topicConfigOf } from './topic-config.ts'
+import { checkCompactionLags, configWarnings, settingsOf, topicConfigOf } from './topic-config.ts'
 import { checkTopicChange, hooksOf } from './topic-hooks.ts'
 import { checkTopicQuota, ownerKey, ownerOf, ownership, settableConfig } from './topic-quota.ts'
 import { checkMemberId } from './validation.ts'
@@ -43,6 +48,7 @@ export async function createTopic(
   const { principal } = caller
   const source = request.fromKafka === true ? 'kafka' : 'native'
   const given = topicConfigOf(context, request.config, source)
+  checkCompactionLags(given)
   const defaults = hooksOf(context, { config: given })?.defaults
   const config = { ...defaults?.config, ...given, ...ownership(principal) }
   const partitions = checkPartitions(
@@ -62,10 +68,11 @@ export async function createTopic(
   }
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { ...command, ...producer })
-    return resultOf(decision, {
+    const result = resultOf(decision, {
       matching: { topic },
       required: ['topicId', 'partitions', 'created'],
     })
+    return { ...result, ...(result.created === true && configWarnings(context, config)) }
   })
 }
 
@@ -101,7 +108,8 @@ export async function alterTopic(
       required: ['config'],
       optional: ['partitions'],
     })
-    return { ...result, config: settableConfig(result.config as Record<string, string>) }
+    const config = settableConfig(result.config as Record<string, string>)
+    return { ...result, config, ...configWarnings(context, config) }
   })
 }
 
@@ -130,7 +138,9 @@ async function changeOf(context: GatewayContext, request: AlterTopicRequest): Pr
     partitions === undefined
       ? { type: 'alterTopic', ...change }
       : { type: 'addPartitions', ...change, partitions }
-  checkTopicChange(context, command, context.broker.topicById(topicId))
+  const topic = context.broker.topicById(topicId)
+  checkCompactionLags(config, mergeConfig(topic?.config ?? {}, config, unset))
+  checkTopicChange(context, command, topic)
   if (partitions !== undefined) checkPartitionQuota(context, topicId, partitions)
   return command
 }
@@ -241,6 +251,7 @@ export async function describeTopic(
     topic: topic.name,
     topicId: topic.id,
     config: settableConfig(topic.config),
+    ...(!brief && { settings: settingsOf(context, topic.config) }),
     ...(topic.config[tableConfigKey] === 'true' && { table: true }),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
     createdAt: topic.createdAt,

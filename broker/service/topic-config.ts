@@ -1,78 +1,36 @@
-// Topic config validation: the known keys and their allowed values.
+// Validates and describes topic configs; config/topic-settings.ts defines the keys.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { tableConfigKey } from '../../wire/tables.ts'
+import type { Frame } from '../../wire/frames/frame.ts'
+import { wireLimits } from '../../wire/limits.ts'
 import { quantities } from '../../wire/text/units.ts'
 import type { Settings } from '../config/settings.ts'
+import {
+  describeTopicSettings,
+  type TopicSetting,
+  topicSetting,
+  topicSettings,
+} from '../config/topic-settings.ts'
+import { kafka4Level } from '../state/feature-level.ts'
+import type { TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 import type { Configuration } from './requests.ts'
 import { ownerKey } from './topic-quota.ts'
 
-/** Keys that have an effect, with their allowed values. */
-const configKeys: Readonly<Record<string, ConfigKey>> = {
-  'max.message.bytes': { min: 128, max: settings => settings.batchBytesMax },
-  'retention.ms': { min: -1, max: unlimited },
-  'retention.bytes': { min: -1, max: unlimited },
-  'cleanup.policy': { values: ['delete', 'compact', 'compact,delete', 'delete,compact'] },
-  'min.cleanable.dirty.ratio': { min: 0, max: () => 1, isRatio: true },
-  'delete.retention.ms': { min: 0, max: unlimited },
-  'min.compaction.lag.ms': { min: 0, max: unlimited },
-  [tableConfigKey]: { values: ['true'] },
-}
-
-export const topicConfigKeys: readonly string[] = Object.keys(configKeys)
-
-type ConfigKey =
-  | {
-      readonly min: number
-      readonly max: (settings: Settings) => number
-      /** True if fractions are allowed. */
-      readonly isRatio?: true
-    }
-  | { readonly values: readonly string[] }
-
-function unlimited(): number {
-  return Number.MAX_SAFE_INTEGER
-}
+type Config = TopicState['config']
 
 /**
- * Kafka config keys that have no effect here. Kafka clients set them anyway and expect to read them back, so they are
- * stored for Kafka clients and rejected for native ones.
+ * Keys that can have an effect. Kafka clients set the others anyway and expect to read them back, so those are stored
+ * for Kafka clients and rejected for native ones.
  */
-const kafkaOnlyKeys: Readonly<Record<string, KafkaOnlyKey>> = {
-  'compression.gzip.level': 'number',
-  'compression.lz4.level': 'number',
-  'compression.type': ['uncompressed', 'zstd', 'lz4', 'snappy', 'gzip', 'producer'],
-  'compression.zstd.level': 'number',
-  'errors.deadletterqueue.group.enable': 'boolean',
-  'file.delete.delay.ms': 'number',
-  'flush.messages': 'number',
-  'flush.ms': 'number',
-  'follower.replication.throttled.replicas': 'text',
-  'index.interval.bytes': 'number',
-  'leader.replication.throttled.replicas': 'text',
-  'local.retention.bytes': 'number',
-  'local.retention.ms': 'number',
-  'max.compaction.lag.ms': 'number',
-  'max.decompressed.message.bytes': 'number',
-  'message.timestamp.after.max.ms': 'number',
-  'message.timestamp.before.max.ms': 'number',
-  'message.timestamp.type': ['CreateTime', 'LogAppendTime'],
-  'min.insync.replicas': 'number',
-  preallocate: 'boolean',
-  'remote.copy.lag.bytes': 'number',
-  'remote.copy.lag.ms': 'number',
-  'remote.log.copy.disable': 'boolean',
-  'remote.log.delete.on.disable': 'boolean',
-  'remote.storage.enable': 'boolean',
-  'segment.bytes': 'number',
-  'segment.index.bytes': 'number',
-  'segment.jitter.ms': 'number',
-  'segment.ms': 'number',
-  'unclean.leader.election.enable': 'boolean',
-}
+export const topicConfigKeys: readonly string[] = Object.keys(topicSettings).filter(
+  key => topicSettings[key]?.doc !== undefined,
+)
 
-type KafkaOnlyKey = 'number' | 'boolean' | 'text' | readonly string[]
+/** Keys that accept any Java long and store it unchanged. Snapshots of 0.6.0 may have values below their minimum. */
+const verbatimKeys = /^(max\.compaction\.lag\.ms|message\.timestamp\..*\.ms|segment\.(ms|bytes))$/
+const javaLong = /^-?\d{1,19}$/
+const javaIntMax = 2 ** 31 - 1
 
 /** The origin of a config: a native client, a Kafka client, or a snapshot, which may contain all keys and the owner. */
 export type ConfigSource = 'native' | 'kafka' | 'stored'
@@ -89,24 +47,97 @@ export function topicConfigOf(
       config[key] = textOf(key, value)
       continue
     }
-    if (source !== 'native' && Object.hasOwn(kafkaOnlyKeys, key)) {
-      config[key] = kafkaOnlyValue(key, textOf(key, value))
-      continue
-    }
-    const definition = Object.hasOwn(configKeys, key) ? configKeys[key] : undefined
-    if (definition === undefined)
+    const definition = topicSetting(key)
+    if (definition === undefined || (definition.doc === undefined && source === 'native'))
       throw new LogloomError(
         'INVALID_CONFIG',
         `configuration key ${key.slice(0, 100)} has no effect in this version`,
         { key, known: topicConfigKeys },
         { hint: `use ${suggestKeys(key)}: keys that have no effect are rejected` },
       )
-    const text = clampLongMax(textOf(key, value))
     // Kafka clients send plain numbers, and expect Kafka's error for anything else.
-    const written = source === 'native' ? parseUnit(key, text) : text
-    config[key] = configValue(context.settings, key, definition, written)
+    const text = source === 'native' ? parseUnit(key, textOf(key, value)) : textOf(key, value)
+    const isVerbatim =
+      verbatimKeys.test(key) &&
+      javaLong.test(text) &&
+      (source === 'stored' || Number(text) >= (definition.min ?? 0))
+    if (definition.doc === undefined) config[key] = kafkaOnlyValue(key, definition, text)
+    else config[key] = isVerbatim ? text : configValue(key, definition, clampLongMax(text))
   }
+  checkMessageBytes(context.settings, config)
   return config
+}
+
+/** Values above the built-in ceiling are accepted, because scripts use 2147483647 for "unlimited". */
+function checkMessageBytes({ topicBatchBytesMax: limit }: Settings, config: Config): void {
+  const key = 'max.message.bytes'
+  const actual = config[key]
+  if (actual === undefined || Number(actual) <= limit || limit >= wireLimits.topicBatchBytesMax)
+    return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${key}=${actual}: this broker allows at most ${limit} (topicBatchBytesMax)`,
+    { key, limit, actual },
+    { hint: 'use a smaller value, or start the brokers with a higher --topic-batch-bytes-max' },
+  )
+}
+
+/** Checks a topic's resulting config if `change` sets a compaction lag. @throws INVALID_CONFIG */
+export function checkCompactionLags(change: Config, config: Config = change): void {
+  const [key, maxKey] = ['min.compaction.lag.ms', 'max.compaction.lag.ms']
+  if (!(key in change || maxKey in change) || !(Number(config[key]) > Number(config[maxKey])))
+    return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${key}=${config[key]} is above ${maxKey}=${config[maxKey]}`,
+    { key },
+    { hint: 'lower the first or raise the second' },
+  )
+}
+
+/** The largest batch that a topic accepts. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
+export function messageBytesMax(
+  { broker, settings }: GatewayContext,
+  { config }: Pick<TopicState, 'config'>,
+): number {
+  const topicLimit = config['max.message.bytes']
+  if (topicLimit === undefined) return settings.batchBytesMax
+  const limit = broker.levels.has(kafka4Level)
+    ? settings.topicBatchBytesMax
+    : settings.batchBytesMax
+  return Math.min(Number(topicLimit), limit)
+}
+
+/** The `settings` of `describeTopic`: those in effect, and the topic's own that have no effect. */
+export function settingsOf(context: GatewayContext, config: Config): readonly SettingEntry[] {
+  const bytesMax = messageBytesMax(context, { config })
+  return describeTopicSettings(context.settings, config)
+    .filter(({ source, noEffect }) => source === 'topic' || noEffect === undefined)
+    .map(({ name, value, source, noEffect }) => {
+      const setting = { name, value, source, effective: noEffect === undefined }
+      if (noEffect !== undefined) return { ...setting, note: `has no effect: ${noEffect}` }
+      if (name !== 'max.message.bytes' || Number(value) <= bytesMax) return setting
+      const cause = context.broker.levels.has(kafka4Level)
+        ? '(topicBatchBytesMax)'
+        : 'until all nodes are upgraded'
+      return { ...setting, note: `is limited to ${bytesMax} ${cause}` }
+    })
+}
+
+interface SettingEntry {
+  readonly name: string
+  readonly value: string
+  readonly source: 'topic' | 'default'
+  readonly effective: boolean
+  readonly note?: string
+}
+
+/** The response field that names the settings of `config` that do not apply as given. */
+export function configWarnings(context: GatewayContext, config: Config): Frame | undefined {
+  const warnings = settingsOf(context, config).flatMap(({ name, note }) =>
+    note === undefined ? [] : `${name} ${note}`,
+  )
+  return warnings.length === 0 ? undefined : { warnings }
 }
 
 /** Suggestions: the keys with the same first word as `key`, or all keys if there are none. */
@@ -126,21 +157,16 @@ function textOf(key: string, value: unknown): string {
 }
 
 /** Validates a value and returns its stored form. @throws INVALID_CONFIG */
-function configValue(
-  settings: Settings,
-  key: string,
-  definition: ConfigKey,
-  value: string,
-): string {
+function configValue(key: string, { type, min = 0, values }: TopicSetting, value: string): string {
   const actual = value.slice(0, 100)
-  if ('values' in definition) {
+  if (values !== undefined) {
     const name = value.replaceAll(' ', '')
-    if (definition.values.includes(name)) return name
-    const use = definition.values.slice(0, 3).join(', ')
+    if (values.includes(name)) return name
+    const use = values.slice(0, 3).join(', ')
     throw new LogloomError('INVALID_CONFIG', `${key}=${actual}: use one of ${use}`, { key, actual })
   }
-  const { min, isRatio = false } = definition
-  const max = definition.max(settings)
+  const isRatio = type === 'double'
+  const max = isRatio ? 1 : type === 'int' ? javaIntMax : Number.MAX_SAFE_INTEGER
   const number = value === '' ? Number.NaN : Number(value)
   const isValidNumber = isRatio ? Number.isFinite(number) : Number.isSafeInteger(number)
   if (isValidNumber && number >= min && number <= max) return String(number)
@@ -169,15 +195,13 @@ function clampLongMax(value: string): string {
 }
 
 /** @throws INVALID_CONFIG */
-function kafkaOnlyValue(key: string, value: string): string {
-  const kind = kafkaOnlyKeys[key]
+function kafkaOnlyValue(key: string, { type, values }: TopicSetting, value: string): string {
   const isValid =
-    kind === 'text' ||
-    (kind === 'number' && /^-?\d{1,19}$/.test(value)) ||
-    (kind === 'boolean' && /^(true|false)$/i.test(value)) ||
-    (Array.isArray(kind) && kind.includes(value))
+    values?.includes(value) ??
+    (type === 'list' || (type === 'boolean' ? /^(true|false)$/i : javaLong).test(value))
   if (isValid && value.length <= 1000) return value
   const actual = value.slice(0, 100)
-  const use = Array.isArray(kind) ? `one of ${kind.join(', ')}` : `a ${String(kind)}`
+  const kind = type === 'int' || type === 'long' ? 'number' : type
+  const use = values === undefined ? `a ${kind}` : `one of ${values.join(', ')}`
   throw new LogloomError('INVALID_CONFIG', `${key}=${actual}: use ${use}`, { key, actual })
 }

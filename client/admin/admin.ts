@@ -58,6 +58,7 @@ import {
   type TokenListing,
 } from './security-admin.ts'
 import {
+  type AlteredTopic,
   type CreatedTable,
   type CreatedTopic,
   type NewTopic,
@@ -145,7 +146,7 @@ export class Admin {
     topic: string,
     config: Readonly<Record<string, string>>,
     options: AdminOptions = {},
-  ): Promise<{ readonly topic: string; readonly config: Readonly<Record<string, string>> }> {
+  ): Promise<AlteredTopic> {
     return this.#mutate('alterTopic', { topic, config }, options)
   }
 
@@ -158,11 +159,7 @@ export class Admin {
     topic: string,
     partitions: number,
     options: AdminOptions & { readonly config?: Readonly<Record<string, string>> } = {},
-  ): Promise<{
-    readonly topic: string
-    readonly partitions: number
-    readonly config: Readonly<Record<string, string>>
-  }> {
+  ): Promise<AlteredTopic & { readonly partitions: number }> {
     const { config } = options
     return this.#mutate('alterTopic', { topic, partitions, ...(config && { config }) }, options)
   }

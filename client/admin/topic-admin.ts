@@ -22,7 +22,18 @@ export interface TopicSettings {
   readonly config?: Readonly<Record<string, string>>
 }
 
-export interface CreatedTopic {
+/** The result of a request that sets a topic's configuration. */
+export interface ConfigWarnings {
+  /** One sentence per setting of the topic that has no effect or is limited. Absent if there is none. */
+  readonly warnings?: readonly string[]
+}
+
+export interface AlteredTopic extends ConfigWarnings {
+  readonly topic: string
+  readonly config: Readonly<Record<string, string>>
+}
+
+export interface CreatedTopic extends ConfigWarnings {
   readonly topic: string
   readonly topicId: number
   readonly partitions: number
@@ -55,10 +66,23 @@ export interface TableListing {
   readonly bytes: number
 }
 
+export interface TopicSetting {
+  readonly name: string
+  readonly value: string
+  readonly source: 'topic' | 'default'
+  /** False if the setting is stored, but has no effect on this topic. */
+  readonly effective: boolean
+  /** Set if the value does not apply as given. It continues the name: `has no effect: …` or `is limited to …`. */
+  readonly note?: string
+}
+
 export interface TopicDescription {
   readonly topic: string
   readonly topicId: number
+  /** The settings that the topic overrides. */
   readonly config: Readonly<Record<string, string>>
+  /** The settings in effect, including defaults, and the overrides that have no effect. Absent before broker 0.7.0. */
+  readonly settings?: readonly TopicSetting[]
   /** Set if the topic is a table's changelog. */
   readonly table?: true
   /**

@@ -7,6 +7,7 @@
 import { type Admin, LogloomError } from '../../../client/index.ts'
 import { checkTopicName } from '../../../wire/index.ts'
 import { withBroker } from '../base/broker-client.ts'
+import { warn } from '../base/failure.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeResult } from '../base/output.ts'
 import { progressLine } from '../base/progress.ts'
@@ -38,6 +39,7 @@ export function createTopics(
     wrong: ['TOPIC_EXISTS', 'already exist', 'use --if-not-exists to skip them'],
     run: async (admin, topic) => {
       const created = await admin.createTopic({ topic, ...settings }, { ifNotExists })
+      for (const warning of created.warnings ?? []) warn(`${topic}: ${warning}`, o.format)
       const state = created.created ? 'created' : 'exists'
       return [created, `${state} ${created.topic} partitions=${created.partitions}\n`]
     },

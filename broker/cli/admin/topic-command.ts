@@ -4,9 +4,10 @@ import type { Command } from 'commander'
 import type { TopicDescription } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { formatBytes } from '../../../wire/text/units.ts'
+import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
+import { warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf, integer, keyValue } from '../base/options.ts'
 import { writeJson, writeText } from '../base/output.ts'
 import { parseStartOffset, type StartOffset } from '../base/start-offset.ts'
@@ -143,7 +144,7 @@ export function describeTopic(
       ...(size && { TABLE: `${pluralize(size.rows, 'row')}, ${formatBytes(size.bytes)}` }),
       PARTITIONS: topic.partitions.length,
       CREATED: new Date(topic.createdAt).toISOString(),
-      RETENTION: describeRetention(topic.config),
+      RETENTION: describeRetention(topic),
       CONFIG: config.join(' ') || null,
       ...(topic.owner === undefined ? {} : { OWNER: topic.owner }),
     })
@@ -151,7 +152,7 @@ export function describeTopic(
       return [partition, startOffset, endOffset, endOffset - startOffset, formatBytes(bytes)]
     })
     const header = ['PARTITION', 'START', 'END', 'RECORDS', 'SIZE']
-    return writeText(`${fields}\n${formatTable(header, rows)}`)
+    return writeText(`${fields}\n${formatSettings(topic)}${formatTable(header, rows)}`)
   })
 }
 
@@ -162,12 +163,22 @@ export function requireTable({ topic, table }: TopicDescription): void {
   throw new LogloomError('NOT_A_TABLE', `topic ${topic} is not a table`, { table: topic }, { hint })
 }
 
-/** The broker reports only a topic's overrides, so an inherited retention is named rather than shown. */
-function describeRetention(config: Readonly<Record<string, string>>): string {
-  const { 'retention.ms': ms, 'cleanup.policy': policy } = config
-  if (policy === 'compact') return 'no time limit (compacted)'
+function formatSettings({ settings }: TopicDescription): string {
+  if (settings === undefined) return ''
+  const rows = settings.map(({ name, value, source, note = '' }) => [name, value, source, note])
+  const hasNotes = settings.some(({ note }) => note !== undefined)
+  return `${formatTable(['SETTING', 'VALUE', 'SOURCE', hasNotes ? 'NOTE' : ''], rows)}\n`
+}
+
+function describeRetention({ config, settings }: TopicDescription): string {
+  if (config['cleanup.policy'] === 'compact') return 'no time limit (compacted)'
+  const inherited = settings?.find(({ name }) => name === 'retention.ms')?.value
+  const ms = config['retention.ms'] ?? inherited
+  // Brokers before 0.7.0 report only a topic's overrides.
   if (ms === undefined) return "the broker's logRetentionMs (7d by default)"
-  return ms === '-1' ? 'no time limit' : `${ms} ms`
+  const limit = ms === '-1' ? 'no time limit' : `${ms} ms`
+  if ('retention.ms' in config) return limit
+  return `${ms === '-1' ? limit : formatDuration(Number(ms))} (the broker's logRetentionMs)`
 }
 
 function alter(name: string, o: AlterOptions & GlobalOptions): Promise<void> {
@@ -178,10 +189,12 @@ function alter(name: string, o: AlterOptions & GlobalOptions): Promise<void> {
     const admin = client.admin()
     if (partitions === undefined) {
       const altered = await admin.alterTopic(name, config ?? {})
+      for (const warning of altered.warnings ?? []) warn(warning, o.format)
       if (o.format === 'json') return writeJson(altered)
       return writeText(`altered ${altered.topic}${settingsOf(altered.config)}\n`)
     }
     const altered = await admin.createPartitions(name, partitions, config && { config })
+    for (const warning of altered.warnings ?? []) warn(warning, o.format)
     if (o.format === 'json') return writeJson(altered)
     const settings = settingsOf(altered.config)
     return writeText(`altered ${altered.topic} partitions=${altered.partitions}${settings}\n`)

@@ -85,7 +85,10 @@ describe('offsets', () => {
 describe('a topic config', () => {
   it('that has no effect is rejected and not stored', async () => {
     for (const config of [
-      { 'segment.ms': '1000' },
+      { 'flush.ms': '1000' },
+      { 'max.compaction.lag.ms': '0' },
+      { 'max.compaction.lag.ms': '5', 'min.compaction.lag.ms': '6' },
+      { 'message.timestamp.after.max.ms': '-1' },
       { 'cleanup.policy': 'shred' },
       { 'cleanup.policy': '' },
       { 'cleanup.policy': 'compact,compact' },

@@ -41,7 +41,7 @@ describe('logloom topic', () => {
       ],
     })
     expect((await broker.run(['topic', 'describe', 'orders'])).stdout).toContain(
-      "RETENTION   the broker's logRetentionMs (7d by default)\nCONFIG      max.message.bytes=65536",
+      "RETENTION   7d (the broker's logRetentionMs)\nCONFIG      max.message.bytes=65536",
     )
     const alter = await broker.run([
       'topic',
