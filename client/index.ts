@@ -50,12 +50,16 @@ export type {
 export type {
   AclBinding,
   AclFilter,
+  ClientQuota,
+  ClientQuotaListing,
   CreatedToken,
   NewAclBinding,
   NewScopedToken,
   NewToken,
   Quota,
+  QuotaEntity,
   ScopeGrant,
+  ScramCredential,
   TokenListing,
 } from './admin/security-admin.ts'
 export type {

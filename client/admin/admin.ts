@@ -44,6 +44,8 @@ import type {
 import {
   type AclBinding,
   type AclFilter,
+  type ClientQuota,
+  type ClientQuotaListing,
   type CreatedToken,
   createAcls,
   createToken,
@@ -55,6 +57,8 @@ import {
   newScopedTokenFields,
   newTokenFields,
   type Quota,
+  type QuotaEntity,
+  type ScramCredential,
   type TokenListing,
 } from './security-admin.ts'
 import {
@@ -454,6 +458,33 @@ export class Admin {
     options: AdminOptions = {},
   ): Promise<readonly { readonly principal: string; readonly quota: Quota }[]> {
     return this.#list('listQuotas', 'quotas', {}, options)
+  }
+
+  /** Replaces a quota for Kafka clients, or removes it if `quota` is null. @throws LIMIT_EXCEEDED */
+  async setClientQuota(
+    entity: QuotaEntity,
+    quota: ClientQuota | null,
+    options: AdminOptions = {},
+  ): Promise<void> {
+    await this.#mutate('setClientQuota', { entity, quota }, options)
+  }
+
+  /** Lists the quotas set with {@link setClientQuota} or Kafka's tools. */
+  listClientQuotas(options: AdminOptions = {}): Promise<readonly ClientQuotaListing[]> {
+    return this.#list('listClientQuotas', 'quotas', {}, options)
+  }
+
+  /** Lists the SCRAM users, with one entry per mechanism. */
+  listScramCredentials(options: AdminOptions = {}): Promise<readonly ScramCredential[]> {
+    return this.#list('listScramCredentials', 'credentials', {}, options)
+  }
+
+  /** Deletes a SCRAM user's password for one mechanism, and closes its connections. @throws UNKNOWN_TOKEN */
+  async deleteScramCredential(
+    { principal, mechanism }: Pick<ScramCredential, 'principal' | 'mechanism'>,
+    options: AdminOptions = {},
+  ): Promise<void> {
+    await this.#mutate('setScramCredential', { principal, mechanism, password: null }, options)
   }
 
   /** Returns the connected broker's health status and any problems that it has found. */

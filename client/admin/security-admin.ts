@@ -1,4 +1,4 @@
-// Admin operations for API keys, ACLs and quotas (protocol.md 12).
+// Admin operations for API keys, SCRAM users, ACLs and quotas (protocol.md 12).
 //
 // Changes take effect once even if they are retried. An API key's secret is generated here and never sent: the broker
 // receives only its hash.
@@ -34,7 +34,7 @@ export interface ScopeGrant {
   readonly resource: 'topic' | 'group' | 'cluster' | 'row'
   readonly pattern: 'literal' | 'prefixed'
   readonly name: string
-  readonly operations: readonly AclBinding['operation'][]
+  readonly operations: readonly ('read' | 'write' | 'create' | 'delete' | 'alter' | 'describe')[]
 }
 
 export interface NewScopedToken {
@@ -64,23 +64,47 @@ export interface CreatedToken extends TokenListing {
   readonly token: string
 }
 
+/** A password with which a Kafka client authenticates as `principal`. Kafka's tools create it. */
+export interface ScramCredential {
+  readonly principal: string
+  readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
+  readonly iterations: number
+  /** Unix time in ms. A password change keeps it. */
+  readonly createdAt: number
+}
+
 export interface AclBinding {
   /** A principal such as `User:alice`, or `User:*` for all principals. */
   readonly principal: string
   /** `deny` takes precedence. */
   readonly permission: 'allow' | 'deny'
-  readonly resource: 'topic' | 'group' | 'cluster'
+  /** `delegationToken` and `user` come from Kafka's tools and have no effect. */
+  readonly resource: 'topic' | 'group' | 'cluster' | 'transactionalId' | 'delegationToken' | 'user'
   readonly pattern: 'literal' | 'prefixed'
   /** The literal name `*` matches every name. The cluster's name is `logloom`. */
   readonly name: string
-  readonly operation: 'read' | 'write' | 'create' | 'delete' | 'alter' | 'describe'
+  /** `describe` includes `describeConfigs`, and `alter` includes `alterConfigs`, unless the broker has `strictAcls`. */
+  readonly operation:
+    | ScopeGrant['operations'][number]
+    | 'describeConfigs'
+    | 'alterConfigs'
+    | 'clusterAction'
+    | 'idempotentWrite'
+    | 'createTokens'
+    | 'describeTokens'
+    | 'twoPhaseCommit'
+  /** The client's IP address, or a CIDR range. Absent if the binding applies to all hosts. */
+  readonly host?: string
 }
 
 /** `permission` defaults to `allow` and `pattern` to `literal`. The cluster resource needs no name. */
 export type NewAclBinding = Pick<AclBinding, 'principal' | 'resource' | 'operation'> &
   Partial<AclBinding>
 
-/** Omitted fields match anything. `pattern: 'match'` selects the bindings that apply to `name`. */
+/**
+ * Omitted fields match anything, except that a complete binding selects only itself, even without `host`. `host: '*'`
+ * selects the bindings for all hosts, and `pattern: 'match'` those that apply to `name`.
+ */
 export type AclFilter = Partial<Omit<AclBinding, 'pattern'>> & {
   readonly pattern?: AclBinding['pattern'] | 'match'
 }
@@ -94,6 +118,33 @@ export interface Quota {
   readonly inFlightBytes?: number
   readonly topics?: number
   readonly partitions?: number
+}
+
+/** What a client quota applies to: a principal, a Kafka `client.id`, both, or an IP address. */
+export interface QuotaEntity {
+  /** `User:*` is the default for all principals. */
+  readonly principal?: string
+  /** null is the default for all client ids. */
+  readonly clientId?: string | null
+  /** null is the default for all addresses. */
+  readonly ip?: string | null
+}
+
+/** Limits for Kafka clients. The byte rates need a `clientId`, and never lift the principal's {@link Quota}. */
+export interface ClientQuota {
+  readonly producerByteRate?: number
+  readonly consumerByteRate?: number
+  /** Stored for Kafka's tools; has no effect. */
+  readonly requestPercentage?: number
+  /** Stored for Kafka's tools; has no effect. */
+  readonly controllerMutationRate?: number
+  /** Of an `ip`. Stored for Kafka's tools; has no effect. */
+  readonly connectionCreationRate?: number
+}
+
+export interface ClientQuotaListing {
+  readonly entity: QuotaEntity
+  readonly quota: ClientQuota
 }
 
 const idAlphabet = 'abcdefghijklmnopqrstuvwxyz0123456789'

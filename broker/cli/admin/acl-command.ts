@@ -142,7 +142,10 @@ function filtersOf(o: RuleOptions): readonly AclFilter[] {
   // `all` expands to the operations that apply to the resource: a group, for example, has no write operation.
   const isAll = operationNames.every(name => o.operation?.includes(name))
   const applies = (on: AclFilter['resource'], { operation }: AclFilter): boolean =>
-    !isAll || on === undefined || operation === undefined || operationsOn[on].includes(operation)
+    !isAll ||
+    on === undefined ||
+    operation === undefined ||
+    (operationsOn as Record<string, readonly string[]>)[on]?.includes(operation) === true
   const any = [o.pattern === undefined || resources.length > 0 ? {} : kind]
   return orAny(principals).flatMap(a =>
     (resources.length > 0 ? resources : any).flatMap(b =>
