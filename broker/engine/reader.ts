@@ -149,7 +149,7 @@ export class Reader {
   /**
    * Reads about `maxBytes` of batches starting at offset `from`, and at least one item if there is any. The result is
    * synchronous if the tail cache has all batches, and is then valid only in the current event loop iteration. `until`
-   * overrides the partition's end and MUST be a batch boundary. Transactional records are visible once committed, or
+   * overrides the partition's end, but does not split a batch. Transactional records are visible once committed, or
    * immediately with `uncommitted`.
    * @throws OFFSET_OUT_OF_RANGE, OFFSET_TRIMMED with `start` and `end`
    */

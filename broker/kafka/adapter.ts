@@ -11,6 +11,7 @@ import { FetchSessionCache } from './fetch/session-cache.ts'
 import { GroupCoordinator } from './groups/coordinator.ts'
 import { concurrentElementsMax } from './large-request.ts'
 import { type SharedState } from './request-queue.ts'
+import { ShareSessions } from './share/sessions.ts'
 import { KafkaSocket, largeRequestsBytesMax } from './socket.ts'
 
 export class KafkaAdapter implements ProtocolAdapter {
@@ -24,6 +25,7 @@ export class KafkaAdapter implements ProtocolAdapter {
     this.shared = {
       metadata,
       fetchSessions: new FetchSessionCache(context, metadata),
+      shareSessions: new ShareSessions(context),
       groups: new GroupCoordinator(context),
       elementSemaphore: new WeightedSemaphore(concurrentElementsMax),
     }

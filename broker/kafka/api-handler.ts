@@ -14,6 +14,7 @@ import { ApiError, coordinatorCode, kafkaCodeOf } from './errors.ts'
 import type { FetchSessionCache } from './fetch/session-cache.ts'
 import type { GroupCoordinator } from './groups/coordinator.ts'
 import type { LargeRequest } from './large-request.ts'
+import type { ShareSessions } from './share/sessions.ts'
 import type { TopicResolver } from './topic-resolver.ts'
 
 /** Everything that a handler may need besides the request body. */
@@ -24,6 +25,7 @@ export interface RequestContext {
   readonly metadata: ClusterMetadata
   readonly groups: GroupCoordinator
   readonly fetchSessions: FetchSessionCache
+  readonly shareSessions: ShareSessions
   readonly topics: TopicResolver
   /** Runs a service operation for the client, with authorization, metrics and auditing. @throws its error */
   run<Op extends GeneralOperation>(op: Op, request: Requests[Op]): Promise<Frame>

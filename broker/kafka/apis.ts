@@ -24,6 +24,7 @@ import * as quotas from './apis/quotas.ts'
 import * as reassignment from './apis/reassignment.ts'
 import * as sasl from './apis/sasl.ts'
 import * as scram from './apis/scram-users.ts'
+import * as share from './apis/share.ts'
 import * as topics from './apis/topics.ts'
 import { txnOffsetCommit } from './apis/txn-offset-commit.ts'
 import { writeTxnMarkers } from './apis/write-txn-markers.ts'
@@ -34,12 +35,17 @@ const featuresSinceVersion = 4
 
 /**
  * Transaction version 2 (KIP-890) bumps the epoch for each transaction and adds partitions implicitly on produce.
- * Clients use it only if it is advertised.
+ * Clients use it only if it is advertised. Share version 1 is KIP-932; 2 would add dead-letter topics (KIP-1191).
  */
-const supportedFeatures = [{ name: 'transaction.version', minVersion: 0, maxVersion: 2 }]
+const features = Object.entries({ 'share.version': 1, 'transaction.version': 2 })
+const supportedFeatures = features.map(([name, level]) => {
+  return { name, minVersion: 0, maxVersion: level }
+})
 const finalized = {
   finalizedFeaturesEpoch: 0,
-  finalizedFeatures: [{ name: 'transaction.version', maxVersionLevel: 2, minVersionLevel: 2 }],
+  finalizedFeatures: features.map(([name, level]) => {
+    return { name, maxVersionLevel: level, minVersionLevel: level }
+  }),
 }
 
 const apiVersions = defineHandler({
@@ -63,6 +69,7 @@ const coordinatorApis = [
   classic.leaveGroup,
   consumerGroups.consumerGroupHeartbeat,
   consumerGroups.consumerGroupDescribe,
+  share.shareGroupHeartbeat,
   groups.describeGroups,
   groups.listGroups,
   groups.deleteGroups,
@@ -80,6 +87,8 @@ export const apis: ReadonlyMap<number, AnyApiHandler> = new Map(
   [
     produce,
     fetch,
+    share.shareFetch,
+    share.shareAcknowledge,
     listOffsets,
     metadata,
     findCoordinator,

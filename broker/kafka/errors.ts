@@ -70,7 +70,11 @@ export const kafkaError = {
   transactionAbortable: 120,
   mismatchedEndpointType: 114,
   unsupportedEndpointType: 115,
+  invalidRecordState: 121,
+  shareSessionNotFound: 122,
+  invalidShareSessionEpoch: 123,
   invalidRegularExpression: 128,
+  shareSessionLimitReached: 133,
 } as const
 
 /** An error with a Kafka error code that has no Logloom equivalent. */

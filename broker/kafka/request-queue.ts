@@ -49,7 +49,8 @@ interface QueuedRequest {
   readonly large: LargeRequest
 }
 
-export interface SharedState extends Pick<RequestContext, 'fetchSessions' | 'groups' | 'metadata'> {
+export interface SharedState
+  extends Pick<RequestContext, 'fetchSessions' | 'groups' | 'metadata' | 'shareSessions'> {
   /** Limits the total number of elements in the large requests being processed. */
   readonly elementSemaphore: WeightedSemaphore
 }
@@ -236,13 +237,14 @@ export class RequestQueue {
     }
     const handle = async (call: Call): Promise<Frame> => {
       activeCall = call
-      const { fetchSessions, groups, metadata } = this.shared
+      const { fetchSessions, groups, metadata, shareSessions } = this.shared
       const { caller, connection, context } = this
       const ctx: RequestContext = {
         context,
         caller,
         call,
         fetchSessions,
+        shareSessions,
         groups,
         metadata,
         topics: new TopicResolver(context, metadata),

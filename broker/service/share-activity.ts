@@ -56,10 +56,13 @@ export class ShareActivity {
     }
   }
 
-  /** The active partitions of these topics. */
-  *partitions(topicIds: ReadonlySet<number>): Generator<PartitionState> {
+  /** The active partitions of these topics, optionally filtered. */
+  *partitions(
+    topicIds: ReadonlySet<number>,
+    includes?: (state: PartitionState) => boolean,
+  ): Generator<PartitionState> {
     for (const [state, key] of this.active) {
-      if (!topicIds.has(state.topicId)) continue
+      if (!topicIds.has(state.topicId) || includes?.(state) === false) continue
       const share = this.group.partitions.get(key)
       const hasNew = (share?.end ?? state.start) < lastStableOffset(state)
       if (hasNew || (share?.records.size ?? 0) > 0) yield state

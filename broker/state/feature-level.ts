@@ -21,6 +21,7 @@ import {
   type RestoredShareGroup,
   snapshotCommandTypes,
 } from './restore/commands.ts'
+import { ackTypes } from './share/commands.ts'
 import { recordLocksMax } from './share/share-partition.ts'
 import { transactionCommandTypes } from './transactions/commands.ts'
 
@@ -106,6 +107,7 @@ export function levelOf(command: Command): number {
     return command.partitions === undefined ? firstFeatureLevel : partitionsLevel
   }
   if (command.type === 'finalizeLevel') return command.level
+  if (hasKafkaShareFields(command)) return kafka4Level
   if (hasLeaderEpochs(command)) return integrityLevel
   if (command.type === 'retain' && command.batchesMax !== undefined) return integrityLevel
   if (command.type === 'createToken' && command.scram !== undefined) return kafkaLevel
@@ -131,6 +133,12 @@ function hasNewGroupFields(command: Command): boolean {
   if (command.type === 'restoreState')
     return [...(command.groups ?? []), ...(command.shares ?? [])].some(isNew)
   return 'group' in command && isNew(command)
+}
+
+function hasKafkaShareFields(command: Command): boolean {
+  if (command.type === 'openShareGroup') return command.offsets !== undefined
+  if (command.type === 'acquireRecords') return command.kafka !== undefined
+  return command.type === 'acknowledgeRecords' && command.acks.some(ack => ack[4] > ackTypes.renew)
 }
 
 function hasLeaderEpochs(command: Command): boolean {

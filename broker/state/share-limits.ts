@@ -12,3 +12,5 @@ export const releaseDelayMsMax = 86_400_000
 export const deliveryCountLimitMax = 100
 /** Partitions in one shareFetch. */
 export const partitionsPerShareFetchMax = 16
+/** Partitions with records in one response to a Kafka consumer, if fewer do not have the records that it wants. */
+export const partitionsPerKafkaShareFetchMax = 500

@@ -13,6 +13,7 @@ import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
 import type { Group } from '../../state/groups/group.ts'
 import { groupsMax } from '../../state/groups/registry.ts'
 import { coordinatorCode, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { ShareMembers } from '../share/members.ts'
 import { ClassicGroup } from './classic-group.ts'
 import { ConsumerMembers } from './consumer-members.ts'
 import { pauseTolerant, type SetTimer } from './pause-tolerant-timer.ts'
@@ -35,6 +36,8 @@ export class GroupCoordinator {
   private readonly loaded = new Map<string, ClassicGroup>()
   /** Members that use the KIP-848 protocol. */
   readonly consumerMembers = new ConsumerMembers()
+  /** Members of share groups (KIP-932). */
+  readonly shareMembers = new ShareMembers()
   /** The group metadata in the log, as this broker last wrote or read it. */
   private readonly lastStored = new Map<string, ClassicArrangement | undefined>()
   /** The coordinator term, included in all group commands for fencing. */

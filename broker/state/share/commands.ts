@@ -6,6 +6,20 @@ import type { ProducerIdentity } from '../producer-identity.ts'
 export const ackTypes = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const
 export type AckType = keyof typeof ackTypes
 
+/**
+ * Types that only the broker uses. `undo` releases a record without counting the delivery. `deadLetter` rejects it, but
+ * a group with `keepsDead` keeps it as a dead record.
+ */
+export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
+
+/** How a Kafka consumer acquires records. It skips dead records, because it cannot write dead letters. */
+export interface KafkaAcquireOptions {
+  /** Whether `maxRecords` may be exceeded to end with a whole batch (KIP-1206). */
+  readonly wholeBatches: boolean
+  /** Limit on the locked records per partition, at most `recordLocksMax`. */
+  readonly locksMax: number
+}
+
 /** A range of consecutive offsets. */
 export type OffsetRun = readonly [topicId: number, partition: number, first: number, count: number]
 
@@ -27,6 +41,8 @@ export type ShareCommand =
       readonly topics: readonly number[]
       /** Where to start in the topics' current partitions. Partitions added later are read from the beginning. */
       readonly reset: 'earliest' | 'latest'
+      /** Start offsets by partition, which override `reset`. Only for a single topic. */
+      readonly offsets?: readonly number[]
       readonly deliveryCountLimit: number
       /**
        * If true, a record that reaches the delivery limit keeps being redelivered, marked as dead, until a member
@@ -49,6 +65,7 @@ export type ShareCommand =
        * records do not count toward the lock limit.
        */
       readonly unfinishedMax?: number
+      readonly kafka?: KafkaAcquireOptions
     }
   | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck)
   /** Releases all the member's records except these, without counting the delivery. */

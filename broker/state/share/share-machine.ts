@@ -17,6 +17,7 @@ import { lastStableOffset, type TopicState } from '../topics.ts'
 import {
   type AckRun,
   ackTypes,
+  internalAckTypes,
   type OffsetRun,
   type ShareAck,
   type ShareCommand,
@@ -159,7 +160,9 @@ export class ShareMachine {
       if (group.topics.has(id)) continue
       this.registry.subscribe(group, id)
       for (const state of this.topics.byId.get(id)?.partitions ?? []) {
-        const end = reset === 'earliest' ? state.start : lastStableOffset(state)
+        const end =
+          command.offsets?.[state.partition] ??
+          (reset === 'earliest' ? state.start : lastStableOffset(state))
         this.registry.add(group, new SharePartition(id, state.partition, end))
         this.hash.number(end)
       }
@@ -173,7 +176,7 @@ export class ShareMachine {
     command: ShareCommand & { type: 'acquireRecords' },
     time: number,
   ): Outcome {
-    const { memberId, partitions, lockMs, unfinishedMax } = command
+    const { memberId, partitions, lockMs, unfinishedMax, kafka } = command
     const taken: (readonly [...OffsetRun, deliveryCount: number])[] = []
     let { maxRecords, maxBytes } = command
     for (const [topicId, number] of partitions) {
@@ -187,7 +190,8 @@ export class ShareMachine {
         next: lastStableOffset(state),
         batchesFrom: offset => this.topics.stableEntriesFrom(state, offset),
       }
-      const lease = { memberId, time, lockMs, maxRecords, maxBytes, unfinishedMax }
+      const isStrict = kafka !== undefined && taken.length > 0
+      const lease = { memberId, time, lockMs, maxRecords, maxBytes, isStrict, unfinishedMax, kafka }
       // Only the very first batch may exceed the requested size.
       if (taken.length > 0 && maxBytes <= 0) break
       const { runs, records, bytes } = partition.acquire(lease, group, log)
@@ -232,16 +236,19 @@ export class ShareMachine {
   ): void {
     this.hash.number(offset)
     this.hash.number(type)
-    if (type === ackTypes.renew) partition.renew(offset, time + ms)
-    else if (type === ackTypes.release) {
-      partition.release(offset, ms, time, group)
-      this.touched.add(group.name)
-    } else {
+    if (type === ackTypes.renew) {
+      partition.renew(offset, time + ms)
+      return
+    }
+    if (type === ackTypes.release) partition.release(offset, ms, time, group)
+    else if (type === internalAckTypes.undo) partition.undo(offset)
+    else if (type === internalAckTypes.deadLetter) partition.deadLetter(offset, time, group)
+    else {
       const outcome = type === ackTypes.accept ? 'acknowledged' : 'archived'
       partition.finish(offset, type === ackTypes.gap ? 'gap' : outcome)
-      // The partition may now have capacity for new records.
-      this.touched.add(group.name)
     }
+    // The record is available again, or the partition may have capacity for a new one.
+    this.touched.add(group.name)
   }
 
   private releaseAll(

@@ -10,6 +10,7 @@
 // any others; the fetching broker finds no record and acknowledges them as gaps.
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
+import type { KafkaAcquireOptions } from './commands.ts'
 import { Delays } from './delays.ts'
 
 /** Maximum locked records per partition (KIP-932's group.share.partition.max.record.locks). */
@@ -69,10 +70,12 @@ export interface AcquireRequest {
   readonly time: number
   readonly lockMs: number
   readonly maxRecords: number
-  /** Limit on the total batch size. The first batch always fits. */
+  /** Limit on the total batch size. The first batch always fits, unless `isStrict` is set. */
   readonly maxBytes: number
+  readonly isStrict?: boolean
   /** Limit on unfinished records. Undefined means `recordLocksMax`, including delayed records. */
   readonly unfinishedMax: number | undefined
+  readonly kafka?: KafkaAcquireOptions | undefined
 }
 
 /** The records that a member acquired. */
@@ -88,7 +91,7 @@ class Acquisition implements AcquireResult {
   redelivered = 0
   bytes = 0
   readonly until: number
-  private readonly request: AcquireRequest
+  readonly request: AcquireRequest
   private readonly countMax: number
 
   constructor(request: AcquireRequest, { deliveryCountLimit }: DeliveryRules) {
@@ -103,7 +106,8 @@ class Acquisition implements AcquireResult {
 
   /** Adds the batch's size if it fits in the request. @returns whether it fits */
   tryAddBatch({ length }: BatchSpan): boolean {
-    if (this.records > 0 && this.bytes + length > this.request.maxBytes) return false
+    const { isStrict = false, maxBytes } = this.request
+    if ((isStrict || this.records > 0) && this.bytes + length > maxBytes) return false
     this.bytes += length
     return true
   }
@@ -216,11 +220,24 @@ export class SharePartition {
     return redeliveries + Number(isDue) + Math.max(0, undelivered)
   }
 
+  /** Like {@link available}, for a Kafka consumer. */
+  availableToKafka(time: number, next: number, locksMax: number, rules: DeliveryRules): number {
+    const ready = rules.keepsDead ? this.ready.filter(at => !this.isDead(at, rules)) : this.ready
+    const undelivered = Math.min(next - this.end, this.capacity(unfinishedRecordsMax, locksMax))
+    const records = Math.min(ready.length + Math.max(0, undelivered), locksMax - this.locked.size)
+    return Number(this.due <= time) + Math.max(0, records)
+  }
+
   /** How many new records the limits allow now. */
-  private capacity(unfinishedMax: number | undefined): number {
+  private capacity(unfinishedMax: number | undefined, locksMax = recordLocksMax): number {
     const { size } = this.records
     if (unfinishedMax === undefined) return recordLocksMax - size
-    return Math.min(recordLocksMax - this.locked.size, unfinishedMax - size)
+    return Math.min(locksMax - this.locked.size, unfinishedMax - size)
+  }
+
+  /** Whether an unlocked record is kept only for the dead-letter topic. */
+  private isDead(offset: number, { deliveryCountLimit, keepsDead }: DeliveryRules): boolean {
+    return keepsDead && (this.records.get(offset) as Delivery).count >= deliveryCountLimit
   }
 
   /** Loads one stored record. Must be called in offset order. */
@@ -281,21 +298,28 @@ export class SharePartition {
   /** Locks records for a member: redeliveries first, then new records. */
   acquire(request: AcquireRequest, rules: DeliveryRules, log: PartitionLog): AcquireResult {
     const acquisition = new Acquisition(request, rules)
-    const { unfinishedMax } = request
-    this.acquireReady(acquisition, log, unfinishedMax !== undefined)
-    if (this.ready.length === 0) this.acquireNew(acquisition, log, unfinishedMax)
+    if (this.acquireReady(acquisition, rules, log)) this.acquireNew(acquisition, log)
     const { records, redelivered } = acquisition
     this.delivered += records
     this.redelivered += redelivered
     return acquisition
   }
 
-  /** `isBounded` enforces the lock limit, which the formerly delayed records alone may exceed. */
-  private acquireReady(acquisition: Acquisition, log: PartitionLog, isBounded: boolean): void {
+  /** @returns whether no record is left that the member could redeliver */
+  private acquireReady(acquisition: Acquisition, rules: DeliveryRules, log: PartitionLog): boolean {
+    const { kafka, unfinishedMax } = acquisition.request
+    // The formerly delayed records alone may exceed the lock limit.
+    const locksMax = unfinishedMax === undefined ? Infinity : (kafka?.locksMax ?? recordLocksMax)
+    const skipped: number[] = []
     let passed = 0
     let batch: BatchSpan | undefined
     for (const offset of this.ready) {
-      if (acquisition.isFull || (isBounded && this.locked.size >= recordLocksMax)) break
+      if (acquisition.isFull || this.locked.size >= locksMax) break
+      if (kafka !== undefined && this.isDead(offset, rules)) {
+        skipped.push(offset)
+        passed++
+        continue
+      }
       if (batch === undefined || offset >= batch.base + batch.span) {
         batch = first(log.batchesFrom(offset))
         if (batch !== undefined && batch.base <= offset && !acquisition.tryAddBatch(batch)) break
@@ -305,15 +329,15 @@ export class SharePartition {
       if (batch === undefined || offset < batch.base) this.finish(offset, 'archived')
       else this.deliver(acquisition, offset, this.records.get(offset) as Delivery)
     }
-    if (passed > 0) this.ready = this.ready.slice(passed)
+    if (passed > skipped.length) this.ready = skipped.concat(this.ready.slice(passed))
+    return this.ready.length === skipped.length
   }
 
-  private acquireNew(
-    acquisition: Acquisition,
-    log: PartitionLog,
-    unfinishedMax: number | undefined,
-  ): void {
-    const isFull = (): boolean => acquisition.isFull || this.capacity(unfinishedMax) <= 0
+  private acquireNew(acquisition: Acquisition, log: PartitionLog): void {
+    const { kafka, unfinishedMax } = acquisition.request
+    const isAtCapacity = (): boolean => this.capacity(unfinishedMax, kafka?.locksMax) <= 0
+    const isFull = (): boolean => acquisition.isFull || isAtCapacity()
+    const mustSplitBatch = kafka?.wholeBatches === true ? isAtCapacity : isFull
     if (isFull()) return
     for (const batch of log.batchesFrom(this.end)) {
       const batchEnd = batch.base + batch.span
@@ -324,7 +348,7 @@ export class SharePartition {
       }
       if (isFull() || !acquisition.tryAddBatch(batch)) return
       for (let offset = Math.max(this.end, batch.base); offset < batchEnd; offset++) {
-        if (isFull()) return
+        if (mustSplitBatch()) return
         const delivery: Delivery = { count: 0, holder: undefined, until: undefined }
         this.add(offset, delivery)
         this.deliver(acquisition, offset, delivery)
@@ -378,6 +402,20 @@ export class SharePartition {
     this.unlock(offset, this.records.get(offset) as Delivery, delayMs, time, rules)
   }
 
+  /** Releases a locked record without counting the delivery. */
+  undo(offset: number): void {
+    const delivery = this.records.get(offset) as Delivery
+    delivery.count--
+    this.makeReady(offset, delivery)
+  }
+
+  /** Releases a locked record as if it had reached the delivery limit. */
+  deadLetter(offset: number, time: number, rules: DeliveryRules): void {
+    const delivery = this.records.get(offset) as Delivery
+    delivery.count = Math.max(delivery.count, rules.deliveryCountLimit)
+    this.unlock(offset, delivery, 0, time, rules)
+  }
+
   /** Extends the lock of a record to `until`. */
   renew(offset: number, until: number): void {
     const delivery = this.records.get(offset) as Delivery
@@ -390,8 +428,7 @@ export class SharePartition {
     let released = 0
     for (const [offset, delivery] of this.locked) {
       if (delivery.holder !== memberId || isKept(offset)) continue
-      delivery.count--
-      this.makeReady(offset, delivery)
+      this.undo(offset)
       released++
     }
     return released

@@ -1,0 +1,293 @@
+// One ShareFetch or ShareAcknowledge request in a share session. Its steps collect a result for each partition.
+//
+// Guarantees: acknowledgments are proposed before records are acquired, without waiting for them, so a fetch costs one
+// round trip to the log. Acquired records that cannot be sent are released without counting a delivery.
+
+import { allSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
+import type { shareFetch } from '../../../wire/kafka/messages/share.ts'
+import { appendOrTimeout } from '../../service/fetch.ts'
+import { groupSettings } from '../../service/group-config.ts'
+import { toClientError } from '../../service/request-pipeline.ts'
+import type { AcquiredRun } from '../../service/share-delivery.ts'
+import { pollShareGroup } from '../../service/share-poll.ts'
+import { type AckRun, ackTypes, internalAckTypes } from '../../state/share/commands.ts'
+import { topicPartitionKey } from '../../state/share/share-group.ts'
+import { shareRecordsPerFetchMax } from '../../state/share-limits.ts'
+import type { PartitionState, TopicState } from '../../state/topics.ts'
+import { type RequestContext, reportError } from '../api-handler.ts'
+import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { AckParser, type AckTopics, notLocked, proposeAcks } from './acks.ts'
+import { addTopics } from './open-group.ts'
+import { type AcquiredRange, readAcquired } from './records.ts'
+import type { SessionTopic, ShareSession } from './sessions.ts'
+
+type FetchRequest = RequestOf<typeof shareFetch>
+
+export interface PartitionError {
+  readonly code: number
+  readonly message: string
+}
+
+export interface PartitionResult {
+  readonly index: number
+  fetchError?: PartitionError
+  ackError?: PartitionError
+  records: readonly Uint8Array[]
+  acquiredRecords: readonly AcquiredRange[]
+}
+
+/** A partition that the request names, and that the client may read. */
+interface NamedPartition {
+  readonly uuid: string
+  readonly state: PartitionState
+  readonly batches: AckTopics[number]['partitions'][number]['batches']
+}
+
+const batchOptimizedMode = 0
+/** Delays a response with errors and no records, because clients retry immediately. */
+const errorBackoffMs = 100
+
+export class ShareExchange {
+  /** By Kafka's topic id and partition. */
+  readonly results = new Map<string, Map<number, PartitionResult>>()
+  private readonly ctx: RequestContext
+  private readonly session: ShareSession
+  private readonly named: NamedPartition[] = []
+  private hasFetchErrors = false
+
+  constructor(ctx: RequestContext, session: ShareSession) {
+    this.ctx = ctx
+    this.session = session
+  }
+
+  /** Finds the partitions that the request names. @throws LOG_UNAVAILABLE */
+  async resolve(topics: AckTopics): Promise<void> {
+    const { caller, topics: resolver } = this.ctx
+    for (const { partitions, topicId: uuid } of topics) {
+      const topic = await orError(async () => {
+        const found = await resolver.findById(uuid)
+        caller.access?.require('topic', found.name, 'read')
+        return found
+      })
+      const topicError = topic instanceof Error ? this.describe(topic) : undefined
+      for (const { batches, index } of partitions) {
+        await yieldIfNeeded()
+        const result = this.resultOf(uuid, index)
+        const state =
+          topic instanceof Error ? topic : await orError(() => resolver.findPartition(topic, index))
+        if (state instanceof Error) {
+          result.fetchError = topicError ?? this.describe(state)
+          if (batches.length > 0) result.ackError = result.fetchError
+          this.hasFetchErrors = true
+        } else this.named.push({ uuid, state, batches })
+      }
+    }
+  }
+
+  /** Adds the named partitions to the session and removes the forgotten ones. @throws ApiError */
+  updateSession(forgotten: FetchRequest['forgottenTopics']): void {
+    const { topics } = this.session
+    for (const { state, uuid } of this.named) {
+      const topic = topics.get(state.topicId) ?? { uuid, partitions: new Set() }
+      topics.set(state.topicId, topic)
+      topic.partitions.add(state.partition)
+    }
+    const byUuid = new Map([...topics.values()].map(({ partitions, uuid }) => [uuid, partitions]))
+    for (const { partitions, topicId } of forgotten)
+      for (const partition of partitions) byUuid.get(topicId)?.delete(partition)
+    this.ctx.shareSessions.resize(this.session)
+  }
+
+  /** Resolves once the acknowledgments are proposed. `applied` resolves once their results are known. */
+  async acknowledge(isRenewAck: boolean): Promise<{ readonly applied: Promise<void> }> {
+    const { context } = this.ctx
+    const parser = new AckParser(context, this.session, isRenewAck)
+    const proposed = new Map<string, PartitionResult>()
+    const runs: AckRun[] = []
+    for (const { batches, state, uuid } of this.named) {
+      if (batches.length === 0) continue
+      await yieldIfNeeded()
+      const result = this.resultOf(uuid, state.partition)
+      try {
+        runs.push(...parser.parse(state, batches))
+        proposed.set(topicPartitionKey(state.topicId, state.partition), result)
+      } catch (error) {
+        result.ackError = this.describe(error)
+      }
+    }
+    const applied = proposeAcks(context, this.session, runs).then(
+      refused => {
+        for (const [topicId, partition, offset] of refused) {
+          const result = proposed.get(topicPartitionKey(topicId, partition)) as PartitionResult
+          result.ackError ??= this.describe(notLocked(offset))
+        }
+      },
+      (cause: unknown) => {
+        const error = this.describe(cause)
+        for (const result of proposed.values()) result.ackError = error
+      },
+    )
+    return { applied }
+  }
+
+  /** Waits up to `waitMs` for records. @throws AUTHORIZATION_FAILED for the group */
+  async fetch(request: FetchRequest, waitMs: number): Promise<void> {
+    const { call, caller, context } = this.ctx
+    try {
+      await this.subscribe()
+      const deadline = performance.now() + (this.hasFetchErrors ? 0 : waitMs)
+      // All acquired offsets may turn out to be gaps.
+      while (await this.poll(request, deadline - performance.now())) {
+        if (call.readBytes > 0 || this.hasFetchErrors || performance.now() >= deadline) break
+        caller.output.release(call)
+      }
+      caller.output.release(call, call.readBytes)
+    } catch (error) {
+      if (kafkaCodeOf(error) === kafkaError.groupAuthorizationFailed) throw error
+      const described = this.describe(error)
+      for (const topic of this.session.topics.values()) this.failTopic(topic, described)
+    }
+    if (this.hasFetchErrors && call.readBytes === 0 && waitMs > 0 && !caller.isClosing)
+      await appendOrTimeout(context, caller, [], Math.min(waitMs, errorBackoffMs))
+  }
+
+  /** Reports the session's topics that were deleted or are denied, and adds the others to the group. */
+  private async subscribe(): Promise<void> {
+    const { caller, context } = this.ctx
+    const { group: name, topics } = this.session
+    const readable: TopicState[] = []
+    for (const [id, each] of topics)
+      try {
+        const topic = context.broker.topicById(id)
+        if (topic === undefined) {
+          topics.delete(id)
+          throw new ApiError(kafkaError.unknownTopicId, 'the topic was deleted')
+        }
+        caller.access?.require('topic', topic.name, 'read')
+        readable.push(topic)
+      } catch (error) {
+        this.failTopic(each, this.describe(error))
+      }
+    const missing = (): readonly TopicState[] =>
+      readable.filter(({ id }) => context.broker.shareGroup(name)?.topics.has(id) !== true)
+    if (missing().length === 0) return
+    await this.ctx.topics.fresh()
+    // Only a heartbeat creates the group.
+    if (context.broker.shareGroup(name) !== undefined && missing().length > 0)
+      await addTopics(context, name, missing())
+  }
+
+  /** @returns false if the wait has ended without an acquisition */
+  private async poll(request: FetchRequest, waitMs: number): Promise<boolean> {
+    const { call, caller, context } = this.ctx
+    const { group, memberId, signal, topics } = this.session
+    const { lockMs, recordLocksMax: locksMax } = groupSettings(context, group)
+    const mayRead = (id: number): boolean =>
+      caller.access?.may('topic', context.broker.topicById(id)?.name ?? '', 'read') !== false
+    const polled = await pollShareGroup(context, caller, call, {
+      lease: {
+        group,
+        memberId,
+        maxRecords: Math.min(request.maxRecords, shareRecordsPerFetchMax),
+        maxBytes: Math.min(request.maxBytes, context.settings.fetchBytesMax),
+        lockMs,
+        kafka: { wholeBatches: request.acquireMode === batchOptimizedMode, locksMax },
+      },
+      waitMs,
+      signal,
+      topicIds: () => new Set([...topics.keys()].filter(mayRead)),
+      includes: ({ partition, topicId }) => topics.get(topicId)?.partitions.has(partition) === true,
+    })
+    if (polled !== undefined) await this.deliver(polled.acquired)
+    return polled !== undefined
+  }
+
+  private async deliver(acquired: readonly AcquiredRun[]): Promise<void> {
+    const { context } = this.ctx
+    const byPartition = new Map<string, [AcquiredRun, ...AcquiredRun[]]>()
+    for (const run of acquired) {
+      const key = topicPartitionKey(run[0], run[1])
+      const runs = byPartition.get(key)
+      if (runs === undefined) byPartition.set(key, [run])
+      else runs.push(run)
+    }
+    // Reads that start together are joined.
+    const unsent = await allSliced([...byPartition.values()], runs => this.deliverPartition(runs))
+    // If this fails, the offsets are acquired again when their locks expire.
+    await proposeAcks(context, this.session, unsent.flat()).catch(() => {})
+  }
+
+  /** @returns the acknowledgments for the offsets that the member does not get */
+  private async deliverPartition(
+    runs: readonly [AcquiredRun, ...AcquiredRun[]],
+  ): Promise<readonly AckRun[]> {
+    const { call, caller, context, metadata } = this.ctx
+    const [[topicId, index]] = runs
+    const topic = context.broker.topicById(topicId)
+    if (topic === undefined) return []
+    const result = this.resultOf(metadata.topicId(topic), index)
+    try {
+      const { chunks, gaps, ranges } = await readAcquired(context, runs)
+      if (!this.session.signal.aborted && !caller.isClosing) {
+        const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
+        const count = ranges.reduce((sum, each) => sum + each.lastOffset - each.firstOffset + 1, 0)
+        result.records = chunks
+        result.acquiredRecords = ranges
+        call.readBytes += bytes
+        context.stats.fetched(topic.name, count, bytes)
+        return gaps.map(gap => [...gap, ackTypes.gap, 0])
+      }
+    } catch (error) {
+      result.fetchError = this.describe(error)
+      this.hasFetchErrors = true
+    }
+    return runs.map(([, , first, count]) => [
+      topicId,
+      index,
+      first,
+      count,
+      internalAckTypes.undo,
+      0,
+    ])
+  }
+
+  private failTopic({ partitions, uuid }: SessionTopic, error: PartitionError): void {
+    for (const index of partitions) this.resultOf(uuid, index).fetchError ??= error
+    this.hasFetchErrors = true
+  }
+
+  private resultOf(uuid: string, index: number): PartitionResult {
+    const partitions = this.results.get(uuid) ?? new Map<number, PartitionResult>()
+    const result = partitions.get(index) ?? { index, records: [], acquiredRecords: [] }
+    this.results.set(uuid, partitions.set(index, result))
+    return result
+  }
+
+  private describe(cause: unknown): PartitionError {
+    const error =
+      cause instanceof ApiError ? cause : toClientError(this.ctx.context, cause, 'kafka share')
+    reportError(this.ctx, 'shareFetch', error)
+    const code = kafkaCodeOf(error)
+    return { code: partitionCodes.get(code) ?? code, message: error.message }
+  }
+}
+
+/** Replaces the codes that clients do not expect for a partition with ones that make them retry. */
+const partitionCodes: ReadonlyMap<number, number> = new Map([
+  [kafkaError.requestTimedOut, kafkaError.notLeaderOrFollower],
+  [kafkaError.groupIdNotFound, kafkaError.unknownTopicOrPartition],
+  [kafkaError.inconsistentGroupProtocol, kafkaError.unknownTopicOrPartition],
+])
+
+/** Returns an error that concerns one topic or partition. @throws errors that concern the whole request */
+async function orError<T>(find: () => T | Promise<T>): Promise<T | Error> {
+  try {
+    return await find()
+  } catch (error) {
+    if (error instanceof ApiError || (error instanceof LogloomError && !error.retriable))
+      return error
+    throw error
+  }
+}

@@ -1,0 +1,93 @@
+// Reads the records that a Kafka consumer has acquired in one partition, as Kafka batches.
+
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import { detachFromCache, type ReadItem } from '../../engine/reader.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { AcquiredRun } from '../../service/share-delivery.ts'
+import type { OffsetRun } from '../../state/share/commands.ts'
+
+type BatchItem = ReadItem & { readonly kind: 'batch' }
+
+export interface AcquiredRange {
+  readonly firstOffset: number
+  lastOffset: number
+  readonly deliveryCount: number
+}
+
+export interface AcquiredRecords {
+  /** The batches that contain the ranges. Each is sent once and whole. */
+  readonly chunks: readonly Uint8Array[]
+  readonly ranges: readonly AcquiredRange[]
+  /** The acquired offsets that are in no batch: deleted, compacted, aborted or lost. */
+  readonly gaps: readonly OffsetRun[]
+}
+
+/** `runs` are of one partition, in offset order. @throws the errors of the log, BATCH_CORRUPT, UNKNOWN_TOPIC */
+export async function readAcquired(
+  context: GatewayContext,
+  runs: readonly AcquiredRun[],
+): Promise<AcquiredRecords> {
+  const chunks: Uint8Array[] = []
+  const ranges: AcquiredRange[] = []
+  const gaps: OffsetRun[] = []
+  /** The end of the last batch in `chunks`. */
+  let covered = 0
+  for (const [topicId, partition, first, count, deliveryCount] of runs) {
+    const end = first + count
+    let next = first
+    const deliver = (): void => {
+      const to = Math.min(covered, end)
+      if (to <= next) return
+      const last = ranges.at(-1)
+      if (next > first && last?.lastOffset === next - 1) last.lastOffset = to - 1
+      else ranges.push({ firstOffset: next, lastOffset: to - 1, deliveryCount })
+      next = to
+    }
+    const skipTo = (offset: number): void => {
+      if (offset > next) gaps.push([topicId, partition, next, offset - next])
+      next = Math.max(next, offset)
+    }
+    deliver()
+    for (const item of await readBatches(context, topicId, partition, next, end)) {
+      const wait = yieldIfNeeded()
+      if (wait !== undefined) await wait
+      const batch = isKafkaBatch(item.batch)
+        ? item.batch.subarray(wrapperBytes)
+        : await context.converter.asKafka(topicId, partition, item)
+      chunks.push(headerAt(batch, item.offset), batch.subarray(at.magic))
+      covered = item.offset + item.span
+      skipTo(item.offset)
+      deliver()
+    }
+    skipTo(end)
+  }
+  return { chunks, ranges, gaps }
+}
+
+/** The batches with records that overlap the offsets `[from, to)`. */
+async function readBatches(
+  { broker }: GatewayContext,
+  topicId: number,
+  partition: number,
+  from: number,
+  to: number,
+): Promise<readonly BatchItem[]> {
+  const batches: BatchItem[] = []
+  for (let next = from; ; ) {
+    next = Math.max(next, broker.topicById(topicId)?.partitions[partition]?.start ?? 0)
+    if (next >= to) return batches
+    // The acquisition has already limited the size.
+    const read = await detachFromCache(broker.read(topicId, partition, next, Infinity, to))
+    for (const item of read.items) if (item.kind === 'batch' && item.count > 0) batches.push(item)
+    next = read.next
+  }
+}
+
+/** A copy of the fields that the checksum does not cover, with the base offset and the only leader epoch. */
+function headerAt(batch: Uint8Array, offset: number): Uint8Array {
+  const header = Buffer.from(batch.subarray(0, at.magic))
+  header.writeBigInt64BE(BigInt(offset), at.baseOffset)
+  header.writeInt32BE(0, at.leaderEpoch)
+  return header
+}

@@ -1,0 +1,196 @@
+// Long-polls a share group and acquires records for a member, whichever protocol it uses.
+//
+// Guarantees: one command acquires from many partitions, and a poll that finds nothing writes nothing to the log.
+
+import { LogloomError } from '../../wire/errors.ts'
+import type { Frame } from '../../wire/frames/frame.ts'
+import type { KafkaAcquireOptions } from '../state/share/commands.ts'
+import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
+import {
+  partitionsPerKafkaShareFetchMax,
+  partitionsPerShareFetchMax,
+} from '../state/share-limits.ts'
+import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import type { Call, Caller } from './caller.ts'
+import type { GatewayContext } from './context.ts'
+import { appendOrTimeout } from './fetch.ts'
+import { acceptedOrThrow } from './propose.ts'
+import { activityOf } from './share-activity.ts'
+import type { AcquiredRun } from './share-delivery.ts'
+import { demandOf } from './share-demand.ts'
+import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
+import { watchLosses } from './share-losses.ts'
+
+/** Backoff before polling again when records looked available but none could be acquired. */
+const emptyPauseMs = 20
+
+/** The member's part of an `acquireRecords` command. */
+export interface Lease {
+  readonly group: string
+  readonly memberId: string
+  readonly maxRecords: number
+  readonly maxBytes: number
+  readonly lockMs: number
+  readonly kafka?: KafkaAcquireOptions
+}
+
+export interface PollOptions {
+  readonly lease: Lease
+  readonly waitMs: number
+  readonly signal: AbortSignal
+  /** The topics to read. Called again after each wait, because permissions may change. */
+  readonly topicIds: (group: ShareGroup) => ReadonlySet<number>
+  /** Selects among their partitions. Default: all. */
+  readonly includes?: (state: PartitionState) => boolean
+}
+
+export interface Polled {
+  /** The locks started after this time, however long the response takes. */
+  readonly waitedMs: number
+  readonly acquired: readonly AcquiredRun[]
+  /** The lost ranges that the group has passed. */
+  readonly skipped: readonly Frame[]
+}
+
+/**
+ * Returns undefined if the wait ends without records. Otherwise `lease.maxBytes` of the caller's output are reserved.
+ * @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL, AUTHORIZATION_FAILED, LOG_UNAVAILABLE …
+ */
+export async function pollShareGroup(
+  context: GatewayContext,
+  caller: Caller,
+  call: Call,
+  { includes, lease, signal, topicIds: topicIdsOf, waitMs }: PollOptions,
+): Promise<Polled | undefined> {
+  const { broker } = context
+  const { group: name, memberId, maxBytes } = lease
+  const demand = demandOf(broker)
+  const startMs = performance.now()
+  const deadline = startMs + waitMs
+  if (broker.shareGroup(name) === undefined) await broker.fresh()
+  for (;;) {
+    caller.access?.require('group', name, 'read')
+    const group = existingShareGroup(context, name)
+    keepAlive(context, group, memberId)
+    const topicIds = topicIdsOf(group)
+    const activity = activityOf(context, group, waitMs)
+    const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
+    const available = availability(context, group, lease)
+    const found = withAvailableRecords(active(), available, lease, demand.pending(name))
+    if (found[0] !== undefined) activity.rotate(found[0])
+    // In-flight acquisitions may take everything that is available.
+    const hasUnclaimed = (): boolean =>
+      found.reduce((sum, state) => sum + available(state), 0) > demand.pending(name)
+    if (hasUnclaimed()) {
+      const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
+      if (reservation !== undefined) await reservation
+      // A departing member must not lock records that it will never receive.
+      if (caller.isClosing || signal.aborted) return undefined
+      if (reservation !== undefined && !hasUnclaimed()) {
+        caller.output.release(call)
+        continue
+      }
+      const waitedMs = Math.floor(performance.now() - startMs)
+      const { acquired, skipped } = await acquire(context, group, lease, found)
+      if (acquired.length > 0 || skipped.length > 0) return { waitedMs, acquired, skipped }
+      caller.output.release(call)
+    }
+    const now = performance.now()
+    if (now >= deadline || caller.isClosing || signal.aborted) return undefined
+    const waitMsMax = Math.min(
+      deadline - now,
+      msUntilNextExpiry(context, group, active()),
+      Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
+    )
+    const pauseMs = found.length > 0 ? emptyPauseMs : waitMsMax
+    await appendOrTimeout(context, caller, [], pauseMs, wake => {
+      signal.addEventListener('abort', wake)
+      const stopAbort = (): void => signal.removeEventListener('abort', wake)
+      const stopAppend = activity.onAppend(topicIds, wake)
+      return [stopAppend, broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
+    })
+    call.parkedMs += performance.now() - now
+  }
+}
+
+async function acquire(
+  context: GatewayContext,
+  group: ShareGroup,
+  lease: Lease,
+  states: readonly PartitionState[],
+): Promise<Pick<Polled, 'acquired' | 'skipped'>> {
+  const { broker } = context
+  const partitions = states.map(({ topicId, partition }) => [topicId, partition] as const)
+  const end = demandOf(broker).begin(group.name, lease.maxRecords)
+  const skippedBy = watchLosses(context, group, partitions)
+  // The limit is omitted if an older broker in the cluster would not understand it.
+  const { unfinishedMax } = broker
+  const limit = unfinishedMax === undefined ? {} : { unfinishedMax }
+  const decision = await broker
+    .propose({ type: 'acquireRecords', ...lease, partitions, ...limit })
+    .finally(end)
+  const { result = {} } = acceptedOrThrow(decision)
+  const acquired = result['taken'] as readonly AcquiredRun[]
+  return { acquired, skipped: skippedBy(acquired) }
+}
+
+function existingShareGroup({ broker }: GatewayContext, name: string): ShareGroup {
+  const group = broker.shareGroup(name)
+  if (group !== undefined) return group
+  if (broker.group(name) !== undefined)
+    throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', `${name} is a consumer group`, {
+      group: name,
+      kind: 'consumer',
+    })
+  throw new LogloomError('UNKNOWN_GROUP', `share group ${name} does not exist`, { group: name })
+}
+
+/** The number of records that could be acquired now; a partition with expired locks or delays counts as having one. */
+type Availability = (state: PartitionState) => number
+
+function availability(
+  { broker }: GatewayContext,
+  group: ShareGroup,
+  { kafka }: Lease,
+): Availability {
+  const { unfinishedMax } = broker
+  return state => {
+    if (!group.topics.has(state.topicId)) return 0
+    const share = group.partitions.get(topicPartitionKey(state.topicId, state.partition))
+    const end = lastStableOffset(state)
+    if (share === undefined) return end - state.start
+    return kafka === undefined
+      ? share.available(broker.now, end, unfinishedMax)
+      : share.availableToKafka(broker.now, end, kafka.locksMax, group)
+  }
+}
+
+/** The first partitions with records to deliver. In-flight acquisitions may take `claimed` of those. */
+function withAvailableRecords(
+  active: Iterable<PartitionState>,
+  available: Availability,
+  { kafka, maxRecords }: Lease,
+  claimed: number,
+): readonly PartitionState[] {
+  const max = kafka === undefined ? partitionsPerShareFetchMax : partitionsPerKafkaShareFetchMax
+  const found: PartitionState[] = []
+  let missing = claimed + maxRecords
+  for (const state of active) {
+    const records = available(state)
+    if (records > 0) found.push(state)
+    missing -= records
+    if (found.length >= (missing > 0 ? max : partitionsPerShareFetchMax)) break
+  }
+  return found
+}
+
+function msUntilNextExpiry(
+  { broker }: GatewayContext,
+  group: ShareGroup,
+  partitions: Iterable<PartitionState>,
+): number {
+  let due = Number.POSITIVE_INFINITY
+  for (const { topicId, partition } of partitions)
+    due = Math.min(due, group.partitions.get(topicPartitionKey(topicId, partition))?.due ?? due)
+  return Math.max(0, due - broker.now)
+}
