@@ -56,7 +56,14 @@ export interface SwitchComparison {
   readonly notes: readonly string[]
 }
 
+/** One broker's share of a second. */
+export interface NodeLoad extends Pick<LoadPoint, 'records' | 'bytes' | 'fetchRecords' | 'p99Ms'> {
+  readonly node: string
+}
+
 export interface LoadDescription {
+  /** In a cluster: the latest second of each broker that reports its load. Absent before broker 0.7.0. */
+  readonly nodes?: readonly NodeLoad[]
   /** Up to 15 minutes, oldest first. */
   readonly points: readonly LoadPoint[]
   /** Up to 20 switches since the broker started, oldest first. */

@@ -449,6 +449,7 @@ export class ClusterNode {
         peerUrl,
         ...(url === undefined ? {} : { url }),
         ...(version === undefined ? {} : { version }),
+        ...(member === undefined ? {} : { featureLevel: member.level ?? baseLevel }),
         ...(member === undefined ? {} : { logServer: member.store !== undefined }),
         ...(logDirs === undefined ? {} : { logDirs }),
       }

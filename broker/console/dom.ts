@@ -1,7 +1,10 @@
 // DOM helpers. They never set HTML or inline styles, because the content security policy forbids both.
 
-type Child = Node | string | number | undefined | false
+export type Child = Node | string | number | undefined | false
 type Attributes = Readonly<Record<string, string | number | boolean | ((event: Event) => void)>>
+
+/** The attributes of elements that have listeners, so that {@link refill} can update them. */
+const listeners = new WeakMap<Node, Attributes>()
 
 /** Creates an element. `on…` attributes add listeners; `true` sets a boolean attribute and `false` omits it. */
 export function h<K extends keyof HTMLElementTagNameMap>(
@@ -11,8 +14,13 @@ export function h<K extends keyof HTMLElementTagNameMap>(
 ): HTMLElementTagNameMap[K] {
   const element = document.createElement(tag)
   for (const [name, value] of Object.entries(attributes))
-    if (typeof value === 'function') element.addEventListener(name.slice(2), value)
-    else if (value !== false) element.setAttribute(name, value === true ? '' : String(value))
+    if (typeof value === 'function') {
+      listeners.set(element, attributes)
+      element.addEventListener(name.slice(2), event => {
+        const listener = listeners.get(element)?.[name]
+        if (typeof listener === 'function') listener(event)
+      })
+    } else if (value !== false) element.setAttribute(name, value === true ? '' : String(value))
   fill(element, ...children)
   return element
 }
@@ -23,54 +31,67 @@ export function fill(element: Element, ...children: readonly Child[]): void {
   element.replaceChildren(...nodes.map(node => (node instanceof Node ? node : String(node))))
 }
 
-/** Like `fill`, for frequent updates: does nothing if the content is unchanged, and preserves focus. */
+/**
+ * Like `fill`, for frequent updates. It keeps each existing node that has the same tag and attributes as a new one, and
+ * with it the focus, the selection and the scroll position. Listeners must be given as `on…` attributes.
+ */
 export function refill(element: Element, ...children: readonly Child[]): void {
-  const next = element.cloneNode() as Element
+  const next = document.createElement('div')
   fill(next, ...children)
-  if (next.isEqualNode(element)) return
-  const { activeElement: focused } = document
-  element.replaceChildren(...next.childNodes)
-  if (focused === null || focused.isConnected) return
-  for (const candidate of element.querySelectorAll<HTMLElement>('a, button, input, select'))
-    if (nameOf(candidate) === nameOf(focused)) return candidate.focus({ preventScroll: true })
+  patch(element, next)
 }
 
-const nameOf = (element: Element): string =>
-  `${element.tagName} ${element.getAttribute('aria-label') ?? element.textContent}`
-
-export interface Column<T> {
-  readonly title: string
-  readonly isNumber?: boolean
-  readonly cell: (row: T) => Child
+function patch(current: Node, next: Node): void {
+  if (current.nodeValue !== next.nodeValue) current.nodeValue = next.nodeValue
+  const attributes = listeners.get(next)
+  if (attributes !== undefined) listeners.set(current, attributes)
+  const unused = new Map<string, ChildNode[]>()
+  for (const node of current.childNodes) {
+    const key = identityOf(node)
+    const same = unused.get(key) ?? []
+    same.push(node)
+    unused.set(key, same)
+  }
+  const children = [...next.childNodes].map(node => {
+    const kept = unused.get(identityOf(node))?.shift()
+    if (kept !== undefined) patch(kept, node)
+    return kept ?? node
+  })
+  for (const node of [...unused.values()].flat()) node.remove()
+  // Moving a node removes its focus, so the others are arranged around the focused one.
+  let position = current.firstChild
+  for (const node of children)
+    if (node === position || node.contains(document.activeElement)) position = node.nextSibling
+    else current.insertBefore(node, position)
 }
 
-/** Renders a table, with the message `empty` if there are no rows. */
-export function table<T>(
-  caption: string,
-  columns: readonly Column<T>[],
-  rows: readonly T[],
-  empty = 'Nothing here yet.',
-): HTMLElement {
-  const alignment = (column: Column<T>): string => (column.isNumber === true ? 'number' : '')
-  const head = columns.map(column =>
-    h('th', { scope: 'col', class: alignment(column) }, column.title),
-  )
-  const body = rows.map(row =>
-    h('tr', {}, ...columns.map(column => h('td', { class: alignment(column) }, column.cell(row)))),
-  )
-  const element = h(
-    'table',
-    { 'aria-label': caption },
-    h('thead', {}, h('tr', {}, ...head)),
-    h('tbody', {}, ...body),
-  )
-  const none = rows.length === 0 && h('p', { class: 'dim' }, empty)
-  return h('div', { class: 'scroll' }, element, none)
+function identityOf(node: Node): string {
+  const attributes = node instanceof Element ? [...node.attributes] : []
+  return JSON.stringify([node.nodeName, ...attributes.map(({ name, value }) => [name, value])])
 }
+
+/** A page's title, with buttons on the right. */
+export function heading(title: readonly Child[], ...actions: readonly Child[]): HTMLElement {
+  return h('div', { class: 'heading' }, h('h1', {}, ...title), ...actions)
+}
+
+export function badge(text: string, tone: 'good' | 'warn' | 'bad' | 'dim' = 'dim'): HTMLElement {
+  return h('span', { class: `badge ${tone}` }, text)
+}
+
+export const notice = (...text: readonly Child[]): HTMLElement =>
+  h('p', { class: 'notice' }, ...text)
+
+export const note = (...text: readonly Child[]): HTMLElement =>
+  h('p', { class: 'dim note' }, ...text)
 
 export function card(title: string, ...children: readonly Child[]): HTMLElement {
   return h('section', { class: 'card' }, h('h2', {}, title), ...children)
 }
+
+/** A card without a title. */
+export const panel = (...children: readonly Child[]): HTMLElement =>
+  h('section', { class: 'card' }, ...children)
 
 export function field(text: string, control: HTMLElement, isWide = false): HTMLLabelElement {
   return h('label', isWide ? { class: 'wide' } : {}, text, control)
@@ -131,31 +152,20 @@ export interface ConfirmOptions {
   readonly title: string
   /** Label of the confirm button. */
   readonly action: string
-  /** For irreversible actions: text that the user must type first. */
-  readonly typed?: string
 }
 
 /** Asks for confirmation. @returns true if the user confirmed */
 export function confirm(
-  { title, action, typed }: ConfirmOptions,
+  { title, action }: ConfirmOptions,
   ...body: readonly Child[]
 ): Promise<boolean> {
-  return modal(title, false, end => {
-    const main = h(
-      'button',
-      { type: 'button', class: 'main', disabled: typed !== undefined, onclick: () => end(true) },
-      action,
-    )
-    const input = h('input', { name: 'typed', autocomplete: 'off', spellcheck: 'false' })
-    input.addEventListener('input', () => {
-      main.disabled = input.value !== typed
-    })
-    return [
-      ...body,
-      typed !== undefined && field(`Type ${typed} to confirm`, input),
-      buttons(() => end(false), main),
-    ]
-  })
+  return modal(title, false, end => [
+    ...body,
+    buttons(
+      () => end(false),
+      h('button', { type: 'button', class: 'main', onclick: () => end(true) }, action),
+    ),
+  ])
 }
 
 /** A dialog's button row: Cancel, then `others`. */

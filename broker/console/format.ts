@@ -4,6 +4,7 @@ import { indentJson } from '../../wire/text/json-text.ts'
 
 const plain = new Intl.NumberFormat('en')
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
+const dateMsMax = Date.UTC(10_000, 0) - 1
 
 export const count = (n: number): string => plain.format(n)
 export const compactCount = (n: number): string => short.format(n)
@@ -43,6 +44,13 @@ export function clockTime(ms: number): string {
 export function time(ms: number): string {
   return new Date(ms).toISOString().replace('T', ' ').slice(0, 23)
 }
+
+/** Like {@link time}, without the milliseconds. */
+export const dateTime = (ms: number): string =>
+  ms > dateMsMax ? 'after the year 9999' : `${time(ms).slice(0, 19)} UTC`
+
+export const sum = <T>(rows: readonly T[], pick: (row: T) => number | null): number =>
+  rows.reduce((total, row) => total + (pick(row) ?? 0), 0)
 
 export const utf8 = (value: string): Uint8Array => new TextEncoder().encode(value)
 

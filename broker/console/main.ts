@@ -2,14 +2,17 @@
 // `#/` selects the view.
 
 import type { Client } from '../../client/index.ts'
-import { fill, h } from './dom.ts'
+import { fill, h, refill } from './dom.ts'
+import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
 import { Stats } from './stats.ts'
 import { showError, type View } from './view.ts'
+import { brokersView } from './views/brokers.ts'
 import { connectionsView } from './views/connections.ts'
 import { groupsView } from './views/groups.ts'
 import { logView } from './views/log.ts'
 import { overviewView } from './views/overview.ts'
+import { securityView } from './views/security.ts'
 import { tablesView } from './views/tables.ts'
 import { topicsView } from './views/topics.ts'
 
@@ -18,8 +21,10 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   topics: { title: 'Topics', show: topicsView },
   tables: { title: 'Tables', show: tablesView },
   groups: { title: 'Groups', show: groupsView },
+  brokers: { title: 'Brokers', show: brokersView },
   log: { title: 'Log', show: logView },
   connections: { title: 'Connections', show: connectionsView },
+  security: { title: 'Security', show: securityView },
 }
 
 const main = element('main')
@@ -35,22 +40,22 @@ function element(id: string): HTMLElement {
 }
 
 function show(client: Client, stats: Stats): void {
-  const [, name = '', ...rest] = location.hash.split('/')
-  const key = name in views ? name : 'overview'
+  const [name = '', ...path] = currentPath()
+  const key = Object.hasOwn(views, name) ? name : 'overview'
   const view = views[key]
   if (view === undefined) return
   currentView.abort()
   currentView = new AbortController()
   fill(main)
+  fill(element('toast'))
   fill(
     nav,
     ...Object.entries(views).map(([id, { title }]) =>
-      h('a', { href: `#/${id}`, ...(id === key ? { 'aria-current': 'page' } : {}) }, title),
+      h('a', { href: href(id), ...(id === key ? { 'aria-current': 'page' } : {}) }, title),
     ),
   )
-  const detail = decodeURIComponent(rest.join('/'))
-  document.title = `${detail === '' ? view.title : detail} – Logloom`
-  view.show({ client, stats, main, signal: currentView.signal }, detail)
+  document.title = [...path.toReversed(), view.title, 'Logloom'].join(' – ')
+  view.show({ client, stats, main, signal: currentView.signal }, path)
 }
 
 /** Keeps the header's status up to date: the broker's id, or the connection state. */
@@ -58,10 +63,13 @@ async function watchStatus(client: Client, stats: Stats): Promise<void> {
   let state = 'open'
   const render = (): void => {
     status.classList.toggle('bad', state !== 'open')
-    fill(status, state === 'open' ? (stats.broker?.serverId ?? 'connected') : state)
+    refill(status, state === 'open' ? (stats.broker?.serverId ?? 'connected') : state)
+    element('read-only').hidden = stats.health?.readOnly !== true
   }
   stats.watch(render)
   for await (const event of client.status()) {
+    // These two are notifications: the connection stays open.
+    if (event.type === 'throttled' || event.type === 'waiting') continue
     state = event.type
     status.title = event.type === 'recovering' ? `${event.error.code}: ${event.error.message}` : ''
     render()
@@ -78,9 +86,15 @@ function brokerUrl(): string {
 
 async function start(): Promise<void> {
   const client = await signIn(brokerUrl(), main, state => fill(status, state))
-  if (isSignedIn()) account.append(h('button', { type: 'button', onclick: signOut }, 'Sign out'))
   const stats = new Stats(client.admin())
   void watchStatus(client, stats)
+  await stats.ready
+  if (isSignedIn())
+    fill(
+      account,
+      stats.health?.caller?.principal,
+      h('button', { type: 'button', onclick: signOut }, 'Sign out'),
+    )
   addEventListener('hashchange', () => {
     show(client, stats)
     // Start a new view at its top.
@@ -89,6 +103,12 @@ async function start(): Promise<void> {
   })
   show(client, stats)
 }
+
+// Following this link would replace the fragment, which selects the view.
+element('skip').addEventListener('click', event => {
+  event.preventDefault()
+  main.focus()
+})
 
 start().catch((error: unknown) => {
   status.classList.add('bad')

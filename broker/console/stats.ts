@@ -4,6 +4,8 @@
 import type {
   Admin,
   BrokerDescription,
+  BrokerHealth,
+  LoadDescription,
   LoadPoint,
   LogDescription,
   SwitchComparison,
@@ -21,16 +23,27 @@ export class Stats {
   switches: readonly SwitchComparison[] = []
   /** Why the history is incomplete or unavailable. */
   notices: readonly string[] = []
+  /** The latest load of each broker of a cluster. */
+  nodes: NonNullable<LoadDescription['nodes']> = []
+  health: BrokerHealth | undefined
+  /** Unknown to users who may not describe the cluster, like the log and the load. */
   broker: BrokerDescription | undefined
   log: LogDescription | undefined
   /** Why the last poll failed. */
   error: unknown
+  /** Resolves once the first health check has ended. Never rejects. */
+  readonly ready: Promise<void>
   private readonly admin: Admin
   private readonly listeners = new Set<() => void>()
 
   constructor(admin: Admin) {
     this.admin = admin
-    void this.poll()
+    this.ready = new Promise(resolve => void this.poll(resolve))
+  }
+
+  /** Whether the user has this permission on the cluster. Always true without authentication. */
+  may(operation: 'describe' | 'alter'): boolean {
+    return this.health?.caller?.clusterOperations.includes(operation) !== false
   }
 
   /** Calls `listener` now and after each poll, until `signal` aborts. */
@@ -40,37 +53,40 @@ export class Stats {
     listener()
   }
 
-  private async poll(): Promise<void> {
+  private async poll(onChecked: () => void): Promise<void> {
     for (;;) {
       try {
-        const { admin } = this
-        const [broker, log] = await Promise.all([admin.describeBroker(), admin.describeLog()])
-        this.log = log
-        // After a restart or a failover, the history is another process's.
-        if (broker.serverId !== this.broker?.serverId) this.points = []
-        this.broker = broker
-        await this.pollHistory(broker)
+        this.health = await this.admin.health()
+        onChecked()
+        if (this.may('describe')) await this.pollCluster()
         this.error = undefined
       } catch (error) {
         this.error = error
+        onChecked()
       }
       for (const listener of this.listeners) listener()
       await new Promise(resolve => setTimeout(resolve, pollIntervalMs))
     }
   }
 
-  private async pollHistory({ version }: BrokerDescription): Promise<void> {
+  private async pollCluster(): Promise<void> {
+    const [broker, log] = await Promise.all([this.admin.describeBroker(), this.admin.describeLog()])
+    this.log = log
+    // After a restart or a failover, the history is another process's.
+    if (broker.serverId !== this.broker?.serverId) this.points = []
+    this.broker = broker
     const since = this.points.at(-1)?.at ?? 0
     const history = await ifSupported(this.admin.describeLoad({ since }))
     const points = [...this.points, ...(history?.points ?? [])]
     // Use the broker's clock, because the browser's may differ.
     const from = (points.at(-1)?.at ?? 0) - historyMs
     this.points = points.filter(({ at }) => at > from)
+    this.nodes = history?.nodes ?? []
     this.switches = history?.switches ?? []
     this.notices = history?.missing.map(
       ({ node, reason }) => `The figures do not include ${node}: ${reason}.`,
     ) ?? [
-      `This broker (${version}) keeps no load history. Upgrade it to see graphs and comparisons.`,
+      `This broker (${broker.version}) keeps no load history. Upgrade it to see graphs and comparisons.`,
     ]
   }
 }

@@ -24,7 +24,7 @@ const fields =
 const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelector>([
   ['createTopic', fields('topic', 'partitions', 'config')],
   ['deleteTopic', fields('topic')],
-  ['alterTopic', fields('topic', 'partitions', 'config')],
+  ['alterTopic', fields('topic', 'partitions', 'config', 'unset')],
   ['deleteRecords', fields('topic', 'partition', 'before')],
   ['resetOffsets', fields('group', 'topics', 'to', 'dryRun')],
   ['deleteGroup', fields('group')],

@@ -36,6 +36,8 @@ export interface NodeStatus {
   /** URL of its broker, if it runs one and is up. */
   readonly url?: string
   readonly version?: string
+  /** The highest feature level that it supports; only known while it is up. */
+  readonly featureLevel?: number
   /** Whether it runs a log server; only known while it is up. */
   readonly logServer?: boolean
   /** Only known while it is up. */

@@ -33,6 +33,7 @@ export function describeBroker({
   return {
     serverId,
     version,
+    featureLevel: broker.levels.finalized,
     uptimeMs: Math.round(performance.now() - startedAt),
     counters: { ...traffic, requests, refused: failed },
     // Upper bounds in seconds; one count per bucket, the last for values above all bounds.

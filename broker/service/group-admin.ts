@@ -11,38 +11,47 @@ import { claimKey } from '../state/groups/claim.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, type Group, membersOf, partitionsIn } from '../state/groups/group.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
-import type { PartitionState } from '../state/topics.ts'
+import type { PartitionState, TopicState } from '../state/topics.ts'
 import type { Caller } from './caller.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
 import { readSubscription } from './consumer-protocol.ts'
 import type { GatewayContext } from './context.ts'
 import { proposeOrThrow } from './propose.ts'
-import type { NoParams, Requests, ResetOffsetsRequest, TopicPartitions } from './requests.ts'
+import type { Requests, ResetOffsetsRequest, TopicPartitions } from './requests.ts'
 import { shareDescription, shareListing, sharePartitions } from './share-admin.ts'
 import { checkGroupName } from './validation.ts'
 
+/** With `topic`, lists the groups that read it, each with its lag on that topic. */
 export async function listGroups(
   context: GatewayContext,
-  _request: NoParams,
+  { topic }: Requests['listGroups'],
   { access }: Caller,
 ): Promise<Frame> {
   const { broker } = context
+  if (topic !== undefined) access?.require('topic', topic, 'describe')
   await broker.fresh()
+  const only = topic === undefined ? undefined : await context.topics.find(topic)
   const isVisible = ({ name }: { readonly name: string }): boolean =>
     access?.mayDescribe('group', name) !== false
-  const groups = await mapSliced([...broker.groups()].filter(isVisible), group => ({
-    group: group.name,
-    type: 'consumer',
-    state: stateOf(group),
-    members: memberCount(group),
-    assignor: assignorOf(group),
-    generation: group.generation,
-    lag: lagOf(context, group),
-  }))
-  const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
-    shareListing(context, group),
+  const groups = await mapSliced([...broker.groups()].filter(isVisible), group =>
+    only !== undefined && !reads(group, only)
+      ? []
+      : {
+          group: group.name,
+          type: 'consumer',
+          state: stateOf(group),
+          members: memberCount(group),
+          assignor: assignorOf(group),
+          generation: group.generation,
+          lag: lagOf(context, group, only?.id),
+        },
   )
-  return { groups: [...groups, ...shares].sort((a, b) => (a.group < b.group ? -1 : 1)) }
+  const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
+    only !== undefined && !group.topics.has(only.id) ? [] : shareListing(context, group, only?.id),
+  )
+  return {
+    groups: [...groups.flat(), ...shares.flat()].sort((a, b) => (a.group < b.group ? -1 : 1)),
+  }
 }
 
 /** Omits topics that the caller may not describe. */
@@ -172,12 +181,20 @@ interface PartitionDescription {
   readonly committedAt: number | null
 }
 
-/** Records that the group has not committed. */
-function lagOf({ broker }: GatewayContext, group: Group): number {
+/** Whether the group has offsets or partitions of the topic, or a classic member that subscribes to it. */
+function reads({ offsets, claims, classic }: Group, { id, name }: TopicState): boolean {
+  if (offsets.has(id) || claims.has(claimKey(id, 0))) return true
+  const members = [...(classic?.members.values() ?? [])]
+  return members.some(({ subscription }) => readSubscription(subscription).includes(name))
+}
+
+/** Records that the group has not committed, in all topics or in the one with the id `only`. */
+function lagOf({ broker }: GatewayContext, group: Group, only?: number): number {
   let sum = 0
   for (const [topicId, topicOffsets] of group.offsets)
-    for (const [partition, { offset }] of topicOffsets)
-      sum += broker.lagRecords(topicId, partition, offset)
+    if (only === undefined || topicId === only)
+      for (const [partition, { offset }] of topicOffsets)
+        sum += broker.lagRecords(topicId, partition, offset)
   return sum
 }
 

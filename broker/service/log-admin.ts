@@ -115,8 +115,22 @@ function requireCluster({ cluster }: GatewayContext): ClusterChanges {
   )
 }
 
-export function health(context: GatewayContext, _: Requests['health'], caller: Caller): Frame {
-  return healthFor(context, caller.access)
+/** Also says what the caller may do, so that a client need not find out by being denied. */
+export function health(
+  context: GatewayContext,
+  _: Requests['health'],
+  { access, principal }: Caller,
+): Frame {
+  const clusterOperations = (['describe', 'alter'] as const).filter(
+    operation => access?.may('cluster', clusterName, operation) !== false,
+  )
+  return {
+    ...healthFor(context, access),
+    ...(context.broker.isReadOnly && { readOnly: true }),
+    ...(context.authenticator.required && {
+      caller: { principal: principal.name, clusterOperations },
+    }),
+  }
 }
 
 /** The log directories require the describe permission on the cluster, as in the metrics and in DescribeLogDirs. */

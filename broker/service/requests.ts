@@ -237,7 +237,7 @@ export interface Requests {
   readonly shareFetch: ShareFetchRequest
   readonly shareAcknowledge: AcknowledgeRequest
   readonly leaveShareGroup: MemberRef & { readonly except?: readonly RecordRun[] | undefined }
-  readonly listGroups: NoParams
+  readonly listGroups: { readonly topic?: string | undefined }
   readonly describeGroup: GroupRef
   readonly resetOffsets: ResetOffsetsRequest
   readonly deleteGroup: GroupRef

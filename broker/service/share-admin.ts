@@ -6,11 +6,13 @@ import { holdersIn, type ShareGroup } from '../state/share/share-group.ts'
 import type { PartitionState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 
-export function shareListing(context: GatewayContext, group: ShareGroup) {
+/** `only` limits the lag to the topic with this id. */
+export function shareListing(context: GatewayContext, group: ShareGroup, only?: number) {
   const members = holdersIn(group).size
   let lag = 0
   for (const [topicId, partition] of partitionIdsOf(group))
-    lag += context.broker.shareLag(group, topicId, partition)
+    if (only === undefined || topicId === only)
+      lag += context.broker.shareLag(group, topicId, partition)
   return { group: group.name, type: 'share', state: stateOf(members), members, lag }
 }
 

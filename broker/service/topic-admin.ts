@@ -33,7 +33,13 @@ import type {
   NoParams,
   Requests,
 } from './requests.ts'
-import { checkCompactionLags, configWarnings, settingsOf, topicConfigOf } from './topic-config.ts'
+import {
+  checkCompactionLags,
+  checkUnset,
+  configWarnings,
+  settingsOf,
+  topicConfigOf,
+} from './topic-config.ts'
 import { checkTopicChange, hooksOf } from './topic-hooks.ts'
 import { checkTopicQuota, ownerKey, ownerOf, ownership, settableConfig } from './topic-quota.ts'
 import { checkMemberId } from './validation.ts'
@@ -121,6 +127,7 @@ async function changeOf(context: GatewayContext, request: AlterTopicRequest): Pr
   const topicId = await topicIdFor(context, request)
   const source = request.fromKafka === true ? 'kafka' : 'native'
   const config = topicConfigOf(context, request.config, source)
+  if (source === 'native') checkUnset(unset, config)
   if (partitions !== undefined) checkPartitions(context, partitions)
   if (Object.keys(config).length === 0 && unset.length === 0 && partitions === undefined)
     throw new LogloomError(

@@ -68,6 +68,19 @@ export function topicConfigOf(
   return config
 }
 
+/** Validates the keys that a native client resets. @throws INVALID_CONFIG */
+export function checkUnset(unset: readonly string[], config: Config): void {
+  for (const [i, key] of unset.entries()) {
+    const details = { key: key.slice(0, 100) }
+    if (topicSetting(key) === undefined)
+      throw new LogloomError('INVALID_CONFIG', `${details.key} is not a topic setting`, details, {
+        hint: `use ${suggestKeys(key)}`,
+      })
+    if (key in config || unset.indexOf(key) < i)
+      throw new LogloomError('INVALID_CONFIG', `${key} occurs twice in config and unset`, details)
+  }
+}
+
 /** Values above the built-in ceiling are accepted, because scripts use 2147483647 for "unlimited". */
 function checkMessageBytes({ topicBatchBytesMax: limit }: Settings, config: Config): void {
   const key = 'max.message.bytes'

@@ -22,7 +22,8 @@ export interface AdminCalls {
 const adminOptions: Readonly<Record<string, readonly string[]>> = {
   createTopic: ['partitions', 'config', 'ifNotExists'],
   createTable: ['config', 'ifNotExists'],
-  alterTopic: ['config'],
+  alterTopic: ['config', 'unset'],
+  listGroups: ['topic'],
   listOffsets: ['partition', 'asOf'],
   switchLog: ['expectedIndex'],
   trimLog: ['force'],

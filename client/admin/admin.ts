@@ -145,13 +145,18 @@ export class Admin {
     return this.#mutate('deleteTopic', { topic }, options)
   }
 
-  /** Sets the given configuration keys and leaves the others unchanged. @throws UNKNOWN_TOPIC, INVALID_CONFIG */
+  /**
+   * Sets the given configuration keys, resets those in `unset` to their defaults, and leaves the others unchanged.
+   * `unset` needs broker 0.7.0.
+   * @throws UNKNOWN_TOPIC, INVALID_CONFIG
+   */
   alterTopic(
     topic: string,
     config: Readonly<Record<string, string>>,
-    options: AdminOptions = {},
+    options: AdminOptions & { readonly unset?: readonly string[] } = {},
   ): Promise<AlteredTopic> {
-    return this.#mutate('alterTopic', { topic, config }, options)
+    const { unset } = options
+    return this.#mutate('alterTopic', { topic, config, ...(unset && { unset }) }, options)
   }
 
   /**
@@ -251,9 +256,15 @@ export class Admin {
     return this.#query('deleteRecords', { topic, partition, before }, options)
   }
 
-  /** Lists consumer groups and share groups. */
-  listGroups(options: AdminOptions = {}): Promise<readonly GroupListing[]> {
-    return this.#list('listGroups', 'groups', {}, options)
+  /**
+   * Lists consumer groups and share groups. With `topic`, which brokers before 0.7.0 ignore, it lists those that read
+   * the topic, each with its lag on it.
+   * @throws UNKNOWN_TOPIC
+   */
+  listGroups(
+    options: AdminOptions & { readonly topic?: string } = {},
+  ): Promise<readonly GroupListing[]> {
+    return this.#list('listGroups', 'groups', withoutUndefined({ topic: options.topic }), options)
   }
 
   /** Describes a consumer group. @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL */

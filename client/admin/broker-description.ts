@@ -9,6 +9,8 @@ export type BucketCounts = readonly number[]
 export interface BrokerDescription {
   readonly serverId: string
   readonly version: string
+  /** The log's finalized feature level. Absent before broker 0.7.0. */
+  readonly featureLevel?: number
   readonly uptimeMs: number
   /** Totals since the broker started. */
   readonly counters: {
@@ -96,4 +98,11 @@ export interface BrokerHealth {
   readonly problems: readonly string[]
   /** Requires the describe permission on the cluster. Older brokers omit it. */
   readonly logDirs?: readonly LogDirStatus[]
+  /** Set if the broker rejects all writes. */
+  readonly readOnly?: true
+  /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */
+  readonly caller?: {
+    readonly principal: string
+    readonly clusterOperations: readonly ('describe' | 'alter')[]
+  }
 }

@@ -92,6 +92,8 @@ export interface ClusterNodeStatus {
   /** URL of its broker, if it runs one and is up. */
   readonly url?: string
   readonly version?: string
+  /** The highest feature level that it supports. Absent if it is down, and before broker 0.7.0. */
+  readonly featureLevel?: number
   readonly logServer?: boolean
   /** Absent if the node is down or runs an older version. */
   readonly logDirs?: readonly LogDirStatus[]

@@ -1,67 +1,60 @@
 // Group actions: reset offsets (with a preview) and delete.
 
 import type { OffsetReset, ResetOffsetsOptions } from '../../../client/index.ts'
-import { buttons, card, confirm, field, fill, form, h, modal, table } from '../dom.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { numberColumn, pagedTable, textColumn } from '../data-table.ts'
+import { buttons, field, fill, form, h, modal, note } from '../dom.ts'
 import { count } from '../format.ts'
+import { actionButton, type DialogAction, input, select, toast, writeButton } from '../forms.ts'
+import { href } from '../route.ts'
 import { type PositionKind, parsePosition, placeholders } from '../start-position.ts'
-import { showError, type ViewContext } from '../view.ts'
+import { refresh, showError, type ViewContext } from '../view.ts'
 
 type Target = ResetOffsetsOptions['to']
 
-export function groupActions(context: ViewContext, group: string): HTMLElement {
-  const outcome = h('div', { 'aria-live': 'polite' })
-  const showSuccess = (text: string): void => fill(outcome, h('p', { class: 'good' }, text))
+export function groupActions(context: ViewContext, group: string): readonly HTMLElement[] {
   const reset = async (): Promise<void> => {
     const moved = await resetDialog(context, group)
-    if (moved !== undefined)
-      showSuccess(
-        `Reset the offsets of ${count(moved)} ${moved === 1 ? 'partition' : 'partitions'}.`,
-      )
+    if (moved === undefined) return
+    const message = `Reset the offsets of ${pluralize(moved, 'partition')}.`
+    fill(toast(), h('p', { class: 'good' }, message))
+    refresh()
   }
-  const remove = async (): Promise<void> => {
-    const isConfirmed = await confirm(
-      { title: 'Delete the group?', action: 'Delete', typed: group },
+  return [
+    writeButton(context, 'Reset offsets', reset),
+    actionButton(context, 'Delete group', () => deleteGroup(context, group)),
+  ]
+}
+
+function deleteGroup({ client, signal }: ViewContext, group: string): DialogAction {
+  return {
+    title: 'Delete the group?',
+    submit: 'Delete',
+    typed: group,
+    body: [
       h('p', {}, `This deletes ${group} and its offsets, but no records. It cannot be undone.`),
-    )
-    if (!isConfirmed) return
-    try {
-      await context.client.admin().deleteGroup(group)
-      location.hash = '#/groups'
-    } catch (error) {
-      showError(outcome, error)
-    }
+      note('Stop all members of the group first.'),
+    ],
+    run: async () => {
+      await client.admin().deleteGroup(group)
+      if (!signal.aborted) location.hash = href('groups')
+      return `Deleted ${group}.`
+    },
   }
-  return card(
-    'Manage group',
-    h('p', { class: 'dim' }, 'Stop all members of the group first.'),
-    h(
-      'div',
-      { class: 'controls' },
-      h('button', { type: 'button', onclick: () => void reset() }, 'Reset offsets…'),
-      h('button', { type: 'button', onclick: () => void remove() }, 'Delete group…'),
-    ),
-    outcome,
-  )
 }
 
 /** Opens the reset dialog. @returns the number of partitions reset, or undefined if canceled */
 function resetDialog({ client }: ViewContext, group: string): Promise<number | undefined> {
-  const to = h(
-    'select',
-    { name: 'to' },
-    h('option', { value: 'beginning' }, 'Beginning'),
-    h('option', { value: 'end' }, 'End'),
-    h('option', { value: 'offset' }, 'Offset'),
-    h('option', { value: 'time' }, 'Time'),
-    h('option', { value: 'last' }, 'Last N records'),
-    h('option', { value: 'shift' }, 'Shift by N records'),
-  )
-  const position = h('input', { name: 'where', disabled: true, autocomplete: 'off' })
-  const topics = h('input', {
-    name: 'topics',
-    autocomplete: 'off',
-    placeholder: 'all',
+  const to = select('to', {
+    beginning: 'Beginning',
+    end: 'End',
+    offset: 'Offset',
+    time: 'Time',
+    last: 'Last N records',
+    shift: 'Shift by N records',
   })
+  const position = input('where', { disabled: true })
+  const topics = input('topics', { placeholder: 'all' })
   const previewArea = h('div', { 'aria-live': 'polite' })
   return modal<number | undefined>(`Reset offsets for ${group}`, undefined, end => {
     const applyButton = h('button', { type: 'button', class: 'main', disabled: true }, 'Apply')
@@ -112,6 +105,7 @@ function resetDialog({ client }: ViewContext, group: string): Promise<number | u
     }
     applyButton.addEventListener('click', () => void apply())
     return [
+      note('Stop all members of the group first.'),
       form(
         preview,
         field('Reset to', to),
@@ -126,17 +120,19 @@ function resetDialog({ client }: ViewContext, group: string): Promise<number | u
 }
 
 function resetsTable(offsets: readonly OffsetReset[]): HTMLElement {
-  return table<OffsetReset>(
+  const { element, show } = pagedTable<OffsetReset>(
     'Reset preview',
     [
-      { title: 'Topic', cell: o => o.topic },
-      { title: 'Partition', isNumber: true, cell: o => o.partition },
-      { title: 'From', isNumber: true, cell: o => (o.from === null ? '–' : count(o.from)) },
-      { title: 'To', isNumber: true, cell: o => count(o.to) },
-      { title: 'Change', isNumber: true, cell: o => difference(o) },
+      textColumn('Topic', o => o.topic),
+      numberColumn('Partition', o => o.partition, String),
+      numberColumn('From', o => o.from),
+      numberColumn('To', o => o.to),
+      { title: 'Change', isNumber: true, cell: difference },
     ],
-    offsets,
+    'The group has no committed offsets. Name the topics.',
   )
+  show(offsets)
+  return element
 }
 
 /** The number of records that will be reread (-) or skipped (+). */

@@ -1,156 +1,197 @@
-// The Groups view: consumer groups and queues, with their lag.
+// The Groups view: consumer groups and share groups, with their members and lag.
 
 import type {
   GroupDescription,
   GroupListing,
+  GroupMemberDescription,
   GroupPartition,
   ShareGroupDescription,
   SharePartitionDescription,
 } from '../../../client/index.ts'
-import { card, fill, h, refill, table, tiles } from '../dom.ts'
-import { count, seconds } from '../format.ts'
-import { repeat, type View } from '../view.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
+import { badge, card, fill, h, heading, panel, refill, tiles } from '../dom.ts'
+import { count, seconds, sum } from '../format.ts'
+import { linkColumn } from '../route.ts'
+import { polled, type View, type ViewContext } from '../view.ts'
 import { groupActions } from './group-actions.ts'
 
-export const groupsView: View = (context, name) => {
-  const { client, main } = context
-  const errors = h('div')
-  const body = h('div')
-  const title = h('h1', {}, name === '' ? 'Groups' : `Group ${name}`)
-  fill(main, title, errors, body, name !== '' && groupActions(context, name))
-  repeat(context, 2000, errors, async () => {
-    const admin = client.admin()
-    const groups = await admin.listGroups()
-    if (name === '') {
-      refill(body, h('section', { class: 'card' }, listOf(groups)))
-      return
-    }
-    const isShare = groups.find(({ group }) => group === name)?.type === 'share'
-    const shown = isShare
-      ? shareGroup(await admin.describeShareGroup(name))
-      : consumerGroup(await admin.describeGroup(name))
-    refill(body, ...shown)
-  })
+type Member = GroupMemberDescription & { readonly assignment: string }
+type ShareMember = ShareGroupDescription['members'][number] & {
+  readonly clientId?: string | null
+  readonly host?: string | null
 }
 
-function listOf(groups: readonly GroupListing[]): HTMLElement {
-  return table<GroupListing>(
-    'Groups',
-    [
-      {
-        title: 'Group',
-        cell: g => h('a', { href: `#/groups/${encodeURIComponent(g.group)}` }, g.group),
-      },
-      { title: 'Type', cell: g => (g.type === 'share' ? 'queue' : 'group') },
-      { title: 'State', cell: g => g.state },
-      { title: 'Members', isNumber: true, cell: g => count(g.members) },
-      { title: 'Lag', isNumber: true, cell: g => count(g.lag) },
-    ],
-    groups,
-    'No groups yet. A group is created when its first member joins.',
+const tones = { stable: 'good', rebalancing: 'warn', empty: 'dim' } as const
+
+export const groupsView: View = (context, path) => {
+  if (path.length === 0) return fill(context.main, heading(['Groups']), groupList(context))
+  const name = path.join('/')
+  fill(
+    context.main,
+    heading(['Group ', h('code', {}, name)], ...groupActions(context, name)),
+    groupDetails(context, name),
   )
 }
 
-function consumerGroup(group: GroupDescription): readonly HTMLElement[] {
-  const lag = group.partitions.reduce((sum, p) => sum + (p.lag ?? 0), 0)
-  const lagMs = Math.max(0, ...group.partitions.map(p => p.lagMs ?? 0))
-  return [
-    tiles([
-      ['State', group.state],
-      ['Members', count(group.members.length)],
-      ['Lag', count(lag)],
-      ['Time lag', seconds(lagMs / 1000)],
-      ['Assignor', group.assignor],
-      ['Generation', count(group.generation)],
-    ]),
-    card(
-      'Partitions',
-      table<GroupPartition>(
-        'Partitions',
-        [
-          { title: 'Topic', cell: p => p.topic },
-          { title: 'Partition', isNumber: true, cell: p => p.partition },
-          {
-            title: 'Committed',
-            isNumber: true,
-            cell: p => (p.offset === null ? '–' : count(p.offset)),
-          },
-          { title: 'End', isNumber: true, cell: p => count(p.endOffset) },
-          { title: 'Lag', isNumber: true, cell: p => (p.lag === null ? '–' : count(p.lag)) },
-          {
-            title: 'Time lag',
-            isNumber: true,
-            cell: p => (p.lagMs === null ? '–' : seconds(p.lagMs / 1000)),
-          },
-          {
-            title: 'Member',
-            cell: p => `${p.memberId ?? '–'}${p.revoking ? ' (revoking)' : ''}`,
-          },
-        ],
-        group.partitions,
-      ),
-    ),
-    card(
-      'Members',
-      table<GroupDescription['members'][number]>(
-        'Members',
-        [
-          { title: 'Member', cell: m => m.memberId },
-          { title: 'Instance', cell: m => m.groupInstanceId ?? '–' },
-          {
-            title: 'Node',
-            cell: m => (m.attached ? (m.node ?? '?') : 'disconnected (grace period)'),
-          },
-          { title: 'Topics', cell: m => [...m.topics, m.pattern ?? ''].filter(Boolean).join(', ') },
-          { title: 'Partitions', isNumber: true, cell: m => m.partitions },
-        ],
-        group.members,
-        "No active members. The group's committed offsets are kept.",
-      ),
-    ),
-  ]
+/** All groups, or those that read `topic`, with their lag on it. */
+export function groupList(context: ViewContext, topic?: string): HTMLElement {
+  const list = pagedTable<GroupListing>(
+    'Groups',
+    [
+      linkColumn('Group', 'groups', g => g.group),
+      textColumn('Type', g => (g.type === 'share' ? 'share (queue)' : 'consumer')),
+      { title: 'State', value: g => g.state, cell: g => badge(g.state, tones[g.state]) },
+      numberColumn('Members', g => g.members),
+      numberColumn(topic === undefined ? 'Lag' : 'Lag on this topic', g => g.lag),
+    ],
+    (topic === undefined ? 'No groups yet.' : 'No group reads this topic.') +
+      (context.stats.health?.caller === undefined
+        ? ''
+        : ' You see only groups that you may describe.'),
+  )
+  const options = topic === undefined ? {} : { topic }
+  const load = (): Promise<readonly GroupListing[]> => context.client.admin().listGroups(options)
+  return polled(context, load, list.show, panel(list.element))
 }
 
-function shareGroup(group: ShareGroupDescription): readonly HTMLElement[] {
-  const sum = (pick: (p: SharePartitionDescription) => number): string =>
-    count(group.partitions.reduce((total, p) => total + pick(p), 0))
-  return [
-    tiles([
-      ['State', group.state],
-      ['Lag', sum(p => p.lag)],
-      ['In flight', sum(p => p.held)],
-      ['Delivered', sum(p => p.delivered)],
-      ['Redelivered', sum(p => p.redelivered)],
-      ['Archived', sum(p => p.archived)],
-    ]),
-    card(
-      'Partitions',
-      table<SharePartitionDescription>(
-        'Partitions',
-        [
-          { title: 'Topic', cell: p => p.topic },
-          { title: 'Partition', isNumber: true, cell: p => p.partition },
-          { title: 'Start', isNumber: true, cell: p => count(p.startOffset) },
-          { title: 'Next', isNumber: true, cell: p => count(p.nextOffset) },
-          { title: 'End', isNumber: true, cell: p => count(p.endOffset) },
-          { title: 'In flight', isNumber: true, cell: p => count(p.held) },
-          { title: 'Waiting', isNumber: true, cell: p => count(p.waiting) },
-          { title: 'Lag', isNumber: true, cell: p => count(p.lag) },
-        ],
-        group.partitions,
-      ),
-    ),
-    card(
-      'Members with records in flight',
-      table<ShareGroupDescription['members'][number]>(
-        'Members',
-        [
-          { title: 'Member', cell: m => m.memberId },
-          { title: 'Records', isNumber: true, cell: m => m.records },
-        ],
-        group.members,
-        'No records are in flight.',
-      ),
-    ),
-  ]
+const partitionColumns: readonly Column<{ readonly topic: string; readonly partition: number }>[] =
+  [linkColumn('Topic', 'topics', p => p.topic), numberColumn('Partition', p => p.partition, String)]
+
+const memberColumns: readonly Column<Omit<ShareMember, 'records'>>[] = [
+  textColumn('Member', m => m.memberId),
+  textColumn('Client id', m => m.clientId),
+  textColumn('Host', m => m.host),
+]
+
+function groupDetails(context: ViewContext, name: string): HTMLElement {
+  const admin = context.client.admin()
+  const [consumer, share] = [consumerGroup(), shareGroup()]
+  let isShare = false
+  const describe = (): Promise<GroupDescription | ShareGroupDescription> =>
+    isShare ? admin.describeShareGroup(name) : admin.describeGroup(name)
+  const load = (): ReturnType<typeof describe> =>
+    describe().catch((error: unknown) => {
+      if (!(error instanceof LogloomError) || error.code !== 'INCONSISTENT_GROUP_PROTOCOL')
+        throw error
+      isShare = !isShare
+      return describe()
+    })
+  const body = h('div')
+  const render = (group: GroupDescription | ShareGroupDescription): void => {
+    const element = group.type === 'share' ? share(group) : consumer(group)
+    if (body.firstChild !== element) fill(body, element)
+  }
+  return polled(context, load, render, body)
+}
+
+/** @returns a function that updates and returns the element */
+function consumerGroup(): (group: GroupDescription) => HTMLElement {
+  const summary = h('div')
+  const members = pagedTable<Member>(
+    'Members',
+    [
+      ...memberColumns,
+      textColumn('Instance id', m => m.groupInstanceId),
+      textColumn('Broker', m => (m.attached ? m.node : 'disconnected (grace period)')),
+      textColumn('Subscription', m => [...m.topics, m.pattern].filter(Boolean).join(', ')),
+      textColumn('Assignment', m => m.assignment),
+    ],
+    "No active members. The group's committed offsets are kept.",
+  )
+  const partitions = pagedTable<GroupPartition>(
+    'Partitions',
+    [
+      ...partitionColumns,
+      numberColumn('Committed', p => p.offset),
+      numberColumn('End', p => p.endOffset),
+      numberColumn('Lag', p => p.lag),
+      numberColumn('Time lag', p => p.lagMs && p.lagMs / 1000, seconds),
+      textColumn('Member', p => p.memberId && `${p.memberId}${p.revoking ? ' (revoking)' : ''}`),
+    ],
+    'No partitions are assigned or have a committed offset.',
+  )
+  const cards = [card('Members', members.element), card('Partitions', partitions.element)]
+  const element = h('div', {}, summary, ...cards)
+  return group => {
+    const lagMs = group.partitions.reduce((max, p) => Math.max(max, p.lagMs ?? 0), 0)
+    refill(
+      summary,
+      tiles([
+        ['State', group.state],
+        ['Members', count(group.members.length)],
+        ['Lag', count(sum(group.partitions, p => p.lag))],
+        ['Time lag', seconds(lagMs / 1000)],
+        ['Assignor', group.assignor || '–'],
+        ['Generation', count(group.generation)],
+      ]),
+    )
+    const assignments = assignmentsOf(group.partitions)
+    members.show(group.members.map(m => ({ ...m, assignment: assignments.get(m.memberId) ?? '' })))
+    partitions.show(group.partitions)
+    return element
+  }
+}
+
+function shareGroup(): (group: ShareGroupDescription) => HTMLElement {
+  const summary = h('div')
+  const members = pagedTable<ShareMember>(
+    'Members',
+    [...memberColumns, numberColumn('Records in flight', m => m.records)],
+    'No members are listed. An SDK worker is listed only while it has records in flight.',
+  )
+  const partitions = pagedTable<SharePartitionDescription>(
+    'Partitions',
+    [
+      ...partitionColumns,
+      numberColumn('Start', p => p.startOffset),
+      numberColumn('Next', p => p.nextOffset),
+      numberColumn('End', p => p.endOffset),
+      numberColumn('In flight', p => p.held),
+      numberColumn('Waiting', p => p.waiting),
+      numberColumn('Lag', p => p.lag),
+    ],
+    'The group has not read any partition yet.',
+  )
+  const cards = [card('Members', members.element), card('Partitions', partitions.element)]
+  const element = h('div', {}, summary, ...cards)
+  return group => {
+    const total = (pick: (p: SharePartitionDescription) => number): string =>
+      count(sum(group.partitions, pick))
+    refill(
+      summary,
+      tiles([
+        ['State', group.state],
+        ['Lag', total(p => p.lag)],
+        ['In flight', total(p => p.held)],
+        ['Delivered', total(p => p.delivered)],
+        ['Redelivered', total(p => p.redelivered)],
+        ['Archived', total(p => p.archived)],
+        ['Delivery limit', count(group.deliveryCountLimit)],
+      ]),
+    )
+    members.show(group.members)
+    partitions.show(group.partitions)
+    return element
+  }
+}
+
+/** Each member's partitions, such as `orders 0–3, 7; payments 1`. `partitions` is sorted by topic and number. */
+function assignmentsOf(partitions: readonly GroupPartition[]): ReadonlyMap<string, string> {
+  const texts = new Map<string, string>()
+  const previous = new Map<string, GroupPartition>()
+  for (const [i, current] of partitions.entries()) {
+    const { memberId, topic, partition } = current
+    if (memberId === null) continue
+    const last = previous.get(memberId)
+    const isInRange = last?.topic === topic && last.partition === partition - 1
+    previous.set(memberId, current)
+    const next = partitions[i + 1]
+    const continues =
+      next?.memberId === memberId && next.topic === topic && next.partition === partition + 1
+    if (isInRange && continues) continue
+    const start = last === undefined ? `${topic} ` : last.topic === topic ? ', ' : `; ${topic} `
+    texts.set(memberId, `${texts.get(memberId) ?? ''}${isInRange ? '–' : start}${partition}`)
+  }
+  return texts
 }

@@ -1,10 +1,11 @@
 // The Log view: the segment chain, a form to switch loglets, and the effect of switches on throughput and latency.
 
 import type { LogDescription, LogSegment } from '../../../client/index.ts'
-import { card, fill, h, refill, table } from '../dom.ts'
+import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
+import { card, fill, h, heading, refill } from '../dom.ts'
 import { count } from '../format.ts'
 import { locationOf } from '../segment-location.ts'
-import { showError, type View } from '../view.ts'
+import { clusterDenial, showError, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
 import { switchForm } from './switch-form.ts'
 import { switchesCard } from './switches.ts'
@@ -15,12 +16,14 @@ const drawnMax = 40
 
 export const logView: View = context => {
   const { main, signal, stats } = context
+  const denial = clusterDenial(context, 'the log')
+  if (denial !== undefined) return fill(main, heading(['Log']), denial)
   const errors = h('div')
   const chain = h('div')
-  const segments = h('div')
+  const segments = pagedTable('Segments', segmentColumns, '')
   fill(
     main,
-    h('h1', {}, 'Log'),
+    heading(['Log']),
     errors,
     card('Chain', chain, switchForm(context)),
     loadPlots(context, 'p99 latency', [
@@ -28,7 +31,7 @@ export const logView: View = context => {
       { name: 'produce p99', color: '--orange', value: point => point.p99Ms },
     ]),
     switchesCard(context),
-    card('Segments', segments),
+    card('Segments', segments.element),
   )
   stats.watch(() => {
     const { log, error } = stats
@@ -36,7 +39,8 @@ export const logView: View = context => {
     else showError(errors, error)
     if (log === undefined) return
     refill(chain, ...chainOf(log))
-    refill(segments, segmentsTable(log))
+    const color = colorsOf(log)
+    segments.show(log.segments.map(s => ({ ...s, color: color(s.spec) })).reverse())
   }, signal)
 }
 
@@ -75,25 +79,16 @@ function chainOf(log: LogDescription): readonly HTMLElement[] {
   ]
 }
 
-function segmentsTable(log: LogDescription): HTMLElement {
-  const color = colorsOf(log)
-  return table<LogSegment>(
-    'Segments',
-    [
-      { title: 'Segment', isNumber: true, cell: s => s.index },
-      {
-        title: 'Loglet',
-        cell: s => h('span', {}, h('span', { class: `swatch ${color(s.spec)}` }), s.spec),
-      },
-      { title: 'Stripes', isNumber: true, cell: s => s.stripes },
-      { title: 'From', isNumber: true, cell: s => count(s.start) },
-      { title: 'To', isNumber: true, cell: s => (s.end === null ? '' : count(s.end)) },
-      { title: 'State', cell: s => s.state },
-      {
-        title: 'Stored in',
-        cell: s => h('div', {}, ...locationOf(s).map(line => h('div', {}, line))),
-      },
-    ],
-    [...log.segments].reverse(),
-  )
-}
+const segmentColumns: readonly Column<LogSegment & { readonly color: string }>[] = [
+  numberColumn('Segment', s => s.index, String),
+  {
+    title: 'Loglet',
+    value: s => s.spec,
+    cell: s => h('span', {}, h('span', { class: `swatch ${s.color}` }), s.spec),
+  },
+  numberColumn('Stripes', s => s.stripes),
+  numberColumn('From', s => s.start),
+  numberColumn('To', s => s.end),
+  textColumn('State', s => s.state),
+  { title: 'Stored in', cell: s => h('div', {}, ...locationOf(s).map(line => h('div', {}, line))) },
+]

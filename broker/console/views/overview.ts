@@ -1,8 +1,8 @@
 // The Overview view: health, throughput and latency.
 
-import { fill, h, tiles } from '../dom.ts'
-import { bytes, compactCount, count, milliseconds, seconds } from '../format.ts'
-import { repeat, type View } from '../view.ts'
+import { fill, h, heading, refill, tiles } from '../dom.ts'
+import { bytes, compactCount, count, milliseconds, seconds, sum } from '../format.ts'
+import { clusterDenial, repeat, type View } from '../view.ts'
 import { loadPlots } from './load-plots.ts'
 
 export const overviewView: View = context => {
@@ -10,53 +10,47 @@ export const overviewView: View = context => {
   const errors = h('div')
   const problems = h('div')
   const numbers = h('div')
-  fill(
-    main,
-    h('h1', {}, 'Overview'),
-    errors,
-    problems,
-    numbers,
+  const denial = clusterDenial(context, 'throughput, latency and the log')
+  const plots = (): HTMLElement =>
     loadPlots(context, 'Produce latency', [
       { name: 'p50', color: '--blue', value: point => point.p50Ms },
       { name: 'p99', color: '--orange', value: point => point.p99Ms },
-    ]),
-  )
-  let lag = 0
-  let topics = 0
-  stats.watch(() => {
-    const { broker, log, points } = stats
+    ])
+  fill(main, heading(['Overview']), errors, problems, numbers, denial ?? plots())
+  let lag = '–'
+  let topics = '–'
+  const render = (): void => {
+    const { broker, health, log, points } = stats
     const last = points.at(-1)
     const open = log?.segments.at(-1)
-    fill(
+    const visible = [
+      ['Total lag', lag],
+      ['Topics', topics],
+    ] as const
+    refill(
       numbers,
-      tiles([
-        ['Records in', last === undefined ? '–' : `${compactCount(last.records)}/s`],
-        ['Records out', last === undefined ? '–' : `${compactCount(last.fetchRecords)}/s`],
-        ['Bytes in', last === undefined ? '–' : `${bytes(last.bytes)}/s`],
-        ['Produce p50', milliseconds(last?.p50Ms)],
-        ['Produce p99', milliseconds(last?.p99Ms)],
-        ['Total lag', compactCount(lag)],
-        ['Topics', count(topics)],
-        ['Connections', count(broker?.connections ?? 0)],
-        ['Loglet', open?.spec ?? '–'],
-        ['Tail', count(log?.tail ?? 0)],
-        ['Memory', bytes(broker?.rssBytes ?? 0)],
-        ['Uptime', seconds((broker?.uptimeMs ?? 0) / 1000)],
-      ]),
+      tiles(
+        denial !== undefined
+          ? visible
+          : [
+              ['Records in', last === undefined ? '–' : `${compactCount(last.records)}/s`],
+              ['Records out', last === undefined ? '–' : `${compactCount(last.fetchRecords)}/s`],
+              ['Bytes in', last === undefined ? '–' : `${bytes(last.bytes)}/s`],
+              ['Produce p50', milliseconds(last?.p50Ms)],
+              ['Produce p99', milliseconds(last?.p99Ms)],
+              ...visible,
+              ['Connections', count(broker?.connections ?? 0)],
+              ['Loglet', open?.spec ?? '–'],
+              ['Tail', count(log?.tail ?? 0)],
+              ['Memory', bytes(broker?.rssBytes ?? 0)],
+              ['Uptime', seconds((broker?.uptimeMs ?? 0) / 1000)],
+            ],
+      ),
     )
-  }, signal)
-  repeat(context, 3000, errors, async () => {
-    const admin = client.admin()
-    const [health, groups, names] = await Promise.all([
-      admin.health(),
-      admin.listGroups(),
-      admin.listTopics(),
-    ])
-    lag = groups.reduce((sum, group) => sum + group.lag, 0)
-    topics = names.length
-    fill(
+    refill(
       problems,
-      health.problems.length > 0 &&
+      health !== undefined &&
+        health.problems.length > 0 &&
         h(
           'section',
           { class: 'problems', 'aria-label': 'Problems' },
@@ -64,5 +58,13 @@ export const overviewView: View = context => {
           h('ul', {}, ...health.problems.map(problem => h('li', {}, problem))),
         ),
     )
+  }
+  stats.watch(render, signal)
+  repeat(context, 3000, errors, async () => {
+    const admin = client.admin()
+    const [groups, names] = await Promise.all([admin.listGroups(), admin.listTopics()])
+    lag = compactCount(sum(groups, group => group.lag))
+    topics = count(names.length)
+    render()
   })
 }

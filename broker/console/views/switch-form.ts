@@ -3,6 +3,7 @@
 import type { Admin, LogSegment } from '../../../client/index.ts'
 import { confirm, field, fill, form, h, refill } from '../dom.ts'
 import { count, milliseconds } from '../format.ts'
+import { writeButton } from '../forms.ts'
 import { ifSupported } from '../stats.ts'
 import { showError, type ViewContext } from '../view.ts'
 
@@ -12,11 +13,12 @@ const hint =
   'striped:auto uses one stripe per log directory, or per log server. ' +
   'sync= and memory trade durability for speed.'
 
-export function switchForm({ client, stats, signal }: ViewContext): HTMLElement {
+export function switchForm(context: ViewContext): HTMLElement {
+  const { client, stats, signal } = context
   const admin = client.admin()
   const spec = h('input', { name: 'spec', required: true, autocomplete: 'off', size: 32 })
   const presets = h('div', { class: 'controls', role: 'group', 'aria-label': 'Loglet specs' })
-  const button = h('button', { class: 'main' }, 'Switch…')
+  const button = writeButton(context, 'Switch', undefined, { altersCluster: true, isMain: true })
   const outcome = h('div', { 'aria-live': 'polite' })
   const preset = (value: string): HTMLElement => {
     const onclick = (): void => {

@@ -2,8 +2,11 @@
 //
 // The page is polled rather than watched, since a watch would load all rows of the table into the browser.
 
-import { card, field, fill, h, refill, table, tiles } from '../dom.ts'
+import { actionsColumn, table } from '../data-table.ts'
+import { card, field, fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, displayBytes, truncate, utf8 } from '../format.ts'
+import { actionButton } from '../forms.ts'
+import { href } from '../route.ts'
 import { repeat, showError, type View, type ViewContext } from '../view.ts'
 import {
   addRowForm,
@@ -19,15 +22,15 @@ const pageBytesMax = 1 << 20
 /** How much of a key or value the list shows. */
 const cellLengthMax = 120
 
-export const tableView: View = (context, name) => {
+export const tableView: View = (context, [name = '']) => {
   const { client, main } = context
   const rows = client.table(name, { as: 'bytes', keyAs: 'bytes' })
   const errors = h('div')
   const summary = h('div')
-  const changelog = h('a', { href: `#/topics/${encodeURIComponent(name)}` }, 'changelog topic')
+  const changelog = h('a', { href: href('topics', name) }, 'changelog topic')
   fill(
     main,
-    h('h1', {}, 'Table ', h('code', {}, name)),
+    heading(['Table ', h('code', {}, name)]),
     errors,
     summary,
     h('p', {}, 'See the ', changelog, ' for its changes and settings, or to delete it.'),
@@ -52,7 +55,6 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
   const prefix = h('input', { type: 'search', name: 'prefix', autocomplete: 'off' })
   const from = h('input', { type: 'search', name: 'from', autocomplete: 'off' })
   const errors = h('div')
-  const outcome = h('div', { 'aria-live': 'polite' })
   // Only its content is replaced, so that an update keeps the scroll position.
   const list = h('div', { class: 'scroll rows' })
   const position = h('span', { class: 'dim', 'aria-live': 'polite' })
@@ -70,7 +72,7 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
     refill(position, `Page ${count(starts.length + 1)}`)
     const isFiltered = prefix.value !== '' || from.value !== '' || starts.length > 0
     const empty = isFiltered ? 'No rows match.' : 'No rows yet.'
-    refill(list, ...rowsTable(source, page.rows, empty, outcome).children)
+    refill(list, ...rowsTable(context, source, page.rows, empty).children)
   }
   const goTo = (pages: readonly Uint8Array[]): void => {
     starts = pages
@@ -94,7 +96,6 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
       h('div', { class: 'controls pager' }, previous, position, next),
     ),
     errors,
-    outcome,
     list,
   )
 }
@@ -116,24 +117,18 @@ async function readPage(
 }
 
 function rowsTable(
+  context: ViewContext,
   source: RawTable,
   rows: readonly RawRow[],
   empty: string,
-  outcome: HTMLElement,
 ): HTMLElement {
   const short = (value: Uint8Array): string => truncate(displayBytes(value), cellLengthMax)
   const open = (row: RawRow): HTMLElement => {
-    const onclick = (): void => void openRow(source, row, outcome)
+    const onclick = (): void => void openRow(source, row)
     return h('button', { type: 'button', class: 'row mono', onclick }, short(row.key))
   }
-  const remove = (row: RawRow): HTMLElement => {
-    const onclick = (): void => void deleteRow(source, row, outcome)
-    return h(
-      'button',
-      { type: 'button', 'aria-label': `Delete ${short(row.key)}`, onclick },
-      'Delete…',
-    )
-  }
+  const remove = (row: RawRow): HTMLElement =>
+    actionButton(context, 'Delete', () => deleteRow(source, row), { subject: short(row.key) })
   return table<RawRow>(
     'Rows',
     [
@@ -142,7 +137,7 @@ function rowsTable(
       { title: 'Size', isNumber: true, cell: row => bytes(row.value.length) },
       { title: 'Revision', isNumber: true, cell: row => row.revision },
       { title: 'Expires', cell: expiryOf },
-      { title: 'Actions', cell: remove },
+      actionsColumn(remove),
     ],
     rows,
     empty,

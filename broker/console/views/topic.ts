@@ -1,92 +1,69 @@
-// The Topic view: a summary, the records, a form to produce a record, and the topic's settings.
+// The Topic view: a summary, and tabs for the records, partitions, settings, groups and ACLs.
 
-import { card, field, fill, form, h, refill, tiles } from '../dom.ts'
-import { bytes, count, time } from '../format.ts'
-import { repeat, showOutcome, type View, type ViewContext } from '../view.ts'
+import type { TopicDescription } from '../../../client/index.ts'
+import { fill, h, heading, refill, tiles } from '../dom.ts'
+import { bytes, count, dateTime, sum } from '../format.ts'
+import { href, tabs } from '../route.ts'
+import { repeat, type View, type ViewContext } from '../view.ts'
+import { aclList } from './acls.ts'
+import { groupList } from './groups.ts'
+import { produceButton } from './produce.ts'
 import { RecordBrowser } from './record-browser.ts'
-import { topicSettings } from './topic-settings.ts'
+import { partitionsTab } from './topic-partitions.ts'
+import { settingsTab } from './topic-settings.ts'
 
-export const topicView: View = (context, topic) => {
-  const { client, main } = context
+/** What the tabs share. */
+export interface TopicContext extends ViewContext {
+  readonly topic: string
+  /** Calls `listener` with each new description of the topic. */
+  readonly watch: (listener: (description: TopicDescription) => void) => void
+}
+
+export const topicView: View = (view, [topic = '', tab]) => {
+  const listeners: ((description: TopicDescription) => void)[] = []
+  const context: TopicContext = { ...view, topic, watch: listener => listeners.push(listener) }
   const errors = h('div')
   const summary = h('div')
-  const partition = h('select', { name: 'partition' }, h('option', { value: '' }, 'all'))
-  const browser = new RecordBrowser(context, topic, partition)
+  context.watch(description => refill(summary, ...summaryOf(description)))
   fill(
-    main,
-    h('h1', {}, 'Topic ', h('code', {}, topic)),
+    view.main,
+    heading(['Topic ', h('code', {}, topic)], produceButton(view, topic)),
     errors,
     summary,
-    browser.element,
-    card('Produce a record', produceForm(context, topic)),
-    topicSettings(context, topic),
+    ...tabs(['topics', topic], tab, {
+      records: { title: 'Records', render: () => recordsTab(context) },
+      partitions: { title: 'Partitions', render: () => partitionsTab(context) },
+      settings: { title: 'Settings', render: () => settingsTab(context) },
+      groups: { title: 'Groups', render: () => groupList(view, topic) },
+      acls: { title: 'ACLs', render: () => aclList(view, topic) },
+    }),
   )
-  repeat(context, 2000, errors, async () => {
-    const found = await client.admin().describeTopic(topic)
-    const records = found.partitions.reduce((sum, p) => sum + p.endOffset - p.startOffset, 0)
-    const stored = found.partitions.reduce((sum, p) => sum + p.bytes, 0)
-    refill(
-      summary,
-      tiles([
-        ['Partitions', count(found.partitions.length)],
-        ['Records', count(records)],
-        ['Size', bytes(stored)],
-        ['Created', time(found.createdAt).slice(0, 19)],
-        ...Object.entries(found.config),
-        ...(found.owner === undefined ? [] : [['Owner', found.owner] as const]),
-      ]),
-      found.table === true &&
-        h(
-          'p',
-          {},
-          'This topic is the changelog of a ',
-          h('a', { href: `#/tables/${encodeURIComponent(topic)}` }, 'table'),
-          '.',
-        ),
-    )
-    for (let p = partition.options.length - 1; p < found.partitions.length; p++)
+  repeat(view, 2000, errors, async () => {
+    const description = await view.client.admin().describeTopic(topic)
+    for (const listener of listeners) listener(description)
+  })
+}
+
+function recordsTab(context: TopicContext): HTMLElement {
+  const partition = h('select', { name: 'partition' }, h('option', { value: '' }, 'all'))
+  context.watch(({ partitions }) => {
+    for (let p = partition.options.length - 1; p < partitions.length; p++)
       partition.append(h('option', { value: p }, p))
   })
+  return new RecordBrowser(context, context.topic, partition).element
 }
 
-function produceForm({ client, signal }: ViewContext, topic: string): HTMLElement {
-  const key = h('input', { name: 'key', autocomplete: 'off' })
-  const headers = h('input', { name: 'headers', autocomplete: 'off', placeholder: 'name=value, …' })
-  const value = h('textarea', { name: 'value', rows: 2 })
-  const outcome = h('div', { 'aria-live': 'polite' })
-  const producer = client.producer()
-  signal.addEventListener('abort', () => void producer.close().catch(() => {}))
-  const send = (): Promise<void> =>
-    showOutcome(outcome, async () => {
-      const { partition, offset } = await producer.send(topic, {
-        ...(key.value === '' ? {} : { key: key.value }),
-        value: value.value,
-        headers: headersOf(headers.value),
-      })
-      return `Written to partition ${partition} at offset ${offset}.`
-    })
-  return h(
-    'div',
-    {},
-    form(
-      send,
-      field('Key', key),
-      field('Headers', headers),
-      field('Value', value, true),
-      h('button', { class: 'main' }, 'Send'),
-    ),
-    outcome,
-  )
-}
-
-/** Parses `name=value, …`. Names may repeat. */
-function headersOf(text: string): readonly (readonly [string, string])[] {
-  const pairs = text
-    .split(',')
-    .map(pair => pair.trim())
-    .filter(pair => pair !== '')
-  return pairs.map(pair => {
-    const at = pair.indexOf('=')
-    return at < 0 ? [pair, ''] : [pair.slice(0, at).trim(), pair.slice(at + 1).trim()]
-  })
+function summaryOf(description: TopicDescription): readonly (HTMLElement | false)[] {
+  const { topic, partitions, createdAt, owner, table } = description
+  const tableLink = h('a', { href: href('tables', topic) }, 'table')
+  return [
+    tiles([
+      ['Partitions', count(partitions.length)],
+      ['Records', count(sum(partitions, p => p.endOffset - p.startOffset))],
+      ['Size', bytes(sum(partitions, p => p.bytes))],
+      ['Created', dateTime(createdAt)],
+      ...(owner === undefined ? [] : [['Owner', owner] as const]),
+    ]),
+    table === true && h('p', {}, 'This topic is the changelog of a ', tableLink, '.'),
+  ]
 }

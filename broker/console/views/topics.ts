@@ -1,87 +1,59 @@
 // The Topics view: lists and creates topics.
 
 import type { TopicListing } from '../../../client/index.ts'
-import { card, field, fill, form, h, refill, table } from '../dom.ts'
-import { bytes, count } from '../format.ts'
-import { repeat, showOutcome, type View, type ViewContext } from '../view.ts'
+import { numberColumn, pagedTable } from '../data-table.ts'
+import { field, fill, heading, panel } from '../dom.ts'
+import { bytes } from '../format.ts'
+import { actionButton, type DialogAction, input, select } from '../forms.ts'
+import { linkColumn } from '../route.ts'
+import { polled, type View, type ViewContext } from '../view.ts'
 import { topicView } from './topic.ts'
 
-export const topicsView: View = (context, name) => {
-  if (name === '') list(context)
-  else topicView(context, name)
-}
-
-function list(context: ViewContext): void {
-  const { client, main } = context
-  const errors = h('div')
-  const rows = h('div')
-  const filter = h('input', { type: 'search', name: 'filter' })
-  let topics: readonly TopicListing[] = []
-  const show = (): void => {
-    const matching = topics.filter(({ topic }) => topic.includes(filter.value))
-    const empty =
-      topics.length === 0
-        ? 'No topics yet. Create one below, or produce to a new topic.'
-        : `No topic matches ${filter.value}.`
-    refill(rows, topicsTable(matching, empty))
-  }
-  filter.addEventListener('input', show)
-  fill(
-    main,
-    h('h1', {}, 'Topics'),
-    errors,
-    h(
-      'section',
-      { class: 'card' },
-      h('div', { class: 'controls' }, field('Filter by name', filter)),
-      rows,
-    ),
-    card('New topic', createForm(context)),
-  )
-  repeat(context, 2000, errors, async () => {
-    topics = [...(await client.admin().listTopics())].sort((a, b) => (a.topic < b.topic ? -1 : 1))
-    show()
-  })
-}
-
-function topicsTable(topics: readonly TopicListing[], empty: string): HTMLElement {
-  return table<TopicListing>(
+export const topicsView: View = (context, path) => {
+  if (path.length > 0) return topicView(context, path)
+  const list = pagedTable<TopicListing>(
     'Topics',
     [
-      {
-        title: 'Topic',
-        cell: t => h('a', { href: `#/topics/${encodeURIComponent(t.topic)}` }, t.topic),
-      },
-      { title: 'Partitions', isNumber: true, cell: t => count(t.partitions) },
-      { title: 'Records', isNumber: true, cell: t => count(t.records) },
-      { title: 'Size', isNumber: true, cell: t => bytes(t.bytes) },
+      linkColumn('Topic', 'topics', t => t.topic),
+      numberColumn('Partitions', t => t.partitions),
+      numberColumn('Records', t => t.records),
+      numberColumn('Size', t => t.bytes, bytes),
     ],
-    topics,
-    empty,
+    context.stats.health?.caller === undefined
+      ? 'No topics yet. Create one, or produce to a new topic.'
+      : 'There are no topics that you may describe.',
+  )
+  fill(
+    context.main,
+    heading(
+      ['Topics'],
+      actionButton(context, 'New topic', () => createTopic(context), { isMain: true }),
+    ),
+    polled(context, () => context.client.admin().listTopics(), list.show, panel(list.element)),
   )
 }
 
-function createForm({ client }: ViewContext): HTMLElement {
-  const name = h('input', { name: 'topic', required: true, autocomplete: 'off' })
-  const partitions = h('input', { name: 'partitions', type: 'number', min: 1, value: 1 })
-  const outcome = h('div', { 'aria-live': 'polite' })
-  const create = (): Promise<void> =>
-    showOutcome(outcome, async () => {
-      const created = await client
-        .admin()
-        .createTopic(name.value.trim(), { partitions: Number(partitions.value) })
-      name.value = ''
-      return `Created ${created.topic}.`
-    })
-  return h(
-    'div',
-    {},
-    form(
-      create,
-      field('Name', name),
+function createTopic({ client }: ViewContext): DialogAction {
+  const name = input('topic', { required: true })
+  const partitions = input('partitions', { type: 'number', min: 1, value: 1, required: true })
+  const policy = select('policy', ['delete', 'compact', 'compact,delete'])
+  const retention = input('retention', { placeholder: 'default, or 12h, 30d, -1' })
+  return {
+    title: 'New topic',
+    submit: 'Create',
+    body: [
+      field('Name', name, true),
       field('Partitions', partitions),
-      h('button', { class: 'main' }, 'Create'),
-    ),
-    outcome,
-  )
+      field('Cleanup policy', policy),
+      field('Retention', retention, true),
+    ],
+    run: async () => {
+      const config = {
+        ...(policy.value !== 'delete' && { 'cleanup.policy': policy.value }),
+        ...(retention.value.trim() !== '' && { 'retention.ms': retention.value }),
+      }
+      const options = { partitions: Number(partitions.value), config }
+      return `Created ${(await client.admin().createTopic(name.value.trim(), options)).topic}.`
+    },
+  }
 }

@@ -108,7 +108,7 @@ export const routes: readonly Route[] = [
     path: '/groups',
     summary: 'List consumer groups',
     responseSchema: 'Object',
-    run: http => reply(http, 'listGroups', undefined),
+    run: http => reply(http, 'listGroups', {}),
   },
   {
     method: 'GET',

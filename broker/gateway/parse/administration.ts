@@ -23,7 +23,7 @@ import type {
   RestoreStateRequest,
   RestoreTopicRequest,
 } from '../../service/requests.ts'
-import { invalid, producerOf, rows, topicPartitionOf } from './fields.ts'
+import { invalid, optStrings, producerOf, rows, topicPartitionOf } from './fields.ts'
 
 export function createTopic(frame: Frame): CreateTopicRequest {
   return {
@@ -44,6 +44,7 @@ export function alterTopic(frame: Frame): Requests['alterTopic'] {
     topic: str(frame, 'topic'),
     partitions: optUint(frame, 'partitions'),
     config: optMap(frame, 'config'),
+    unset: optStrings(frame, 'unset'),
     producer: producerOf(frame),
   }
 }

@@ -19,6 +19,10 @@ import type {
 } from '../../service/requests.ts'
 import { invalid, memberOf, offsetSpec, optStrings, rows } from './fields.ts'
 
+export function listGroups(frame: Frame): Requests['listGroups'] {
+  return { topic: optStr(frame, 'topic') }
+}
+
 export function joinGroup(frame: Frame): JoinGroupRequest {
   return {
     group: str(frame, 'group'),

@@ -34,7 +34,7 @@ export const parsers: Parsers = {
   shareFetch: shareGroups.shareFetch,
   shareAcknowledge: shareGroups.acknowledge,
   leaveShareGroup: shareGroups.leaveShareGroup,
-  listGroups: noFields,
+  listGroups: groups.listGroups,
   describeGroup: groupOf,
   resetOffsets: groups.resetOffsets,
   deleteGroup: groupOf,

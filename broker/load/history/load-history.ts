@@ -7,6 +7,7 @@ import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import {
   type LoadDescription,
   type LoadPoint,
+  type NodeLoad,
   type SwitchComparison,
   windowSecondsMax,
 } from '../../../wire/load-history.ts'
@@ -109,6 +110,7 @@ export class LoadHistory {
       points: this.reported()
         .filter(each => atOf(each) > since)
         .map(each => pointOf(atOf(each), each.sample)),
+      ...(this.cluster && { nodes: this.nodeLoads(this.cluster.net.self) }),
       switches: this.comparisons(),
       missing: [...this.peers].flatMap(([node, { problem: reason }]) =>
         reason === undefined ? [] : [{ node, reason }],
@@ -159,6 +161,15 @@ export class LoadHistory {
         })
       }),
     )
+  }
+
+  private nodeLoads(self: NodeId): readonly NodeLoad[] {
+    const own = [self, { latest: this.seconds.at(-1)?.own }] as const
+    return [own, ...this.peers].flatMap(([node, { latest }]) => {
+      if (latest === undefined) return []
+      const { records, bytes, fetchRecords, p99Ms } = pointOf(0, latest)
+      return [{ node, records, bytes, fetchRecords, p99Ms }]
+    })
   }
 
   private report(count: number): SampleReport {

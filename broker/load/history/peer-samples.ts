@@ -29,6 +29,8 @@ export class PeerSamples {
   end: number
   /** Why the last request failed. */
   problem: string | undefined
+  /** Its newest sample, unless the last request failed. */
+  latest: Sample | undefined
   private readonly net: Net
   private readonly node: NodeId
   private readonly now: () => number
@@ -53,8 +55,10 @@ export class PeerSamples {
       const { nowMs, end, samples } = response as SampleReport
       this.end = end + this.offsetOf(nowMs, sentMs)
       for (const [i, sample] of samples.entries()) add(this.end - samples.length + i, sample)
+      this.latest = samples.at(-1)
       this.problem = undefined
     } catch (error) {
+      this.latest = undefined
       this.problem =
         error instanceof RemoteError && error.code === 'UNKNOWN_OP'
           ? 'it is starting, or runs an older release'

@@ -1,0 +1,144 @@
+// Forms that change something. A form is submitted once at a time, and keeps its input if the request fails.
+
+import { quantities } from '../../wire/text/units.ts'
+import { buttons, type Child, field, fill, h, modal } from './dom.ts'
+import { refresh, showError, type ViewContext } from './view.ts'
+
+export interface Action {
+  /** Label of the submit button. */
+  readonly submit: string
+  readonly body: readonly Child[]
+  /** For an irreversible action: the name that the user must type first. */
+  readonly typed?: string
+  /** Makes the change, and returns a message for the user. */
+  readonly run: () => Promise<string>
+}
+
+export interface DialogAction extends Action {
+  readonly title: string
+  /** Keeps the dialog open after success, so that the action can be repeated. */
+  readonly staysOpen?: boolean
+}
+
+export interface ButtonOptions {
+  /** What the button acts on, if the page has one button for each row. */
+  readonly subject?: string
+  /** True if the action needs the `alter` permission on the cluster. */
+  readonly altersCluster?: boolean
+  /** True if the action writes nothing to the log, so that a read-only broker accepts it. */
+  readonly isLocal?: boolean
+  readonly isMain?: boolean
+}
+
+/** A form that shows its outcome. In a dialog, `close` is called on Cancel, and on success unless it `staysOpen`. */
+export function actionForm(
+  { submit, body, typed, run, staysOpen }: Action & Pick<DialogAction, 'staysOpen'>,
+  close?: () => void,
+): HTMLFormElement {
+  const outcome = h('div', { class: 'outcome', 'aria-live': 'polite' })
+  const style = typed === undefined ? 'main' : 'main danger'
+  const button = h('button', { class: style, disabled: typed !== undefined }, submit)
+  const name = input('typed', {
+    oninput: () => {
+      // An input cannot hold line breaks, but a group's name can.
+      button.disabled = name.value !== typed?.replace(/[\r\n]/g, '')
+    },
+  })
+  const send = async (): Promise<void> => {
+    element.ariaBusy = 'true'
+    fill(outcome, h('p', { class: 'dim' }, 'Waiting for the broker…'))
+    try {
+      const message = await run()
+      if (staysOpen !== true) close?.()
+      fill(element.isConnected ? outcome : toast(), h('p', { class: 'good' }, message))
+    } catch (error) {
+      showError(element.isConnected ? outcome : toast(), error)
+    }
+    element.ariaBusy = 'false'
+    refresh()
+  }
+  const onsubmit = (event: Event): void => {
+    event.preventDefault()
+    if (element.ariaBusy !== 'true') void send()
+  }
+  const element = h(
+    'form',
+    { onsubmit },
+    ...body,
+    typed !== undefined && field(`Type ${typed} to confirm`, name, true),
+    ...(close === undefined ? [button, outcome] : [outcome, buttons(close, button)]),
+  )
+  return element
+}
+
+/** Shows a box for the outcome of an action whose form is gone, until the user dismisses it or leaves the view. */
+export function toast(): HTMLElement {
+  const area = document.getElementById('toast') ?? h('div')
+  const content = h('div')
+  fill(area, content, h('button', { type: 'button', onclick: () => fill(area) }, 'Dismiss'))
+  return content
+}
+
+/** A button that opens the action's dialog. */
+export function actionButton(
+  context: ViewContext,
+  label: string,
+  describe: () => DialogAction,
+  options: ButtonOptions = {},
+): HTMLElement {
+  const open = (): Promise<void> => {
+    const action = describe()
+    return modal(action.title, undefined, end => [actionForm(action, () => end(undefined))])
+  }
+  return writeButton(context, label, open, options)
+}
+
+/** A button that is disabled, with the reason, if the broker would reject the change. Without `open`, it submits. */
+export function writeButton(
+  { stats }: ViewContext,
+  label: string,
+  open: (() => Promise<void>) | undefined,
+  { subject, altersCluster = false, isLocal = false, isMain = false }: ButtonOptions = {},
+): HTMLButtonElement {
+  const reason =
+    (!isLocal && stats.health?.readOnly === true && 'This broker is read-only.') ||
+    (altersCluster && !stats.may('alter') && 'This needs the alter permission on the cluster.')
+  const attributes = {
+    type: open === undefined ? 'submit' : 'button',
+    class: isMain && 'main',
+    'aria-label': subject !== undefined && `${label} ${subject}`,
+    disabled: reason !== false,
+    title: reason,
+    onclick: () => void open?.(),
+  }
+  return h('button', attributes, `${label}…`)
+}
+
+export function input(name: string, attributes: Parameters<typeof h>[1] = {}): HTMLInputElement {
+  return h('input', { name, autocomplete: 'off', spellcheck: 'false', ...attributes })
+}
+
+/** `options` maps values to labels, or lists values that are their own labels. */
+export function select(
+  name: string,
+  options: readonly string[] | Readonly<Record<string, string>>,
+): HTMLSelectElement {
+  const entries = Object.entries(options).map(([value, label]) =>
+    h('option', { value: Array.isArray(options) ? label : value }, label),
+  )
+  return h('select', { name }, ...entries)
+}
+
+export function checkbox(label: string, control: HTMLInputElement): HTMLElement {
+  control.type = 'checkbox'
+  return h('label', { class: 'check' }, control, label)
+}
+
+/** Parses a duration or a size with its unit. @returns undefined if the input is empty */
+export function quantityOf({ value }: HTMLInputElement, kind: 'ms' | 'bytes'): number | undefined {
+  if (value.trim() === '') return undefined
+  const { parse, examples } = quantities[kind]
+  const parsed = parse(value.trim())
+  if (parsed !== undefined) return parsed
+  throw new Error(`${value} is not a ${kind === 'ms' ? 'duration' : 'size'} such as ${examples}`)
+}
