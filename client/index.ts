@@ -15,6 +15,7 @@ export type {
   LoadWindow,
   SwitchComparison,
 } from '../wire/load-history.ts'
+export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/schemas.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
 export type {

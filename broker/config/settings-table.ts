@@ -321,6 +321,13 @@ const quotas = {
   quotaPartitions: quota('partitions', '`QUOTA_EXCEEDED`'),
 } as const satisfies Record<string, Setting>
 
+const schemas = {
+  schemaRegistryUrl: text(
+    '',
+    'schema registry for decoding Avro, Protobuf and JSON Schema: `http[s]://[USER:PASSWORD@]HOST[/PATH]`',
+  ),
+} as const satisfies Record<string, Setting>
+
 const operations = {
   logLevel: text('info', '`fatal`, `error`, `warn`, `info`, `debug`, `trace` or `silent`'),
   drainMs: ms(10_000, 'how long a graceful shutdown waits for in-flight requests', { min: 0 }),
@@ -354,6 +361,7 @@ export const settingsByCategory = {
   Requests: requests,
   'Groups, producers and transactions': groups,
   Quotas: quotas,
+  Schemas: schemas,
   'Logging, metrics and shutdown': operations,
 } as const satisfies Record<string, Record<string, Setting>>
 
@@ -371,6 +379,7 @@ export const settingsTable = {
   ...requests,
   ...groups,
   ...quotas,
+  ...schemas,
   ...operations,
 } as const satisfies Record<string, Setting>
 

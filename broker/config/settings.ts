@@ -74,6 +74,7 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   const settings = resolved as Settings
   checkLimits(settings)
   checkSecurity(settings)
+  checkRegistryUrl(settings.schemaRegistryUrl)
   return settings
 }
 
@@ -191,6 +192,21 @@ function checkKeySetUrl(text: string): void {
     'jwtJwksUrl is not an https:// URL',
     'jwtJwksUrl',
     'use an https:// URL, or jwtJwksFile',
+  )
+}
+
+/** The error omits the value, which may contain a password. @throws INVALID_CONFIG */
+function checkRegistryUrl(text: string): void {
+  if (text === '') return
+  const url = URL.canParse(text) ? new URL(text) : undefined
+  // An `@` in the path follows a password with an unencoded `/`, and a comma separates a list of URLs.
+  const isPlain =
+    url !== undefined && !/[?#@,]/.test(url.host + url.pathname + url.search + url.hash)
+  if (isPlain && /^https?:$/.test(url.protocol)) return
+  throw invalidConfig(
+    'schemaRegistryUrl is not one http:// or https:// URL without a query',
+    'schemaRegistryUrl',
+    'use http[s]://[USER:PASSWORD@]HOST[:PORT][/PATH], and percent-encode / ? # and % in the password',
   )
 }
 

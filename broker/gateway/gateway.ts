@@ -19,6 +19,7 @@ import { LoadControl } from '../load/load-control.ts'
 import { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import { GatewayStats } from '../load/stats.ts'
 import { Timers } from '../load/timers.ts'
+import { SchemaDecoder } from '../schemas/schema-decoder.ts'
 import type { Authenticator } from '../security/authenticator.ts'
 import { Authorizer } from '../security/authorizer.ts'
 import { type Certificate } from '../security/certificate.ts'
@@ -150,6 +151,10 @@ export class Gateway {
       reads: new SharedReads(broker, converter),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
+      schemas:
+        settings.schemaRegistryUrl === ''
+          ? undefined
+          : new SchemaDecoder(settings.schemaRegistryUrl, logger),
       joins: new JoinBatcher(),
       snapshots: new SnapshotImageCache(() => performance.now()),
       load: this.load,
@@ -276,6 +281,7 @@ export class Gateway {
     this.stopListening()
     this.denials.flush()
     await this.kafka?.close()
+    this.context.schemas?.close()
     this.timers.close()
     this.load.close()
     this.sockets.close()

@@ -9,6 +9,7 @@ import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import type { Timers } from '../load/timers.ts'
+import type { SchemaDecoder } from '../schemas/schema-decoder.ts'
 import type { Authenticator } from '../security/authenticator.ts'
 import type { Authorizer } from '../security/authorizer.ts'
 import type { Denial } from '../security/denial-log.ts'
@@ -102,6 +103,8 @@ export interface GatewayContext {
   readonly reads: SharedReads
   readonly readAhead: ReadAheadBudget
   readonly converter: BatchConverter
+  /** Undefined without `schemaRegistryUrl`. */
+  readonly schemas: SchemaDecoder | undefined
   readonly joins: JoinBatcher
   readonly snapshots: SnapshotImageCache
   readonly load: LoadControl

@@ -14,6 +14,7 @@ export function describeBroker({
   version,
   serverId,
   startedAt,
+  schemas,
 }: GatewayContext): Frame {
   const { heapUsed, rss } = process.memoryUsage()
   const { user, system } = process.cpuUsage()
@@ -34,6 +35,7 @@ export function describeBroker({
     serverId,
     version,
     featureLevel: broker.levels.finalized,
+    schemaRegistry: schemas !== undefined,
     uptimeMs: Math.round(performance.now() - startedAt),
     counters: { ...traffic, requests, refused: failed },
     // Upper bounds in seconds; one count per bucket, the last for values above all bounds.

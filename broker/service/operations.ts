@@ -6,6 +6,7 @@ import type { Api } from '../load/stats.ts'
 import type { AclOperation } from '../security/grant.ts'
 import type { Call, Caller, MemberCaller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
+import { decodeRecords } from './decode-records.ts'
 import { closeConnection, describeBroker, listConnections } from './describe-broker.ts'
 import { drainLogDir } from './drain-log-dir.ts'
 import { fetch } from './fetch.ts'
@@ -146,6 +147,7 @@ export const operations: Operations = {
   // Transactional ids belong to their principal: see producer-owner.ts.
   initProducer: admin(anyPrincipal, initProducer),
   fetch: { api: 'fetch', rule: topic('read'), handle: fetch },
+  decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   createTopic: admin((access, request) => access.requireCreate(request.topic), createTopic),
   deleteTopic: admin(topic('delete'), deleteTopic),
   alterTopic: admin(topic('alter'), alterTopic),

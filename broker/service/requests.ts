@@ -2,6 +2,7 @@
 // authorization, audit, admission control and the handlers work on them.
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
+import type { EncodedRecord } from '../../wire/schemas.ts'
 import type { OffsetSpec } from '../engine/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { Quota } from '../security/quota.ts'
@@ -218,6 +219,7 @@ export interface Requests {
   readonly publish: PublishRequest
   readonly initProducer: InitProducerRequest
   readonly fetch: FetchRequest
+  readonly decodeRecords: TopicRef & { readonly records: readonly EncodedRecord[] }
   readonly createTopic: CreateTopicRequest
   readonly deleteTopic: TopicRef & Idempotent
   readonly alterTopic: AlterTopicRequest

@@ -6,6 +6,7 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
+import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
@@ -22,6 +23,7 @@ import type {
   ConnectionDescription,
   TransactionDescription,
 } from './broker-description.ts'
+import { decodeRecords } from './decode-records.ts'
 import {
   type CommittedOffset,
   type GroupDescription,
@@ -549,6 +551,22 @@ export class Admin {
   async abortTransaction(transaction: number, options: AdminOptions = {}): Promise<boolean> {
     const fields = { transaction }
     return (await this.#sendOnce<{ aborted: boolean }>('abortTransaction', fields, options)).aborted
+  }
+
+  /**
+   * Decodes Avro, Protobuf and JSON Schema records of a topic with the broker's schema registry. Read them with `as:
+   * 'bytes'`. A key or value that cannot be decoded has an `error` in its result.
+   * @returns one result per record
+   * @throws INVALID_CONFIG if the broker has no registry, also for an empty list
+   */
+  decodeRecords(
+    topic: string,
+    records: readonly EncodedRecord[],
+    options: AdminOptions = {},
+  ): Promise<readonly DecodedFields[]> {
+    return decodeRecords(records, this.#connection.link?.limits.frameBytesMax, rows =>
+      this.#list('decodeRecords', 'results', { topic, records: rows }, options),
+    )
   }
 
   /** Measures the round-trip time to the broker, in ms. */

@@ -11,6 +11,8 @@ export interface BrokerDescription {
   readonly version: string
   /** The log's finalized feature level. Absent before broker 0.7.0. */
   readonly featureLevel?: number
+  /** Whether {@link Admin.decodeRecords} is available. Older brokers omit it. */
+  readonly schemaRegistry?: boolean
   readonly uptimeMs: number
   /** Totals since the broker started. */
   readonly counters: {

@@ -104,6 +104,7 @@ describe('folders', () => {
     'security',
     'load',
     'batches',
+    'schemas',
     'state',
     'engine',
     'backends',

@@ -1,8 +1,9 @@
 // Parses produce and fetch requests (protocol.md 3, 4, 6).
 
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
-import { bin, optInt, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { bin, optBin, optInt, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { recordsPerDecodeMax, schemaIdHeaders } from '../../../wire/schemas.ts'
 import type {
   FetchRequest,
   ListOffsetsRequest,
@@ -10,9 +11,10 @@ import type {
   PublishedRecord,
   PublishRequest,
   ReadRequest,
+  Requests,
 } from '../../service/requests.ts'
 import { invalidUtf8Key } from './byte-strings.ts'
-import { formatOf, invalid, offsetSpec, optRows, producerOf } from './fields.ts'
+import { formatOf, invalid, offsetSpec, optRows, producerOf, rows } from './fields.ts'
 import { commit } from './groups.ts'
 import { acknowledge } from './share-groups.ts'
 
@@ -114,6 +116,22 @@ export function fetch(frame: Frame): FetchRequest {
     maxWaitMs: optUint(frame, 'maxWaitMs'),
     ...read(frame),
   }
+}
+
+export function decodeRecords(frame: Frame): Requests['decodeRecords'] {
+  const topic = str(frame, 'topic')
+  const records = rows(frame, 'records', row => {
+    const headers = optMap(row, 'headers') ?? {}
+    const names = Object.values(schemaIdHeaders).filter(name => name in headers)
+    return {
+      key: optBin(row, 'key') ?? null,
+      value: optBin(row, 'value') ?? null,
+      headers: names.map(name => [name, bin(headers, name)] as const),
+    }
+  })
+  if (records.length <= recordsPerDecodeMax) return { topic, records }
+  const problem = `${records.length} records are more than ${recordsPerDecodeMax} (recordsPerDecodeMax)`
+  throw invalid(frame, problem, 'records')
 }
 
 export function listOffsets(frame: Frame): ListOffsetsRequest {

@@ -132,6 +132,12 @@ export const rows: readonly Row[] = [
   { op: 'initProducer', needs: none, fields: nothing },
   { op: 'initProducer', needs: none, fields: () => ({ transactionalId: 'tx' }) },
   {
+    op: 'decodeRecords',
+    needs: topic('read'),
+    fields: n => ({ topic: n.topic, records: [] }),
+    may: ['INVALID_CONFIG'],
+  },
+  {
     op: 'fetch',
     needs: topic('read'),
     fields: n => ({ topic: n.topic, partition: 0, from: 'beginning', maxWaitMs: 0 }),

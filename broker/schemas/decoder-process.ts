@@ -1,0 +1,188 @@
+// Runs the decoder (worker/main.ts) in a child process, because schemas and payloads are untrusted input.
+//
+// Guarantees: the process starts on first use, has a heap limit and an empty environment, and may only read this
+// package and its libraries. If it dies, it is restarted, and only the schema or payload that kills it again fails.
+
+import { type ChildProcess, fork } from 'node:child_process'
+import { createRequire } from 'node:module'
+import { dirname, join } from 'node:path'
+import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import type { SchemaSource } from './registry-client.ts'
+import { sizeOf } from './schema-cache.ts'
+import {
+  decodeTimeoutMs,
+  type Result,
+  responseLength,
+  type WorkerRequest,
+} from './worker/messages.ts'
+
+export interface Payload {
+  readonly schema: SchemaSource
+  readonly bytes: Uint8Array
+}
+
+const decoderHeapMiB = 256
+/** The process is replaced once it has parsed this much, which frees the schemas that are no longer used. */
+const loadedBytesMax = 16 << 20
+const loadOverheadBytes = 4096
+const idleMs = 60_000
+const killTimeoutMs = 4 * decodeTimeoutMs
+/** A schema that cannot be parsed is tried again after this time, since the cause may have been an overload. */
+const invalidTtlMs = 30_000
+const crashed = `the decoder process crashed or exceeded its heap limit of ${decoderHeapMiB} MiB`
+
+export class DecoderProcess {
+  private readonly onCrash: (reason: string) => void
+  private readonly queue = new SerialQueue()
+  private readonly invalid = new WeakMap<SchemaSource, { error: string; expiresAt: number }>()
+  /** The schemas that the current process has parsed, with their handles. */
+  private readonly loaded = new Map<SchemaSource, number>()
+  private loadedBytes = 0
+  private child: ChildProcess | undefined
+  private idleTimer: NodeJS.Timeout | undefined
+  private isClosed = false
+
+  constructor(onCrash: (reason: string) => void) {
+    this.onCrash = onCrash
+  }
+
+  /** Decodes the first payloads, at least one. Never rejects. */
+  decode(payloads: readonly Payload[]): Promise<readonly Result[]> {
+    return this.queue.run(async () => {
+      clearTimeout(this.idleTimer)
+      if (this.loadedBytes > loadedBytesMax) this.stop()
+      const results = (await this.tryDecode(payloads)) ?? (await this.isolateCrash(payloads))
+      this.idleTimer = setTimeout(() => this.stop(), idleMs).unref()
+      return results
+    })
+  }
+
+  close(): void {
+    this.isClosed = true
+    this.stop()
+  }
+
+  /** Decodes one payload at a time, up to the one that crashes the process. */
+  private async isolateCrash(payloads: readonly Payload[]): Promise<readonly Result[]> {
+    const results: Result[] = []
+    for (let length = 0; results.length < payloads.length && length < responseLength; ) {
+      const [result] = (await this.tryDecode([payloads[results.length] as Payload])) ?? []
+      results.push(result ?? { error: crashed })
+      if (result === undefined) break
+      length += typeof result === 'string' ? result.length : 0
+    }
+    return results
+  }
+
+  /** @returns undefined after a crash */
+  private async tryDecode(payloads: readonly Payload[]): Promise<readonly Result[] | undefined> {
+    const valid: Payload[] = []
+    const errors: (Result | undefined)[] = []
+    for (const payload of payloads) {
+      const error = this.loaded.has(payload.schema) ? undefined : await this.load(payload.schema)
+      if (error === undefined) valid.push(payload)
+      errors.push(error)
+    }
+    // A crash during a load also drops the schemas before it.
+    if (valid.some(({ schema }) => !this.loaded.has(schema))) return undefined
+    let end = 0
+    const decoded =
+      valid.length === 0
+        ? []
+        : await this.request({
+            schemas: valid.map(({ schema }) => this.loaded.get(schema) as number),
+            ends: valid.map(({ bytes }) => (end += bytes.length)),
+            bytes: Buffer.concat(valid.map(({ bytes }) => bytes)),
+          })
+    if (decoded === undefined) return undefined
+    const results: Result[] = []
+    let next = 0
+    for (const error of errors) {
+      const result = error ?? decoded[next++]
+      if (result === undefined) break
+      results.push(result)
+    }
+    return results
+  }
+
+  /** @returns the error if the schema cannot be parsed */
+  private async load(source: SchemaSource): Promise<Result | undefined> {
+    const known = this.invalid.get(source)
+    if (known !== undefined && performance.now() < known.expiresAt) return known
+    const load = (): Promise<readonly Result[] | undefined> =>
+      this.request({ load: this.loaded.size, source })
+    // The first crash may have had another cause.
+    const [result = { error: crashed }] = (await load()) ?? (await load()) ?? []
+    if (typeof result === 'string') {
+      this.loaded.set(source, this.loaded.size)
+      this.loadedBytes += sizeOf(source) + loadOverheadBytes
+      return undefined
+    }
+    const error = `cannot parse it: ${result.error}`
+    this.invalid.set(source, { error, expiresAt: performance.now() + invalidTtlMs })
+    return { error }
+  }
+
+  /** @returns undefined if the process ended instead of responding */
+  private request(message: WorkerRequest): Promise<readonly Result[] | undefined> {
+    return new Promise(resolve => {
+      const child = this.isClosed ? undefined : (this.child ?? this.start())
+      if (child === undefined) return resolve(undefined)
+      const timer = setTimeout(() => child.kill('SIGKILL'), killTimeoutMs)
+      const settle = (results: unknown): void => {
+        clearTimeout(timer)
+        child.off('message', settle).off('exit', settle).off('error', settle)
+        resolve(Array.isArray(results) ? results : undefined)
+      }
+      child.on('message', settle).on('exit', settle).on('error', settle)
+      if (child.connected) child.send(message)
+    })
+  }
+
+  private start(): ChildProcess | undefined {
+    try {
+      const child = forkWorker()
+      const onEnd = (reason: string): void => {
+        if (this.child !== child) return
+        this.stop()
+        this.onCrash(reason)
+      }
+      child.on('error', error => onEnd(error.message))
+      child.on('exit', (code, signal) => onEnd(signal ?? `exit code ${code}`))
+      this.child = child
+    } catch (error) {
+      this.onCrash((error as Error).message)
+    }
+    return this.child
+  }
+
+  private stop(): void {
+    this.child?.kill('SIGKILL')
+    this.child = undefined
+    this.loaded.clear()
+    this.loadedBytes = 0
+  }
+}
+
+function forkWorker(): ChildProcess {
+  const require = createRequire(import.meta.url)
+  const manifest = require.resolve('logloom/package.json')
+  const dist = join(dirname(manifest), 'dist')
+  // The libraries may be hoisted out of this package, or linked from a store.
+  const libraries = ['@bufbuild/protobuf', 'protobufjs'].map(name =>
+    require.resolve(name).replace(/(.*node_modules).*/, '$1'),
+  )
+  const readable = new Set([dist, manifest, ...libraries])
+  const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
+  return fork(join(dist, 'broker/schemas/worker/main.js'), {
+    execArgv: [
+      isStable ? '--permission' : '--experimental-permission',
+      ...[...readable].map(path => `--allow-fs-read=${path}`),
+      '--disallow-code-generation-from-strings',
+      `--max-old-space-size=${decoderHeapMiB}`,
+    ],
+    env: {},
+    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    serialization: 'advanced',
+  })
+}

@@ -1,0 +1,112 @@
+// Caches the registry's schemas and failures, and limits the lookups.
+//
+// Any binary data can look like a schema id, so lookups that fail are rate-limited. The limit is per scope, such as the
+// keys of one topic, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
+// once, and cached schemas stay in use.
+
+import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
+import { setRecent } from '../../wire/lru.ts'
+import { TokenBucket } from '../load/token-bucket.ts'
+import type { RegistryClient, RegistryError, SchemaSource } from './registry-client.ts'
+
+/** A schema, or the reason why there is none. */
+export type Lookup = SchemaSource | string
+
+interface Entry<T> {
+  readonly value: T
+  readonly expiresAt: number
+}
+
+/** An id never changes, unless the registry is replaced, as it is in development. */
+const schemaTtlMs = 300_000
+const notFoundTtlMs = 10_000
+const errorTtlMs = 1000
+const entriesMax = 10_000
+const cachedBytesMax = 32 << 20
+const lookupsInFlightMax = 4
+const failedLookupsPerSecond = 10
+const rateLimited = `not looked up, because over ${failedLookupsPerSecond} lookups per second failed`
+
+export class SchemaCache {
+  private readonly registry: RegistryClient
+  private readonly onError: (reason: string) => void
+  private readonly schemas = new Map<number | string, Entry<SchemaSource>>()
+  private readonly failures = new Map<number | string, Entry<string>>()
+  private readonly pending = new Map<number | string, Promise<Lookup>>()
+  private readonly failureBudgets = new Map<string, TokenBucket>()
+  private readonly inFlight = new WeightedSemaphore(lookupsInFlightMax)
+  private cachedBytes = 0
+  private outage: Entry<string> | undefined
+
+  /** `onError` gets failures other than an unknown id. */
+  constructor(registry: RegistryClient, onError: (reason: string) => void) {
+    this.registry = registry
+    this.onError = onError
+  }
+
+  /** Looks up an id or a GUID. Never rejects. */
+  get(id: number | string, scope: string): Lookup | Promise<Lookup> {
+    const now = performance.now()
+    const cached = this.schemas.get(id)
+    if (cached !== undefined && now < cached.expiresAt) return cached.value
+    const known = this.pending.get(id) ?? this.knownFailure(id, scope)
+    if (known !== undefined) return cached?.value ?? known
+    const lookup = this.inFlight
+      .run(1, async () => this.knownFailure(id, scope) ?? this.load(id, scope))
+      .then(loaded => this.schemas.get(id)?.value ?? loaded)
+      .finally(() => this.pending.delete(id))
+    this.pending.set(id, lookup)
+    return lookup
+  }
+
+  private knownFailure(id: number | string, scope: string): string | undefined {
+    const now = performance.now()
+    for (const failure of [this.failures.get(id), this.outage])
+      if (failure !== undefined && now < failure.expiresAt) return failure.value
+    return (this.failureBudgets.get(scope)?.debtMs(now) ?? 0) > 0 ? rateLimited : undefined
+  }
+
+  private async load(id: number | string, scope: string): Promise<Lookup> {
+    const startedAt = performance.now()
+    try {
+      const schema = await this.registry.fetchSchema(id)
+      this.store(id, schema)
+      return schema
+    } catch (error) {
+      const { message, status } = error as RegistryError
+      const now = performance.now()
+      if (status === 404) this.evict(id)
+      else this.onError(message)
+      if (status === undefined) {
+        // Readers spend at most half of their time waiting for a registry that hangs.
+        this.outage = { value: message, expiresAt: now + errorTtlMs + (now - startedAt) }
+        return message
+      }
+      const expiresAt = now + (status === 404 ? notFoundTtlMs : errorTtlMs)
+      setRecent(this.failures, id, { value: message, expiresAt }, entriesMax)
+      const budget = this.failureBudgets.get(scope) ?? new TokenBucket(failedLookupsPerSecond, now)
+      budget.take(1, now)
+      setRecent(this.failureBudgets, scope, budget, entriesMax)
+      return message
+    }
+  }
+
+  private store(id: number | string, value: SchemaSource): void {
+    this.evict(id)
+    this.schemas.set(id, { value, expiresAt: performance.now() + schemaTtlMs })
+    this.cachedBytes += sizeOf(value)
+    for (const oldest of this.schemas.keys()) {
+      if (this.schemas.size <= entriesMax && this.cachedBytes <= cachedBytesMax) break
+      this.evict(oldest)
+    }
+  }
+
+  private evict(id: number | string): void {
+    const cached = this.schemas.get(id)
+    if (cached !== undefined) this.cachedBytes -= sizeOf(cached.value)
+    this.schemas.delete(id)
+  }
+}
+
+export const sizeOf = ({ files }: SchemaSource): number =>
+  files.reduce((sum, { name, text }) => sum + name.length + text.length, 0)

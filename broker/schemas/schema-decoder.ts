@@ -1,0 +1,151 @@
+// Decodes keys and values in Confluent's wire format to JSON, with the schemas of a registry (docs/schemas.md).
+//
+// Guarantees: a bad record, a bad schema or an outage is an error in that record's result, never an exception. Memory
+// is bounded however much the records expand, because they are decoded as the caller iterates.
+
+import { abortable } from '../../wire/async/abortable.ts'
+import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { getU32 } from '../../wire/bytes/u64.ts'
+import { uuidText } from '../../wire/bytes/uuid-text.ts'
+import {
+  type Decoded,
+  type DecodedFields,
+  type EncodedRecord,
+  type RecordField,
+  recordFields,
+  schemaIdOf,
+} from '../../wire/schemas.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+import { DecoderProcess, type Payload } from './decoder-process.ts'
+import { RegistryClient } from './registry-client.ts'
+import { type Lookup, SchemaCache } from './schema-cache.ts'
+import type { Result } from './worker/messages.ts'
+
+/** A key or value that names a schema. */
+interface Field {
+  /** The schema's id or GUID. */
+  readonly id: number | string
+  /** What follows the id in a header: Protobuf's message indexes. */
+  readonly indexes?: Uint8Array
+  readonly data: Uint8Array
+}
+
+type Fields = Readonly<Record<RecordField, Field | undefined>>
+
+const chunkRecords = 1000
+const chunkBytes = 1 << 20
+
+export class SchemaDecoder {
+  private readonly registry: RegistryClient
+  private readonly cache: SchemaCache
+  private readonly process: DecoderProcess
+
+  /** Starts nothing until a record needs it. */
+  constructor(url: string, logger: BrokerLogger) {
+    this.registry = new RegistryClient(url)
+    this.cache = new SchemaCache(this.registry, error =>
+      logger.warn({ error }, 'cannot fetch a schema'),
+    )
+    this.process = new DecoderProcess(error => logger.warn({ error }, 'the decoder process ended'))
+  }
+
+  /**
+   * Yields each record with its result, in order. The records' bytes MUST stay valid meanwhile.
+   * @throws only the reason of `signal`
+   */
+  async *decode<R extends EncodedRecord>(
+    topic: string,
+    records: readonly R[],
+    signal?: AbortSignal,
+  ): AsyncGenerator<readonly [R, DecodedFields]> {
+    for (let from = 0; from < records.length; ) {
+      const chunk = chunkAt(records, from)
+      from += chunk.length
+      const fields = chunk.map(each => ({
+        key: fieldOf(each, 'key'),
+        value: fieldOf(each, 'value'),
+      }))
+      const schemas = await abortable(this.lookUp(topic, fields), signal)
+      const payloads = fields.flatMap(({ key, value }) =>
+        [key, value].flatMap(field => (field && payloadOf(field, schemas.get(field.id))) ?? []),
+      )
+      // The results that have not been yielded yet, last first.
+      let results: Result[] = []
+      let sent = 0
+      for (const [i, record] of chunk.entries()) {
+        const decoded: { key?: Decoded; value?: Decoded } = {}
+        for (const name of recordFields) {
+          const field = fields[i]?.[name]
+          if (field === undefined) continue
+          const schema = schemas.get(field.id) as Lookup
+          if (typeof schema !== 'string' && results.length === 0) {
+            results = (
+              await abortable(this.process.decode(payloads.slice(sent)), signal)
+            ).toReversed()
+            sent += results.length
+          }
+          const { id } = field
+          const result = typeof schema === 'string' ? { error: schema } : (results.pop() as Result)
+          if (typeof result !== 'string') decoded[name] = { error: `schema ${id}: ${result.error}` }
+          else if (typeof schema !== 'string')
+            decoded[name] = {
+              json: result,
+              schema: { type: schema.type, ...(typeof id === 'number' ? { id } : { guid: id }) },
+            }
+        }
+        yield [record, decoded]
+      }
+      await yieldIfNeeded()
+    }
+  }
+
+  close(): void {
+    this.registry.close()
+    this.process.close()
+  }
+
+  private async lookUp(
+    topic: string,
+    fields: readonly Fields[],
+  ): Promise<Map<Field['id'], Lookup>> {
+    const schemas = new Map<Field['id'], Lookup>()
+    for (const name of recordFields) {
+      const counts = new Map<Field['id'], number>()
+      for (const { [name]: field } of fields)
+        if (field !== undefined) counts.set(field.id, (counts.get(field.id) ?? 0) + 1)
+      // Real ids are frequent or small, so they come before other data exhausts the rate limit.
+      const ids = [...counts].sort(([a, m], [b, n]) => n - m || Number(a) - Number(b) || 0)
+      for (const [id] of ids) {
+        const lookup = this.cache.get(id, `${topic} ${name}`)
+        if (typeof schemas.get(id) !== 'object')
+          schemas.set(id, lookup instanceof Promise ? await lookup : lookup)
+      }
+    }
+    return schemas
+  }
+}
+
+function chunkAt<R extends EncodedRecord>(records: readonly R[], from: number): readonly R[] {
+  let bytes = 0
+  const chunk = records.slice(from, from + chunkRecords)
+  const last = chunk.findIndex(
+    ({ key, value }) => (bytes += (key?.length ?? 0) + (value?.length ?? 0)) >= chunkBytes,
+  )
+  return last < 0 ? chunk : chunk.slice(0, last + 1)
+}
+
+function fieldOf(record: EncodedRecord, name: RecordField): Field | undefined {
+  const data = record[name]
+  const source = schemaIdOf(record, name)
+  if (source === undefined || data === null) return undefined
+  const [id, end] =
+    source[0] === 0 ? [getU32(source, 1), 5] : [uuidText(source.subarray(1, 17)), 17]
+  const rest = source.subarray(end)
+  return source === data ? { id, data: rest } : { id, indexes: rest, data }
+}
+
+function payloadOf({ indexes, data }: Field, schema: Lookup | undefined): Payload | undefined {
+  if (typeof schema !== 'object') return undefined
+  if (indexes === undefined || schema.type !== 'PROTOBUF') return { schema, bytes: data }
+  return { schema, bytes: Buffer.concat([indexes.length > 0 ? indexes : Uint8Array.of(0), data]) }
+}

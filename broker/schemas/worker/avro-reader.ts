@@ -1,0 +1,61 @@
+// Reads the primitives of Avro's binary encoding. Protobuf's message indexes are the same zigzag varints.
+
+export class AvroReader {
+  private readonly buffer: Buffer
+  private at = 0
+
+  constructor(buffer: Buffer) {
+    this.buffer = buffer
+  }
+
+  get remaining(): number {
+    return this.buffer.length - this.at
+  }
+
+  /** A bigint only if the value is not a safe integer. */
+  long(): number | bigint {
+    let zigzag = 0
+    for (let scale = 1; scale < 2 ** 49; scale *= 128) {
+      const byte = this.byte()
+      zigzag += (byte & 0x7f) * scale
+      if (byte < 0x80) return zigzag % 2 === 0 ? zigzag / 2 : -(zigzag + 1) / 2
+    }
+    let wide = BigInt(zigzag)
+    for (let shift = 49n; shift < 64n; shift += 7n) {
+      const byte = this.byte()
+      wide |= BigInt(byte & 0x7f) << shift
+      if (byte >= 0x80 || wide >> 64n !== 0n) continue
+      const value = (wide >> 1n) ^ -(wide & 1n)
+      return Number.isSafeInteger(Number(value)) ? Number(value) : value
+    }
+    throw new Error('an integer has more than 64 bits')
+  }
+
+  /** An index into `choices`. */
+  choose<T>(choices: readonly T[], what: string): T {
+    const index = this.long()
+    const chosen = choices[Number(index)]
+    if (chosen === undefined) throw new Error(`the schema has no ${what} ${index}`)
+    return chosen
+  }
+
+  byte(): number {
+    return this.buffer[this.advance(1)] as number
+  }
+
+  /** By default, the length precedes the bytes. */
+  bytes(length = Number(this.long())): Buffer {
+    return this.buffer.subarray(this.advance(length), this.at)
+  }
+
+  string(): string {
+    return this.buffer.toString('utf8', this.advance(Number(this.long())), this.at)
+  }
+
+  /** @returns the previous position */
+  private advance(length: number): number {
+    if (length < 0 || length > this.remaining) throw new Error('the data ends unexpectedly')
+    this.at += length
+    return this.at - length
+  }
+}

@@ -1,0 +1,210 @@
+// Decodes Avro's binary encoding to JSON text (Avro 1.12 specification; docs/schemas.md lists the JSON forms).
+//
+// A schema becomes a tree of closures that write JSON as they read, so no code is generated and no values are built.
+
+import { uuidText } from '../../../wire/bytes/uuid-text.ts'
+import type { SchemaSource } from '../registry-client.ts'
+import { AvroReader } from './avro-reader.ts'
+import {
+  bytesJson,
+  decimalJson,
+  doubleJson,
+  floatJson,
+  type JsonWriter,
+  type PayloadDecoder,
+} from './json-writer.ts'
+
+type Schema = string | Schema[] | SchemaObject
+
+interface SchemaObject {
+  readonly type: Schema
+  readonly name?: string
+  readonly namespace?: string
+  readonly logicalType?: string
+  readonly scale?: number
+  readonly size?: number
+  readonly symbols?: readonly string[]
+  readonly fields?: readonly { readonly name: string; readonly type: Schema }[]
+  readonly items?: Schema
+  readonly values?: Schema
+}
+
+interface Type {
+  /** Its name as a union branch. */
+  readonly name: string
+  readonly decode: (input: AvroReader, out: JsonWriter, depth: number) => void
+}
+
+/** Named types by full name. */
+type Names = Map<string, Type>
+
+const recordDepthMax = 100
+/** Only nulls and empty records take no bytes, so a block rarely has more items than bytes. */
+const emptyItemsMax = 10_000
+
+const primitives = new Map<string, (input: AvroReader) => string>([
+  ['null', () => 'null'],
+  ['boolean', input => String(input.byte() !== 0)],
+  ['int', input => longJson(input.long())],
+  ['long', input => longJson(input.long())],
+  ['float', input => floatJson(input.bytes(4).readFloatLE())],
+  ['double', input => doubleJson(input.bytes(8).readDoubleLE())],
+  ['bytes', input => bytesJson(input.bytes())],
+  ['string', input => JSON.stringify(input.string())],
+])
+
+/** @throws if a schema is invalid */
+export function compileAvro({ files }: SchemaSource): PayloadDecoder {
+  const names: Names = new Map()
+  const root = files
+    .map(({ text }) => compile(JSON.parse(text) as Schema, '', names))
+    .at(-1) as Type
+  // Confluent's serializers write a top-level `bytes` value without its length.
+  if (root.name === 'bytes' && !files.at(-1)?.text.includes('logicalType'))
+    return (payload, out) => out.write(bytesJson(payload))
+  return (payload, out) => {
+    const input = new AvroReader(payload)
+    root.decode(input, out, 0)
+    if (input.remaining > 0) throw new Error('the data continues after the end of the value')
+  }
+}
+
+function compile(schema: Schema | undefined, namespace: string, names: Names): Type {
+  if (schema === undefined) throw new Error('a type is missing')
+  if (typeof schema === 'string') return compile({ type: schema }, namespace, names)
+  if (Array.isArray(schema)) return union(schema.map(each => compile(each, namespace, names)))
+  const { type } = schema
+  if (typeof type !== 'string') return compile(type, namespace, names)
+  if (type === 'array') return collection(type, compile(schema.items, namespace, names))
+  if (type === 'map') return collection(type, compile(schema.values, namespace, names))
+  if (['record', 'error', 'enum', 'fixed'].includes(type)) return define(schema, namespace, names)
+  const primitive = primitives.get(type)
+  if (primitive !== undefined) return scalar(type, logicalType(schema) ?? primitive)
+  const named = names.get(fullName(type, namespace)) ?? names.get(type)
+  if (named === undefined) throw new Error(`the type ${type} is not defined`)
+  return named
+}
+
+function define(schema: SchemaObject, enclosing: string, names: Names): Type {
+  const name = fullName(schema.name ?? '', schema.namespace ?? enclosing)
+  const { size = 0, symbols = [] } = schema
+  const fields: { readonly prefix: string; readonly type: Type }[] = []
+  let type: Type
+  if (schema.type === 'enum')
+    type = scalar(name, input => JSON.stringify(input.choose(symbols, 'enum symbol')))
+  else if (schema.type === 'fixed')
+    type = scalar(name, logicalType(schema) ?? (input => bytesJson(input.bytes(size))))
+  else
+    type = {
+      name,
+      decode(input, out, depth) {
+        if (depth === recordDepthMax)
+          throw new Error(`records are nested more than ${recordDepthMax} deep (recordDepthMax)`)
+        out.write('{')
+        for (const field of fields) {
+          out.write(field.prefix)
+          field.type.decode(input, out, depth + 1)
+        }
+        out.write('}')
+      },
+    }
+  // The fields may refer to the record itself.
+  names.set(name, type)
+  const namespace = name.slice(0, Math.max(0, name.lastIndexOf('.')))
+  for (const field of schema.fields ?? [])
+    fields.push({
+      prefix: `${fields.length === 0 ? '' : ','}${JSON.stringify(String(field.name))}:`,
+      type: compile(field.type, namespace, names),
+    })
+  return type
+}
+
+/** An optional value is written as is. Other unions name the branch, as in Avro's JSON encoding. */
+function union(branches: readonly Type[]): Type {
+  const isOptional = branches.filter(({ name }) => name !== 'null').length <= 1
+  return {
+    name: 'union',
+    decode(input, out, depth) {
+      const { name, decode } = input.choose(branches, 'union branch')
+      const isWrapped = !isOptional && name !== 'null'
+      if (isWrapped) out.write(`{${JSON.stringify(name)}:`)
+      decode(input, out, depth)
+      if (isWrapped) out.write('}')
+    },
+  }
+}
+
+function collection(name: 'array' | 'map', items: Type): Type {
+  return {
+    name,
+    decode(input, out, depth) {
+      out.write(name === 'map' ? '{' : '[')
+      let separator = ''
+      for (let count = Number(input.long()); count !== 0; count = Number(input.long())) {
+        // A negative count is followed by the size of the block.
+        if (count < 0) input.long()
+        if (Math.abs(count) > input.remaining + emptyItemsMax)
+          throw new Error(`the data is too short for ${Math.abs(count)} items`)
+        for (let i = Math.abs(count); i > 0; i--) {
+          out.write(name === 'map' ? `${separator}${JSON.stringify(input.string())}:` : separator)
+          items.decode(input, out, depth)
+          separator = ','
+        }
+      }
+      out.write(name === 'map' ? '}' : ']')
+    },
+  }
+}
+
+/** Undefined for an unknown or misplaced logical type, which the specification says to ignore. */
+function logicalType(schema: SchemaObject): ((input: AvroReader) => string) | undefined {
+  const { type, logicalType: name = '', scale = 0, size } = schema
+  if (name === 'decimal' && (type === 'bytes' || type === 'fixed') && Number.isInteger(scale))
+    return input => decimalJson(type === 'fixed' ? input.bytes(size) : input.bytes(), scale)
+  if (name === 'big-decimal' && type === 'bytes')
+    return input => {
+      const decimal = new AvroReader(input.bytes())
+      return decimalJson(decimal.bytes(), Number(decimal.long()))
+    }
+  if (name === 'uuid' && size === 16) return input => `"${uuidText(input.bytes(16))}"`
+  if (name === 'duration' && size === 12)
+    return input => {
+      const [months, days, milliseconds] = [0, 1, 2].map(() => input.bytes(4).readUInt32LE())
+      return JSON.stringify({ months, days, milliseconds })
+    }
+  if (type !== 'int' && type !== 'long') return undefined
+  const [, kind, unit = ''] =
+    /^(date$|time|timestamp|local-timestamp)(?:-(millis|micros|nanos)$|$)/.exec(name) ?? []
+  if (kind === undefined || (kind !== 'date' && unit === '')) return undefined
+  const digits = ['', 'millis', 'micros', 'nanos'].indexOf(unit) * 3
+  return input => {
+    const value = input.long()
+    const text = isoText(kind, BigInt(value), digits)
+    return text === undefined ? longJson(value) : `"${text}"`
+  }
+}
+
+/** `value` counts days for a date, otherwise 10^-`digits` seconds. Undefined if it is out of range. */
+function isoText(kind: string, value: bigint, digits: number): string | undefined {
+  const perSecond = 10n ** BigInt(digits)
+  const fraction = ((value % perSecond) + perSecond) % perSecond
+  const seconds = Number((value - fraction) / perSecond) * (kind === 'date' ? 86_400 : 1)
+  const iso = new Date(seconds * 1000).toJSON() as string | null
+  if (iso === null) return undefined
+  if (kind === 'date') return iso.slice(0, -'T00:00:00.000Z'.length)
+  const local = `${iso.slice(0, -'000Z'.length)}${String(fraction).padStart(digits, '0')}`
+  if (kind === 'time') return local.startsWith('1970-01-01T') ? local.slice(11) : undefined
+  return kind === 'timestamp' ? `${local}Z` : local
+}
+
+const scalar = (name: string, toJson: (input: AvroReader) => string): Type => ({
+  name,
+  decode: (input, out) => out.write(toJson(input)),
+})
+
+/** Most JSON parsers would round an integer beyond 2^53, so it becomes a string (RFC 7493, section 2.2). */
+const longJson = (value: number | bigint): string =>
+  typeof value === 'number' ? String(value) : `"${value}"`
+
+const fullName = (name: string, namespace: string): string =>
+  name.includes('.') || namespace === '' ? name : `${namespace}.${name}`

@@ -1,0 +1,53 @@
+// Builds JSON text of a bounded length, and defines the JSON forms that Avro and Protobuf share (docs/schemas.md).
+
+/** Decodes a payload and writes its JSON form. @throws if the payload does not match the schema */
+export type PayloadDecoder = (payload: Buffer, out: JsonWriter) => void
+
+const decodedLengthMax = 16 << 20
+const decimalDigitsMax = 1000
+
+export class JsonWriter {
+  private chunks: string[] = []
+  private length = 0
+
+  write(text: string): void {
+    this.length += text.length
+    if (this.length > decodedLengthMax)
+      throw new Error(`its JSON has more than ${decodedLengthMax} characters (decodedLengthMax)`)
+    this.chunks.push(text)
+    if (this.chunks.length > 1 << 18) this.chunks = [this.toString()]
+  }
+
+  toString(): string {
+    return this.chunks.join('')
+  }
+}
+
+export const bytesJson = (bytes: Uint8Array): string =>
+  `"${Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('base64')}"`
+
+/** JSON has no NaN and no infinities, so they become strings. */
+export function doubleJson(value: number): string {
+  if (!Number.isFinite(value)) return `"${value}"`
+  return Object.is(value, -0) ? '-0.0' : String(value)
+}
+
+/** The shortest decimal that identifies a 32-bit float: 0.1 instead of 0.10000000149011612. */
+export function floatJson(value: number): string {
+  for (let digits = 1; digits <= 9 && value !== 0; digits++) {
+    const rounded = Number(value.toPrecision(digits))
+    if (Math.fround(rounded) === value) return doubleJson(rounded)
+  }
+  return doubleJson(value)
+}
+
+/** `unscaled` × 10^-`scale` as a string, where `unscaled` is a big-endian two's complement integer. */
+export function decimalJson(unscaled: Uint8Array, scale: number): string {
+  if (Math.abs(scale) > decimalDigitsMax || unscaled.length > decimalDigitsMax / 2)
+    throw new Error(`a decimal has more than ${decimalDigitsMax} digits (decimalDigitsMax)`)
+  const hex = Buffer.from(unscaled).toString('hex')
+  const value = BigInt.asIntN(unscaled.length * 8, BigInt(`0x0${hex}`))
+  if (scale <= 0) return `"${value * 10n ** BigInt(-scale)}"`
+  const digits = String(value < 0n ? -value : value).padStart(scale + 1, '0')
+  return `"${value < 0n ? '-' : ''}${digits.slice(0, -scale)}.${digits.slice(-scale)}"`
+}

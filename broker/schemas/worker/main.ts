@@ -1,0 +1,71 @@
+// The decoder process. It parses schemas and decodes payloads for the broker, and exits when its IPC channel closes.
+
+import { isUtf8 } from 'node:buffer'
+import { createContext, Script } from 'node:vm'
+import { minifyJson } from '../../../wire/text/json-text.ts'
+import type { SchemaSource } from '../registry-client.ts'
+import { compileAvro } from './avro.ts'
+import { JsonWriter, type PayloadDecoder } from './json-writer.ts'
+import { decodeTimeoutMs, type Result, responseLength, type WorkerRequest } from './messages.ts'
+
+/** A response ends after this time, so that other readers are not starved. */
+const responseMs = 50
+const errorLengthMax = 200
+
+const decoders = new Map<number, PayloadDecoder>()
+const context = createContext({ task: (): void => {} }) as { task: () => void }
+const callTask = new Script('task()')
+
+// Signals to the process group are for the broker, which may still be serving readers.
+for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP']) process.on(signal, () => {})
+process.on('message', (request: WorkerRequest) => {
+  const results: Result[] = []
+  context.task = () => handle(request, results)
+  try {
+    callTask.runInContext(context, { timeout: decodeTimeoutMs })
+  } catch {
+    results.push({ error: `it took more than ${decodeTimeoutMs} ms (decodeTimeoutMs)` })
+  }
+  process.send?.(results)
+})
+
+function handle(request: WorkerRequest, results: Result[]): void {
+  if ('load' in request) {
+    results.push(attempt(() => decoders.set(request.load, compile(request.source))))
+    return
+  }
+  const { schemas, ends, bytes } = request
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
+  const deadline = performance.now() + responseMs
+  let length = 0
+  for (const [i, schema] of schemas.entries()) {
+    const decode = decoders.get(schema) as PayloadDecoder
+    const result = attempt(out => decode(buffer.subarray(ends[i - 1] ?? 0, ends[i]), out))
+    results.push(result)
+    length += typeof result === 'string' ? result.length : 0
+    if (length >= responseLength || performance.now() >= deadline) return
+  }
+}
+
+function attempt(work: (out: JsonWriter) => unknown): Result {
+  try {
+    const out = new JsonWriter()
+    work(out)
+    return out.toString()
+  } catch (error) {
+    return { error: (error as Error).message.slice(0, errorLengthMax) }
+  }
+}
+
+function compile(source: SchemaSource): PayloadDecoder {
+  if (source.type === 'AVRO') return compileAvro(source)
+  return decodeJson
+}
+
+/** Keeps the source text of numbers. */
+function decodeJson(payload: Buffer, out: JsonWriter): void {
+  if (!isUtf8(payload)) throw new Error('the data is not UTF-8')
+  const text = payload.toString()
+  JSON.parse(text)
+  out.write(minifyJson(text))
+}

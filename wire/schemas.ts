@@ -1,0 +1,73 @@
+// Confluent's wire format for keys and values that have a schema, and the results of decoding them (docs/schemas.md).
+//
+//   prefix:  0x00 · schema id (u32) · payload
+//   header:  `__key_schema_id` or `__value_schema_id` = 0x01 · schema GUID (16 bytes); the data is the payload
+//
+// In Protobuf, message indexes follow the id or the GUID.
+
+export type SchemaType = 'AVRO' | 'PROTOBUF' | 'JSON'
+
+/** A record as it is read with `as: 'bytes'`. */
+export interface EncodedRecord {
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+  readonly headers?: readonly (readonly [string, Uint8Array])[]
+}
+
+/** A key or value as one line of JSON, or the reason why it cannot be decoded. Undefined if it names no schema. */
+export type Decoded =
+  | {
+      readonly json: string
+      /** Has the `id` or the `guid`, whichever the record names. */
+      readonly schema: { readonly type: SchemaType; readonly id?: number; readonly guid?: string }
+      readonly error?: undefined
+    }
+  | { readonly json?: undefined; readonly schema?: undefined; readonly error: string }
+  | undefined
+
+export interface DecodedFields {
+  readonly key?: Decoded
+  readonly value?: Decoded
+}
+
+export const recordFields = ['key', 'value'] as const
+export type RecordField = (typeof recordFields)[number]
+
+export const schemaIdHeaders = { key: '__key_schema_id', value: '__value_schema_id' } as const
+
+/** Records per `decodeRecords` request. */
+export const recordsPerDecodeMax = 1000
+
+/** Whether the key or the value names a schema. */
+export function hasSchema(record: EncodedRecord): boolean {
+  return recordFields.some(field => schemaIdOf(record, field) !== undefined)
+}
+
+/** The header or the data that starts with the schema id or GUID of a field; undefined if it names no schema. */
+export function schemaIdOf(record: EncodedRecord, field: RecordField): Uint8Array | undefined {
+  const data = record[field]
+  if (data === null) return undefined
+  const header = record.headers?.findLast(([name]) => name === schemaIdHeaders[field])?.[1]
+  if (header !== undefined && ((header[0] === 1 && header.length >= 17) || startsWithId(header)))
+    return header
+  return startsWithId(data) ? data : undefined
+}
+
+/** Registries count from 1, so small big-endian numbers are not mistaken for ids. */
+function startsWithId(bytes: Uint8Array): boolean {
+  return (
+    bytes.length >= 5 && bytes[0] === 0 && Boolean(bytes[1] || bytes[2] || bytes[3] || bytes[4])
+  )
+}
+
+/** The members that describe a decoded record in JSON output, each with a leading comma. */
+export function schemaMembers({ key, value }: DecodedFields): string {
+  if (key === undefined && value === undefined) return ''
+  const members = {
+    keySchema: key?.schema,
+    keyError: key?.error,
+    valueSchema: value?.schema,
+    valueError: value?.error,
+  }
+  return `,${JSON.stringify(members).slice(1, -1)}`
+}
