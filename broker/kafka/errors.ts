@@ -65,6 +65,7 @@ export const kafkaError = {
   transactionalIdNotFound: 105,
   fetchSessionTopicIdError: 106,
   fencedMemberEpoch: 110,
+  unreleasedInstanceId: 111,
   unsupportedAssignor: 112,
   staleMemberEpoch: 113,
   transactionAbortable: 120,

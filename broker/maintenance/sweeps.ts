@@ -22,6 +22,7 @@ export interface GroupSweepOptions extends JobContext {
 const startupGraceMs = 300_000
 const groupsPerSweepMax = 500
 const shareGroupsPerSweepMax = 100
+const nameCharactersPerSweepMax = 250_000
 const tokensPerSweepMax = 1000
 const idsPerCommandMax = 1000
 
@@ -130,11 +131,14 @@ async function findDueGroups<G extends { readonly name: string }>(
   { clock, costOf, isDue, limit }: DueOptions<G>,
 ): Promise<readonly string[]> {
   const due: string[] = []
+  let characters = 0
   const slicer = new TimeSlicer(clock, scanLimits)
   for (const group of groups) {
     if (slicer.step(costOf(group))) await slicer.next()
-    if (isDue(group)) due.push(group.name)
-    if (due.length >= limit) break
+    if (!isDue(group)) continue
+    due.push(group.name)
+    characters += group.name.length
+    if (due.length >= limit || characters >= nameCharactersPerSweepMax) break
   }
   return due
 }

@@ -10,6 +10,7 @@ import { committed, type Group, partitionsIn } from '../state/groups/group.ts'
 import { holdersIn, type ShareGroup } from '../state/share/share-group.ts'
 import type { SharePartition } from '../state/share/share-partition.ts'
 import { type Families, uncounted } from './families.ts'
+import { groupLabel } from './group-label.ts'
 
 /** A member counts as stalled if it has had unread records for this long without a commit. */
 const stalledAfterMs = 300_000
@@ -64,9 +65,9 @@ export function groupMetrics(families: Families, options: GroupMetricsOptions): 
     'Offset commits accepted by this broker',
     'group',
     function* () {
-      yield* gateway.groupCommits
+      for (const [group, count] of gateway.groupCommits) yield [groupLabel(group), count]
       for (const group of uncounted(broker()?.groups(), gateway.groupCommits, groupsMax))
-        yield [group, 0]
+        yield [groupLabel(group), 0]
     },
   )
 }
@@ -122,7 +123,7 @@ class GroupRows {
           byTopic.set(topic, before + broker.lagRecords(topicId, partition, offset))
         else byTopic.set(topic, Math.max(before, broker.lagMs(topicId, partition, offset) / 1000))
       }
-      for (const [topic, value] of byTopic) yield [{ group: group.name, topic }, value]
+      for (const [topic, value] of byTopic) yield [{ group: groupLabel(group.name), topic }, value]
     }
   }
 
@@ -130,19 +131,21 @@ class GroupRows {
     const { broker: get, perPartition } = this.options
     const broker = get()
     if (broker === undefined || !perPartition) return
-    for (const group of this.groups())
+    for (const group of this.groups()) {
+      const label = groupLabel(group.name)
       for (const [topicId, partition] of partitionsIn(group)) {
         const topic = broker.topicById(topicId)?.name
         const { offset } = committed(group, topicId, partition) ?? {}
         if (topic === undefined || offset === undefined) continue
         const lag = broker.lagRecords(topicId, partition, offset)
-        yield [{ group: group.name, topic, partition: String(partition) }, lag]
+        yield [{ group: label, topic, partition: String(partition) }, lag]
       }
+    }
   }
 
   /** One value per group. */
   *each(pick: (group: Group) => number): Generator<[{ group: string }, number]> {
-    for (const group of this.groups()) yield [{ group: group.name }, pick(group)]
+    for (const group of this.groups()) yield [{ group: groupLabel(group.name) }, pick(group)]
   }
 
   stalled(): Iterable<[{ group: string }, number]> {
@@ -191,7 +194,8 @@ class ShareRows {
   }
 
   *members(): Generator<[{ group: string }, number]> {
-    for (const group of this.groups()) yield [{ group: group.name }, holdersIn(group).size]
+    for (const group of this.groups())
+      yield [{ group: groupLabel(group.name) }, holdersIn(group).size]
   }
 
   *sum(
@@ -200,7 +204,7 @@ class ShareRows {
     for (const group of this.groups()) {
       let sum = 0
       for (const partition of group.partitions.values()) sum += partition[pick]
-      yield [{ group: group.name }, sum]
+      yield [{ group: groupLabel(group.name) }, sum]
     }
   }
 
@@ -216,7 +220,7 @@ class ShareRows {
         if (topic === undefined) continue
         byTopic.set(topic, (byTopic.get(topic) ?? 0) + count(broker, group, partition))
       }
-      for (const [topic, value] of byTopic) yield [{ group: group.name, topic }, value]
+      for (const [topic, value] of byTopic) yield [{ group: groupLabel(group.name), topic }, value]
     }
   }
 

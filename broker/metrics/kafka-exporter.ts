@@ -6,6 +6,7 @@ import type { ReplicaCount } from '../cluster/segment-replicas.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, partitionsIn } from '../state/groups/group.ts'
+import { groupLabel } from './group-label.ts'
 
 export interface KafkaExporterOptions {
   readonly broker: () => Broker | undefined
@@ -102,7 +103,7 @@ function groups(page: Page, broker: Broker, max: number): void {
   const sums: (readonly [Labels, number])[] = []
   const members: (readonly [Labels, number])[] = []
   for (const group of [...broker.groups()].slice(0, max)) {
-    const consumergroup = group.name
+    const consumergroup = groupLabel(group.name)
     members.push([{ consumergroup }, memberCount(group)])
     const byTopic = new Map<string, number>()
     for (const [topicId, partition] of partitionsIn(group)) {

@@ -3,8 +3,8 @@
 import type { Broker } from '../broker.ts'
 import { claimKey } from '../state/groups/claim.ts'
 import type { ClassicArrangement, ClassicMember } from '../state/groups/classic.ts'
+import { type AssignedTopic, readAssignment } from '../state/groups/consumer-protocol.ts'
 import type { Group } from '../state/groups/group.ts'
-import { type AssignedTopic, readAssignment } from './consumer-protocol.ts'
 
 interface MemberAssignment {
   readonly member: ClassicMember

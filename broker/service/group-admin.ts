@@ -9,17 +9,23 @@ import { partitionOf } from '../engine/reader.ts'
 import type { Access } from '../security/authorizer.ts'
 import { claimKey } from '../state/groups/claim.ts'
 import { memberCount } from '../state/groups/classic.ts'
-import { committed, type Group, membersOf, partitionsIn } from '../state/groups/group.ts'
+import { readSubscription } from '../state/groups/consumer-protocol.ts'
+import {
+  committed,
+  type Group,
+  isReconciled,
+  membersOf,
+  partitionsIn,
+} from '../state/groups/group.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
 import type { PartitionState, TopicState } from '../state/topics.ts'
 import type { Caller } from './caller.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
-import { readSubscription } from './consumer-protocol.ts'
 import type { GatewayContext } from './context.ts'
+import { checkStoredGroupName } from './groups.ts'
 import { proposeOrThrow } from './propose.ts'
 import type { Requests, ResetOffsetsRequest, TopicPartitions } from './requests.ts'
 import { shareDescription, shareListing, sharePartitions } from './share-admin.ts'
-import { checkGroupName } from './validation.ts'
 
 /** With `topic`, lists the groups that read it, each with its lag on that topic. */
 export async function listGroups(
@@ -61,7 +67,7 @@ export async function describeGroup(
   { access }: Caller,
 ): Promise<Frame> {
   const { broker } = context
-  const name = checkGroupName(request.group)
+  const name = checkStoredGroupName(context, request.group)
   await broker.fresh()
   const share = broker.shareGroup(name)
   const isVisible = (topic: string): boolean => access?.mayDescribe('topic', topic) !== false
@@ -88,7 +94,7 @@ export async function resetOffsets(
   { access }: Caller,
 ): Promise<Frame> {
   const { broker } = context
-  const name = checkGroupName(groupName)
+  const name = checkStoredGroupName(context, groupName)
   await broker.fresh()
   const group = broker.group(name)
   const share = broker.shareGroup(name)
@@ -127,6 +133,8 @@ export async function resetOffsets(
 interface MemberDescription {
   readonly memberId: string
   readonly groupInstanceId: string | null
+  readonly clientId: string | null
+  readonly host: string | null
   readonly attached: boolean
   readonly node: string | null
   readonly topics: readonly string[]
@@ -138,6 +146,8 @@ function nativeMembers({ broker }: GatewayContext, group: Group): readonly Membe
   return membersOf(group).map(member => ({
     memberId: member.id,
     groupInstanceId: member.instanceId ?? null,
+    clientId: member.client?.id ?? null,
+    host: member.client?.host ?? null,
     attached: member.session !== undefined,
     node: broker.nodeOfSession(member.session) ?? null,
     topics: member.topics,
@@ -153,6 +163,8 @@ function classicMembers({ broker }: GatewayContext, group: Group): readonly Memb
   return [...(group.classic?.members.values() ?? [])].map(member => ({
     memberId: member.id,
     groupInstanceId: member.instanceId ?? null,
+    clientId: member.clientId,
+    host: member.clientHost.slice(1),
     attached: true,
     node,
     topics: readSubscription(member.subscription),
@@ -249,8 +261,7 @@ function describePartition(
 
 function stateOf(group: Group): 'empty' | 'stable' | 'rebalancing' {
   if (memberCount(group) === 0) return 'empty'
-  const isRebalancing = [...group.claims.values()].some(({ owner, target }) => owner !== target)
-  return isRebalancing ? 'rebalancing' : 'stable'
+  return isReconciled(group) ? 'stable' : 'rebalancing'
 }
 
 function existingGroup({ broker }: GatewayContext, name: string): Group {

@@ -3,13 +3,14 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { packControl } from '../state/command-writer.ts'
+import { kafka4Level } from '../state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,
   offsetMetadataLengthMax,
   rebalanceTimeoutMsMax,
 } from '../state/group-limits.ts'
 import type { GroupCommit, OffsetCommit } from '../state/groups/commands.ts'
-import { type Assignor, assignors } from '../state/groups/group.ts'
+import { type Assignor, assignors, type MemberClient } from '../state/groups/group.ts'
 import { checkPattern } from '../state/groups/pattern.ts'
 import type { Caller, MemberCaller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
@@ -21,6 +22,8 @@ import { acceptedOrThrow, proposeOrThrow } from './propose.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from './requests.ts'
 import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from './validation.ts'
 
+/** A member's client id is truncated to this length. */
+const clientIdLengthMax = 256
 const sessionTimeoutMsDefault = 45_000
 const rebalanceTimeoutMsDefault = 300_000
 
@@ -68,6 +71,7 @@ export async function joinGroup(
     ),
     ...(instanceId === undefined ? {} : { instanceId }),
     ...(pattern === undefined ? {} : { pattern }),
+    ...clientFields(context, caller.name, caller.address),
   } as const
   // Keep only these fields, so that the closure does not retain the whole request.
   const subscription = { group, topics, pattern }
@@ -105,6 +109,16 @@ export async function joinGroup(
   } finally {
     memberships.endJoin(join)
   }
+}
+
+/** The fields of a join that identify the client; none until all brokers can store them. */
+export function clientFields(
+  { broker }: GatewayContext,
+  clientId: string,
+  host: string,
+): { readonly client?: MemberClient } {
+  if (!broker.levels.has(kafka4Level)) return {}
+  return { client: { id: clientId.slice(0, clientIdLengthMax), host } }
 }
 
 export async function leaveGroup(
@@ -192,7 +206,7 @@ export async function fetchOffsets(
   request: Requests['fetchOffsets'],
   { access }: Caller,
 ): Promise<Frame> {
-  const name = checkGroupName(request.group)
+  const name = checkStoredGroupName(context, request.group)
   await context.broker.fresh()
   const group = context.broker.group(name)
   const offsets: Frame[] = []
@@ -209,9 +223,14 @@ export async function deleteGroup(
   context: GatewayContext,
   request: Requests['deleteGroup'],
 ): Promise<Frame> {
-  const group = checkGroupName(request.group)
+  const group = checkStoredGroupName(context, request.group)
   await proposeOrThrow(context, { type: 'deleteGroup', group })
   return { group }
+}
+
+/** Also accepts the empty name if Kafka clients have committed offsets for it. @throws INVALID_GROUP */
+export function checkStoredGroupName({ broker }: GatewayContext, name: string): string {
+  return broker.group(name) === undefined ? checkGroupName(name) : name
 }
 
 function timeoutOf(

@@ -125,13 +125,15 @@ export function levelOf(command: Command): number {
   return isMapped ? partitionsLevel : (levels[command.type] ?? firstFeatureLevel)
 }
 
-/** Whether the command has a group name that brokers below `kafka4Level` reject. */
+/** Whether the command has a group name or a member field that brokers below `kafka4Level` do not support. */
 function hasNewGroupFields(command: Command): boolean {
   const isNew = (named?: { readonly group: string }): boolean =>
     named !== undefined && !isLegacyGroupName(named.group)
   if (command.type === 'publish') return isNew(command.commit) || isNew(command.ack)
   if (command.type === 'restoreState')
     return [...(command.groups ?? []), ...(command.shares ?? [])].some(isNew)
+  if (command.type === 'joinGroup' && (command.client ?? command.isClassic)) return true
+  if (command.type === 'detachMember' && command.hasLeft === true) return true
   return 'group' in command && isNew(command)
 }
 

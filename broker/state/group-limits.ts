@@ -2,6 +2,8 @@
 
 /** Also applies to instance ids and transactional ids. */
 export const memberIdLengthMax = 128
+/** Member ids and instance ids of Kafka clients with `group.protocol=consumer`. */
+export const kafkaIdLengthMax = 1024
 /** Topics that a member subscribes to by name. */
 export const topicsPerMemberMax = 1000
 /** Partitions in one commit, release or reset. */

@@ -22,6 +22,9 @@ export interface GroupListing {
 export interface GroupMemberDescription {
   readonly memberId: string
   readonly groupInstanceId: string | null
+  /** The member's client id and IP address. Null or absent until all brokers run 0.7.0. */
+  readonly clientId?: string | null
+  readonly host?: string | null
   /** True while the member is connected to a broker. Otherwise its session timeout is running. */
   readonly attached: boolean
   /** The broker that the member is connected to. */

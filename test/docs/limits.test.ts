@@ -49,6 +49,8 @@ it('docs/limits.md has the values that the broker enforces', () => {
     'consumer groups': groupsMax,
     'members per group': groupMembersMax,
     'topics per member': groups.topicsPerMemberMax,
+    "characters in a member or instance id with Kafka's `group.protocol=consumer`":
+      groups.kafkaIdLengthMax,
     'bytes in a group name (UTF-8)': groupNameBytesMax,
     'characters in a member, instance or transactional id': groups.memberIdLengthMax,
     'partitions per commit or reset': groups.offsetsPerCommitMax,

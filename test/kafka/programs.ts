@@ -10,6 +10,7 @@ import { quickStartOptions } from '../../bench/kafka/kafka-server.ts'
 import { checkOutput } from './check-output.ts'
 import { type GroupProtocol, groupProtocols } from './compare/members.ts'
 import { exactlyOnce } from './exactly-once.ts'
+import { migration } from './migration.ts'
 import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
 import { startRealKafka } from './real-kafka.ts'
@@ -371,6 +372,8 @@ export const programs: Readonly<Record<string, Program>> = {
   'exactly-once librdkafka': both(
     protocol => env => exactlyOnce(python('tools/copier.py')(env), protocol),
   ),
+  'migration java': env => migration(java(env, 'Members')),
+  'migration librdkafka': env => migration(python('tools/members.py')(env)),
   tables,
   streams: wordCount,
   connect: both(connectFiles),

@@ -16,6 +16,7 @@ import { connected, dump } from '../broker/snapshot/dump.ts'
 import { startBucket } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
+import { groupGate } from './group-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 
@@ -28,7 +29,7 @@ it.each(['0.2.0', lastRelease] as const)(
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
-          const gates = version === '0.2.0' ? [tables, ...storageGates(directory)] : []
+          const gates = version === '0.2.0' ? [tables, ...storageGates(directory)] : [groupGate]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])

@@ -16,6 +16,7 @@ import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf, integer } from '../base/options.ts'
 import { type Format, writeJson, writeText } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
 import { offsetFormats, parseStartOffset } from '../base/start-offset.ts'
 import { formatFields, formatList, formatTable } from '../base/table.ts'
 
@@ -160,6 +161,8 @@ function formatGroup({
     m.groupInstanceId,
     m.attached ? m.node : '(disconnected)',
     m.partitions,
+    m.clientId || null,
+    m.host ?? null,
   ])
   const rows = partitions.map(p => [
     p.topic,
@@ -172,7 +175,7 @@ function formatGroup({
   ])
   return [
     formatFields(fields),
-    formatTable(['MEMBER', 'INSTANCE', 'NODE', 'PARTITIONS'], memberRows),
+    formatTable(['MEMBER', 'INSTANCE', 'NODE', 'PARTITIONS', 'CLIENT ID', 'HOST'], memberRows),
     formatTable(['TOPIC', 'PARTITION', 'OFFSET', 'END', 'LAG', 'TIME LAG (S)', 'MEMBER'], rows),
   ].join('\n')
 }
@@ -241,7 +244,7 @@ function remove(
     if (format === 'json') return writeJson({ group: name, offsets, dryRun: dryRun === true })
     const verb = dryRun === true ? 'would delete' : 'deleted'
     return writeText(
-      `${verb} group ${name} and its offsets for ${pluralize(offsets, 'partition')}\n`,
+      `${verb} group ${printableLine(name)} and its offsets for ${pluralize(offsets, 'partition')}\n`,
     )
   })
 }

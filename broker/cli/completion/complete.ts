@@ -8,6 +8,7 @@ import type { Client } from '../../../client/index.ts'
 import { applyProfile, type IdentityOptions, identityOf } from '../base/identity.ts'
 import type { GlobalOptions } from '../base/options.ts'
 import { writeText } from '../base/output.ts'
+import { printableLine } from '../base/printable.ts'
 import { readProfiles } from '../base/profiles.ts'
 import { wordsOf } from './shell-words.ts'
 
@@ -57,7 +58,7 @@ export async function complete(program: Command, args: readonly string[]): Promi
   }
   const prefixLength = current.endsWith(bashWord) ? current.length - bashWord.length : 0
   const lines = found
-    .filter(([value]) => value.startsWith(current))
+    .filter(([value]) => value.startsWith(current) && printableLine(value) === value)
     .slice(0, candidatesMax)
     .map(([value, description = '']) => {
       if (shell === 'bash')

@@ -10,10 +10,12 @@ import {
 } from '../../../wire/kafka/messages/groups.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { groupSessionTimeoutMsMax, rebalanceTimeoutMsMax } from '../../state/group-limits.ts'
+import type { Group } from '../../state/groups/group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
-import type { JoinRequest, MemberIdentity } from '../groups/messages.ts'
+import { findMember } from '../groups/member-sessions.ts'
+import { type JoinRequest, joinError, type MemberIdentity } from '../groups/messages.ts'
 
 /** First version that requires a member id before joining (KIP-394). */
 const memberIdRequiredSince = 4
@@ -34,8 +36,7 @@ export const joinGroup = defineHandler({
       return { errorCode: kafkaError.invalidSessionTimeout, memberId: request.memberId }
     const rebalanceMs =
       request.rebalanceTimeoutMs < 0 ? sessionTimeoutMs : request.rebalanceTimeoutMs
-    const group = groups.getOrCreate(groupId)
-    const joining = group.join({
+    const join: JoinRequest = {
       ...request,
       rebalanceTimeoutMs: Math.min(rebalanceMs, rebalanceTimeoutMsMax),
       protocols: protocols.map(({ name, metadata }) => ({ name, metadata: detach(metadata) })),
@@ -44,8 +45,14 @@ export const joinGroup = defineHandler({
       requiresMemberId: version >= memberIdRequiredSince && instanceId === null,
       supportsSkipAssignment: version >= skipAssignmentSince,
       onDisconnect: disconnectOf(ctx),
-    })
-    const response = await awaitDelayed(ctx, joining)
+    }
+    const consumerGroup = groups.findConsumerGroup(groupId)
+    if (consumerGroup !== undefined)
+      return groups.migratingMembers
+        .join(ctx, consumerGroup, join)
+        .catch(error => joinError(join, failureCode(ctx, 'joinGroup', error)))
+    const group = groups.getOrCreate(groupId)
+    const response = await awaitDelayed(ctx, group.join(join))
     if (response.errorCode === 0) group.trackConnection(response.memberId, caller.memberCounter)
     return response
   },
@@ -59,6 +66,13 @@ export const syncGroup = defineHandler({
   async handle(ctx, request) {
     const { caller, groups } = ctx
     caller.access?.require('group', request.groupId, 'read')
+    const consumerGroup = groups.findConsumerGroup(checkGroupName(request.groupId))
+    if (consumerGroup !== undefined)
+      try {
+        return groups.migratingMembers.sync(ctx, consumerGroup, request)
+      } catch (error) {
+        return { errorCode: failureCode(ctx, 'syncGroup', error) }
+      }
     const group = groups.find(request.groupId)
     if (group === undefined) return { errorCode: kafkaError.unknownMemberId }
     const response = await awaitDelayed(
@@ -75,8 +89,11 @@ export const heartbeat = defineHandler({
   api: heartbeatApi,
   versions: [0, 4],
   category: 'group',
-  handle({ caller, groups }, request) {
+  handle(ctx, request) {
+    const { caller, groups } = ctx
     caller.access?.require('group', request.groupId, 'read')
+    const consumerGroup = groups.findConsumerGroup(checkGroupName(request.groupId))
+    if (consumerGroup !== undefined) return migratingHeartbeat(ctx, consumerGroup, request)
     const group = groups.find(request.groupId)
     const errorCode = group?.heartbeat(request)
     if (errorCode === 0) group?.trackConnection(request.memberId, caller.memberCounter)
@@ -84,6 +101,28 @@ export const heartbeat = defineHandler({
   },
   errorResponse: (_, errorCode) => ({ errorCode }),
 })
+
+async function migratingHeartbeat(
+  ctx: RequestContext,
+  group: Group,
+  request: MemberIdentity & { readonly generationId: number },
+): Promise<{ errorCode: number }> {
+  const { groups } = ctx
+  try {
+    const errorCode = await groups.migratingMembers.heartbeat(ctx, group, request)
+    if (errorCode !== 0) return { errorCode }
+    await groups.migratingMembers.maybeDowngrade(group, groups.term)
+    return { errorCode: groups.find(group.name)?.heartbeat(request) ?? 0 }
+  } catch (error) {
+    return { errorCode: failureCode(ctx, 'heartbeat', error) }
+  }
+}
+
+/** Reports the error. @returns its Kafka error code */
+function failureCode(ctx: RequestContext, op: string, error: unknown): number {
+  reportError(ctx, op, error)
+  return groupCodeOf(error)
+}
 
 /** Before version 3, a request has a single member, whose error is the top-level error. */
 const batchedSince = 3
@@ -95,17 +134,18 @@ export const leaveGroup = defineHandler({
   async handle(ctx, { groupId, memberId, members }) {
     const { caller, context, groups, version } = ctx
     caller.access?.require('group', groupId, 'read')
-    const classic = groups.find(groupId)
-    const leave = (member: MemberIdentity): number | Promise<number> => {
-      if ((context.broker.group(groupId)?.members.size ?? 0) === 0)
-        return classic?.leave(member) ?? kafkaError.unknownMemberId
-      return groups.consumerMembers.remove(context, groupId, member).then(
-        () => 0,
-        error => {
-          reportError(ctx, 'leaveGroup', error)
-          return groupCodeOf(error)
-        },
-      )
+    groups.assertCoordinator(checkGroupName(groupId))
+    const leave = async (member: MemberIdentity): Promise<number> => {
+      try {
+        const classic = groups.find(groupId)
+        const group = context.broker.group(groupId)
+        if ((group?.members.size ?? 0) === 0)
+          return classic?.leave(member) ?? kafkaError.unknownMemberId
+        await groups.sessions.leave(groupId, findMember(group, member))
+        return 0
+      } catch (error) {
+        return failureCode(ctx, 'leaveGroup', error)
+      }
     }
     if (version < batchedSince) return { errorCode: await leave({ memberId, instanceId: null }) }
     const codes = await mapSliced(members, leave)

@@ -9,12 +9,13 @@ import {
   consumerGroupHeartbeat as heartbeatApi,
 } from '../../../wire/kafka/messages/consumer-groups.ts'
 import type { Claim } from '../../state/groups/claim.ts'
-import { type Group, isConsumerGroup } from '../../state/groups/group.ts'
+import { type Group, isConsumerGroup, isReconciled } from '../../state/groups/group.ts'
 import { groupEpochOf } from '../../state/groups/member-epoch.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
 import { ApiError, kafkaError } from '../errors.ts'
+import { staticLeaveEpoch } from '../groups/consumer-members.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 
 export const consumerGroupHeartbeat = defineHandler({
@@ -25,7 +26,10 @@ export const consumerGroupHeartbeat = defineHandler({
     try {
       ctx.caller.access?.require('group', request.groupId, 'read')
       ctx.groups.assertCoordinator(request.groupId)
-      return await ctx.groups.consumerMembers.heartbeat(ctx, request)
+      const response = await ctx.groups.consumerMembers.heartbeat(ctx, request)
+      // If this join converted a classic group, its members need not wait for a rebalance in progress.
+      if (request.memberEpoch === 0) ctx.groups.unloadIfUpgraded(request.groupId)
+      return response
     } catch (error) {
       if (!(error instanceof LogloomError || error instanceof ApiError)) throw error
       reportError(ctx, 'joinGroup', error)
@@ -65,10 +69,9 @@ export const consumerGroupDescribe = defineHandler({
 })
 
 /** The KIP-848 state of a consumer group. */
-export function consumerStateOf({ claims, members }: Group): 'Empty' | 'Reconciling' | 'Stable' {
-  if (members.size === 0) return 'Empty'
-  for (const { owner, target } of claims.values()) if (owner !== target) return 'Reconciling'
-  return 'Stable'
+export function consumerStateOf(group: Group): 'Empty' | 'Reconciling' | 'Stable' {
+  if (group.members.size === 0) return 'Empty'
+  return isReconciled(group) ? 'Stable' : 'Reconciling'
 }
 
 function describe(ctx: RequestContext, group: Group) {
@@ -81,17 +84,17 @@ function describe(ctx: RequestContext, group: Group) {
     groupEpoch: epoch,
     assignmentEpoch: epoch,
     assignorName: assignor === 'range' ? 'range' : 'uniform',
-    members: [...members.values()].map(({ id, instanceId = null, pattern = '', topics }) => ({
-      memberId: id,
-      instanceId,
-      memberEpoch: epoch,
-      clientId: id,
-      clientHost: '/',
-      subscribedTopicNames: topics,
-      subscribedTopicRegex: pattern,
-      assignment: assignmentOf(ctx, holdings.of(id)),
-      targetAssignment: assignmentOf(ctx, targets.get(id) ?? []),
-      memberType: 1,
+    members: [...members.values()].map(member => ({
+      memberId: member.id,
+      instanceId: member.instanceId ?? null,
+      memberEpoch: member.hasLeft === true ? staticLeaveEpoch : epoch,
+      clientId: member.client?.id ?? member.id,
+      clientHost: `/${member.client?.host ?? ''}`,
+      subscribedTopicNames: member.topics,
+      subscribedTopicRegex: member.pattern ?? '',
+      assignment: assignmentOf(ctx, holdings.of(member.id)),
+      targetAssignment: assignmentOf(ctx, targets.get(member.id) ?? []),
+      memberType: member.isClassic === true ? 0 : 1,
     })),
   }
 }

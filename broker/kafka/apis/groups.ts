@@ -10,7 +10,7 @@ import {
   listGroups as listApi,
 } from '../../../wire/kafka/messages/groups.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { writeAssignment, writeSubscription } from '../../service/consumer-protocol.ts'
+import { writeAssignment, writeSubscription } from '../../state/groups/consumer-protocol.ts'
 import { type Group, isConsumerGroup, membersOf } from '../../state/groups/group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
@@ -83,13 +83,13 @@ function nativeMembers(
   { broker }: RequestContext['context'],
   group: Group,
 ): readonly MemberDescription[] {
-  return membersOf(group).map(({ id, instanceId, topics }) => {
+  return membersOf(group).map(({ client, id, instanceId, topics }) => {
     const assigned = byTopic(broker, group.holdings.of(id))
     return {
       memberId: id,
       instanceId: instanceId ?? null,
-      clientId: 'logloom',
-      clientHost: '',
+      clientId: client?.id ?? 'logloom',
+      clientHost: client === undefined ? '' : `/${client.host}`,
       metadata: writeSubscription(topics),
       assignment: writeAssignment(
         assigned.map(([{ name: topic }, partitions]) => ({ topic, partitions })),

@@ -34,8 +34,9 @@ export const offsetCommit = defineHandler({
   async handle(ctx, request) {
     const { broker } = ctx.context
     const group = broker.group(request.groupId)
-    const isConsumer = group?.members.has(request.memberId) === true
-    if (isConsumer && !broker.levels.has(integrityLevel)) {
+    const member = group?.members.get(request.memberId)
+    const isConsumer = member !== undefined && member.isClassic !== true
+    if (group !== undefined && isConsumer && !broker.levels.has(integrityLevel)) {
       ctx.caller.access?.require('group', request.groupId, 'read')
       ctx.groups.assertCoordinator(request.groupId)
       const rows: ClassicOffset[] = []
@@ -77,7 +78,7 @@ export async function handleCommit(
   if (rows.length > offsetsPerCommitMax)
     return commitErrorResponse(request, kafkaError.invalidCommitOffsetSize)
   const classic = groups.find(group)
-  // The epoch of a member with `group.protocol=consumer` is checked when the commit is applied.
+  // The epoch of a consumer group's member is checked when the commit is applied.
   const isConsumer = context.broker.group(group)?.members.has(memberId) === true
   const isStandalone = generationId < 0 && !isConsumer
   if (!isAnonymous && !isConsumer) {

@@ -84,11 +84,17 @@ export class ClassicGroup {
       )
       member.assignment = stored.assignment
       member.hasJoined = true
-      member.isConfirmed = false
+      member.isConfirmed = leader === ''
       this.register(member)
     }
     this.isStored = members.size > 0
     this.state = members.size > 0 ? 'Stable' : 'Empty'
+    // A group that was converted from a consumer group has no leader yet.
+    if (members.size > 0 && leader === '') this.prepareRebalance()
+  }
+
+  has(memberId: string): boolean {
+    return this.members.has(memberId)
   }
 
   get size(): number {

@@ -3,43 +3,50 @@
 // the partitions that the member owns, and the response carries its assignment.
 //
 // Guarantees: a revoked partition moves to its next owner once the member acknowledges the revocation. Until then, the
-// member keeps its epoch (state/groups/member-epoch.ts) and gets no new partitions. A member that stops sending
-// heartbeats is removed. No state in this class has to survive a failover.
+// member keeps its epoch (state/groups/member-epoch.ts) and gets no new partitions.
 
 import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
 import type { GatewayContext } from '../../service/context.ts'
+import { groupSettings } from '../../service/group-config.ts'
 import { mayJoin } from '../../service/permissions.ts'
-import { proposeOrThrow } from '../../service/propose.ts'
-import { checkGroupName, checkMemberId } from '../../service/validation.ts'
-import { rebalanceTimeoutMsMax, topicsPerMemberMax } from '../../state/group-limits.ts'
-import type { Assignor, Group, Member } from '../../state/groups/group.ts'
-import { epochFloorOf, groupEpochOf } from '../../state/groups/member-epoch.ts'
+import { checkGroupName } from '../../service/validation.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
+import {
+  kafkaIdLengthMax,
+  rebalanceTimeoutMsMax,
+  topicsPerMemberMax,
+} from '../../state/group-limits.ts'
+import { type Assignor, isReconciled, type Member } from '../../state/groups/group.ts'
+import { groupEpochOf } from '../../state/groups/member-epoch.ts'
 import type { MemberView } from '../../state/groups/member-view.ts'
 import { checkPattern } from '../../state/groups/pattern.ts'
 import { byTopic } from '../by-topic.ts'
-import type { KafkaCaller } from '../caller.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
-import { ApiError, kafkaError } from '../errors.ts'
-import { MemberConnection } from './member-connection.ts'
-import type { MemberIdentity } from './messages.ts'
+import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
+import {
+  findMember,
+  type MemberSessions,
+  nextEpoch,
+  notMember,
+  type Sender,
+} from './member-sessions.ts'
 
 export type HeartbeatRequest = RequestOf<typeof consumerGroupHeartbeat>
 type HeartbeatResponse = ResponseOf<typeof consumerGroupHeartbeat>
 
 /** The part of the request context that is needed here. */
-interface HeartbeatContext {
+interface HeartbeatContext extends Sender {
   readonly context: GatewayContext
-  readonly caller: KafkaCaller
   readonly metadata: ClusterMetadata
 }
 
 const joinEpoch = 0
 const leaveEpoch = -1
 /** Sent by a static member that leaves temporarily. */
-const staticLeaveEpoch = -2
+export const staticLeaveEpoch = -2
 
 /** Heartbeat interval while the group is reconciling. */
 const reconcilingIntervalMs = 500
@@ -48,56 +55,33 @@ const rebalanceTimeoutMsDefault = 300_000
 /** Maps Kafka's server-side assignors to Logloom's. */
 const assignors: Readonly<Record<string, Assignor>> = { uniform: 'sticky', range: 'range' }
 
-interface MemberSession {
-  /** The member's attachment number in the state. It changes when another broker takes over the member. */
-  readonly attachment: number
-  /** The assignment revision last sent to the member. */
-  sentRevision: number
-  /** The partitions that the member last reported, plus those sent to it since. Undefined until it reports them. */
-  mayOwn: Set<string> | undefined
-  readonly connection: MemberConnection
-  cancel: () => void
-}
-
 export class ConsumerMembers {
-  /** By group and member. */
-  private readonly sessions = new Map<string, MemberSession>()
+  private readonly sessions: MemberSessions
+
+  constructor(sessions: MemberSessions) {
+    this.sessions = sessions
+  }
 
   /** @throws ApiError, UNKNOWN_MEMBER, LIMIT_EXCEEDED … */
   async heartbeat(ctx: HeartbeatContext, request: HeartbeatRequest): Promise<HeartbeatResponse> {
-    const { groupId: group, memberEpoch } = request
+    const { groupId: group, instanceId, memberEpoch } = request
     checkGroupName(group)
-    const memberId = request.memberId === '' ? randomUUID() : checkMemberId(request.memberId)
+    const memberId = request.memberId === '' ? randomUUID() : checkId(request.memberId, 'memberId')
+    if (instanceId !== null) checkId(instanceId, 'instanceId')
     const groupState = ctx.context.broker.group(group)
+    if (groupState?.members.get(memberId)?.isClassic === true) throw notMember(memberId)
     if (memberEpoch === joinEpoch)
       await this.join(ctx, request, memberId, groupState?.members.get(memberId))
     else {
-      const member = findMember(groupState, { memberId, instanceId: request.instanceId })
+      const member = findMember(groupState, { memberId, instanceId })
       if (memberEpoch === leaveEpoch || memberEpoch === staticLeaveEpoch) {
-        await this.leave(ctx.context, group, member, memberEpoch === staticLeaveEpoch)
+        await this.sessions.leave(group, member, memberEpoch === staticLeaveEpoch)
         return { errorCode: 0, memberId, memberEpoch }
       }
       await this.refresh(ctx, request, member)
     }
     await this.releaseRevoked(ctx, request, memberId)
     return this.buildResponse(ctx, request, memberId)
-  }
-
-  /** Removes a member for an admin client, by member id or instance id. @throws ApiError, UNKNOWN_MEMBER … */
-  async remove(context: GatewayContext, group: string, sender: MemberIdentity): Promise<void> {
-    await this.leave(context, group, findMember(context.broker.group(group), sender), false)
-  }
-
-  /** Cancels all session timers. */
-  close(): void {
-    for (const key of this.sessions.keys()) this.endSession(key)
-  }
-
-  private endSession(key: string): void {
-    const session = this.sessions.get(key)
-    session?.cancel()
-    session?.connection.set()
-    this.sessions.delete(key)
   }
 
   private async refresh(
@@ -110,12 +94,17 @@ export class ConsumerMembers {
     const generation = ctx.context.broker.group(groupId)?.generation ?? 0
     if (memberEpoch > groupEpochOf({ generation }))
       throw new ApiError(kafkaError.fencedMemberEpoch, `epoch ${memberEpoch} was never issued`)
-    const session = this.sessions.get(keyOf(groupId, memberId))
-    const isAttachedHere = session?.attachment === member.attachment && member.session !== undefined
+    if (member.hasLeft === true)
+      throw new ApiError(kafkaError.fencedMemberEpoch, `${memberId} has left: join again`)
+    const isAttachedHere =
+      this.sessions.get(groupId, member) !== undefined && member.session !== undefined
+    // It joined during a rolling upgrade.
+    const lacksClient = member.client === undefined && ctx.context.broker.levels.has(kafka4Level)
     const subscriptionChanged =
       (topics !== null && topics.join() !== member.topics.join()) ||
       (subscribedTopicRegex !== null && subscribedTopicRegex !== (member.pattern ?? ''))
-    if (!isAttachedHere || subscriptionChanged) await this.join(ctx, request, memberId, member)
+    if (!isAttachedHere || lacksClient || subscriptionChanged)
+      await this.join(ctx, request, memberId, member)
   }
 
   /** Adds a new member, or takes one over from another broker. Fields missing from the request keep their values. */
@@ -146,33 +135,26 @@ export class ConsumerMembers {
         `unsupported assignor ${String(serverAssignor)}: use ${Object.keys(assignors).join(' or ')}`,
       )
     const staticId = instanceId ?? before?.instanceId
-    const { result = {} } = await proposeOrThrow(context, {
-      type: 'joinGroup',
-      group,
-      memberId,
-      ...(staticId === undefined ? {} : { instanceId: checkMemberId(staticId, 'instanceId') }),
-      topics: [...topics],
-      ...(pattern === undefined ? {} : { pattern }),
-      assignor,
-      sessionTimeoutMs: context.settings.groupConsumerSessionTimeoutMs,
-      rebalanceTimeoutMs:
-        rebalanceTimeoutMs < 0
-          ? (before?.rebalanceTimeoutMs ?? rebalanceTimeoutMsDefault)
-          : Math.min(rebalanceTimeoutMs, rebalanceTimeoutMsMax),
-      readsAtOnce: true,
-    })
-    const key = keyOf(group, memberId)
-    const session = this.sessions.get(key)
-    const mayOwn = session?.attachment === before?.attachment ? session?.mayOwn : undefined
-    this.endSession(key)
-    const attachment = Number(result['attachment'])
-    this.sessions.set(key, {
-      attachment,
-      sentRevision: -1,
-      mayOwn,
-      connection: new MemberConnection(),
-      cancel: () => {},
-    })
+    const mayOwn = this.sessions.get(group, before)?.mayOwn
+    const session = await this.sessions
+      .join(ctx, {
+        group,
+        memberId,
+        ...(staticId === undefined ? {} : { instanceId: staticId }),
+        topics: [...topics],
+        ...(pattern === undefined ? {} : { pattern }),
+        assignor,
+        sessionTimeoutMs: groupSettings(context, group).consumerSessionTimeoutMs,
+        rebalanceTimeoutMs:
+          rebalanceTimeoutMs < 0
+            ? (before?.rebalanceTimeoutMs ?? rebalanceTimeoutMsDefault)
+            : Math.min(rebalanceTimeoutMs, rebalanceTimeoutMsMax),
+      })
+      .catch(error => {
+        const isUnreleased = error instanceof LogloomError && 'holder' in error.details
+        throw isUnreleased ? new ApiError(kafkaError.unreleasedInstanceId, error.message) : error
+      })
+    session.mayOwn = mayOwn
   }
 
   /**
@@ -184,17 +166,14 @@ export class ConsumerMembers {
     { groupId: group, topics }: HeartbeatRequest,
     memberId: string,
   ): Promise<void> {
-    const session = this.sessions.get(keyOf(group, memberId))
+    const session = this.sessions.get(group, context.broker.group(group)?.members.get(memberId))
     if (session !== undefined && topics !== null) session.mayOwn = new Set(partitionKeys(topics))
     const mayOwn = session?.mayOwn
     const revoking = context.broker.memberView(group, memberId)?.revoking ?? []
     if (mayOwn === undefined || revoking.length === 0) return
     if (partitionKeys(byTopicId({ context, metadata }, revoking)).some(key => mayOwn.has(key)))
       return
-    const partitions = revoking.map(
-      each => [each.topicId, each.partition, each.generation] as const,
-    )
-    await proposeOrThrow(context, { type: 'releasePartitions', group, memberId, partitions })
+    await this.sessions.release(group, memberId, revoking)
   }
 
   private buildResponse(
@@ -203,11 +182,12 @@ export class ConsumerMembers {
     memberId: string,
   ): HeartbeatResponse {
     const { groupId: group, topics } = request
-    const { broker, settings } = ctx.context
+    const { broker } = ctx.context
+    const settings = groupSettings(ctx.context, group)
     const groupState = broker.group(group)
     const member = groupState?.members.get(memberId)
     const view = broker.memberView(group, memberId)
-    const session = this.sessions.get(keyOf(group, memberId))
+    const session = this.sessions.get(group, member)
     if (
       groupState === undefined ||
       member === undefined ||
@@ -215,90 +195,31 @@ export class ConsumerMembers {
       session === undefined
     )
       throw notMember(memberId)
-    this.resetSessionTimer(ctx, group, memberId, session)
-    session.connection.set(ctx.caller.memberCounter)
+    this.sessions.keepAlive(ctx, group, memberId, settings.consumerSessionTimeoutMs)
     const revision = groupState.holdings.revision(memberId)
     // A member that reports its partitions expects the full assignment.
     const sendsAssignment = revision !== session.sentRevision || topics !== null
     session.sentRevision = revision
-    const isRevoking = view.revoking.length > 0 && request.memberEpoch > joinEpoch
-    const memberEpoch = isRevoking
-      ? Math.max(request.memberEpoch, epochFloorOf(groupState, member) ?? 0)
-      : groupEpochOf(groupState)
-    const assigned = view.assigned.filter(({ generation }) => generation < memberEpoch)
+    const before = request.memberEpoch > joinEpoch ? request.memberEpoch : undefined
+    const { assigned, epoch: memberEpoch } = nextEpoch(groupState, member, view, before)
     const assignedTopics = byTopicId(ctx, assigned)
     if (sendsAssignment) for (const key of partitionKeys(assignedTopics)) session.mayOwn?.add(key)
     return {
       errorCode: 0,
       memberId,
       memberEpoch,
-      heartbeatIntervalMs: isReconciling(ctx, group, view)
-        ? reconcilingIntervalMs
-        : settings.groupConsumerHeartbeatIntervalMs,
+      heartbeatIntervalMs: isReconciled(groupState)
+        ? settings.consumerHeartbeatIntervalMs
+        : reconcilingIntervalMs,
       assignment: sendsAssignment ? { topics: assignedTopics } : null,
     }
   }
-
-  /** Restarts the member's session timeout. */
-  private resetSessionTimer(
-    { context }: HeartbeatContext,
-    group: string,
-    memberId: string,
-    session: MemberSession,
-  ): void {
-    const { broker, settings, timers } = context
-    session.cancel()
-    session.cancel = timers.after(settings.groupConsumerSessionTimeoutMs, () => {
-      const key = keyOf(group, memberId)
-      if (this.sessions.get(key) === session) this.endSession(key)
-      // Skip the removal if another broker has taken over the member.
-      const { attachment } = broker.group(group)?.members.get(memberId) ?? {}
-      if (attachment !== session.attachment) return
-      // If neither command can be proposed now, the periodic group sweep removes the member.
-      broker
-        .propose({ type: 'leaveGroup', group, memberId })
-        .catch(() => broker.propose({ type: 'detachMember', group, memberId, attachment }))
-        .catch(() => {})
-    })
-  }
-
-  /** A static member that leaves temporarily keeps its partitions until its session times out. */
-  private async leave(
-    context: GatewayContext,
-    group: string,
-    { attachment, id: memberId }: Member,
-    isTemporary: boolean,
-  ): Promise<void> {
-    await proposeOrThrow(
-      context,
-      isTemporary
-        ? { type: 'detachMember', group, memberId, attachment }
-        : { type: 'leaveGroup', group, memberId },
-    )
-    const key = keyOf(group, memberId)
-    // If the proposal fails, the session timeout still removes the member.
-    if (this.sessions.get(key)?.attachment === attachment) this.endSession(key)
-  }
 }
 
-/** Finds a member by id, or by instance id if the member id is empty. @throws ApiError */
-function findMember(group: Group | undefined, { instanceId, memberId }: MemberIdentity): Member {
-  const member = group?.members.get(memberId)
-  if (member !== undefined && (instanceId === null || instanceId === member.instanceId))
-    return member
-  for (const other of group?.members.values() ?? []) {
-    if (memberId === '' && other.instanceId === instanceId) return other
-    if (other.instanceId === instanceId || other.former.includes(memberId))
-      throw new ApiError(
-        kafkaError.fencedInstanceId,
-        `instance id ${other.instanceId} belongs to member ${other.id}, not to ${memberId}`,
-      )
-  }
-  throw notMember(memberId)
-}
-
-function notMember(memberId: string): ApiError {
-  return new ApiError(kafkaError.unknownMemberId, `${memberId} is not a member: join again`)
+/** @throws ApiError with INVALID_REQUEST */
+function checkId(id: string, field: string): string {
+  if (id !== '' && id.length <= kafkaIdLengthMax) return id
+  return invalidRequest(`${field}: use 1 to ${kafkaIdLengthMax} characters (kafkaIdLengthMax)`)
 }
 
 type TopicPartitions = NonNullable<HeartbeatRequest['topics']>
@@ -323,20 +244,4 @@ function checkRegex(pattern: string): void {
   } catch (error) {
     throw new ApiError(kafkaError.invalidRegularExpression, (error as Error).message)
   }
-}
-
-function keyOf(group: string, memberId: string): string {
-  return `${group} ${memberId}`
-}
-
-/** True if the member still has to revoke partitions, or any partition of the group is changing owner. */
-function isReconciling(
-  { context }: HeartbeatContext,
-  group: string,
-  { revoking }: MemberView,
-): boolean {
-  if (revoking.length > 0) return true
-  for (const { owner, target } of context.broker.group(group)?.claims.values() ?? [])
-    if (owner !== target) return true
-  return false
 }

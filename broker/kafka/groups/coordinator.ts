@@ -6,9 +6,11 @@
 
 import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
+import { isLegacyGroupName } from '../../../wire/group-name.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { checkGroupName } from '../../service/validation.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
 import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
 import type { Group } from '../../state/groups/group.ts'
 import { groupsMax } from '../../state/groups/registry.ts'
@@ -16,12 +18,13 @@ import { coordinatorCode, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ShareMembers } from '../share/members.ts'
 import { ClassicGroup } from './classic-group.ts'
 import { ConsumerMembers } from './consumer-members.ts'
+import { MemberSessions } from './member-sessions.ts'
+import { subscriptionBytesMax } from './messages.ts'
+import { MigratingMembers } from './migrating-members.ts'
 import { pauseTolerant, type SetTimer } from './pause-tolerant-timer.ts'
 
 /** Members per group, the same limit as for native groups. */
 const classicMembersMax = 1000
-/** Limit on one group's subscriptions, including all assignors that its members offer. */
-const subscriptionBytesMax = 4 << 20
 /** Limit on the large subscriptions of all groups. It is also capped at a quarter of the memory budget. */
 const subscriptionsBytesMax = 128 << 20
 /** Groups up to this size do not count toward that limit, because there are many small groups. */
@@ -34,8 +37,11 @@ const now = (): number => performance.now()
 export class GroupCoordinator {
   private readonly context: GatewayContext
   private readonly loaded = new Map<string, ClassicGroup>()
+  readonly sessions: MemberSessions
   /** Members that use the KIP-848 protocol. */
-  readonly consumerMembers = new ConsumerMembers()
+  readonly consumerMembers: ConsumerMembers
+  /** Classic members of consumer groups. */
+  readonly migratingMembers: MigratingMembers
   /** Members of share groups (KIP-932). */
   readonly shareMembers = new ShareMembers()
   /** The group metadata in the log, as this broker last wrote or read it. */
@@ -48,12 +54,15 @@ export class GroupCoordinator {
   constructor(context: GatewayContext) {
     this.context = context
     this.after = pauseTolerant((ms, fn) => context.timers.after(ms, fn), now)
+    this.sessions = new MemberSessions(context, this.after)
+    this.consumerMembers = new ConsumerMembers(this.sessions)
+    this.migratingMembers = new MigratingMembers(context, this.sessions)
     this.poll()
   }
 
   /** Gets or creates a classic group. @throws NOT_COORDINATOR, INCONSISTENT_GROUP_PROTOCOL, INVALID_GROUP */
   getOrCreate(name: string): ClassicGroup {
-    this.assertCoordinator(name)
+    const found = this.find(name)
     const { broker } = this.context
     const stored = broker.group(name)
     if ((stored?.members.size ?? 0) > 0 || broker.shareGroup(name) !== undefined)
@@ -62,22 +71,34 @@ export class GroupCoordinator {
         `members of group ${name} use the native Logloom protocol`,
         { group: name, kind: stored === undefined ? 'share' : 'consumer' },
       )
-    return this.loaded.get(name) ?? this.load(name, stored)
+    return found ?? this.load(name, stored)
   }
 
-  /** A group with members or pending members, if there is one. @throws NOT_COORDINATOR, INVALID_GROUP */
+  /** A classic group with members or pending members, if there is one. @throws NOT_COORDINATOR, INVALID_GROUP */
   find(name: string): ClassicGroup | undefined {
-    this.assertCoordinator(name)
-    return this.loaded.get(name)
+    if (this.findConsumerGroup(name) !== undefined) return undefined
+    const stored = this.context.broker.group(name)
+    const isDowngraded = stored?.classic?.leader === '' && stored.classic.members.size > 0
+    return this.loaded.get(name) ?? (isDowngraded ? this.load(name, stored) : undefined)
   }
 
-  all(): Iterable<readonly [name: string, group: ClassicGroup]> {
-    return this.loaded
+  /** A consumer group that classic members may join, if there is one. @throws NOT_COORDINATOR, INVALID_GROUP */
+  findConsumerGroup(name: string): Group | undefined {
+    this.assertCoordinator(name)
+    return this.unloadIfUpgraded(name)
+  }
+
+  *all(): Iterable<readonly [name: string, group: ClassicGroup]> {
+    for (const entry of this.loaded) if (this.unloadIfUpgraded(entry[0]) === undefined) yield entry
   }
 
   /** @throws NOT_COORDINATOR, INVALID_GROUP */
   assertCoordinator(name: string): void {
-    checkGroupName(name)
+    if (!isLegacyGroupName(name)) {
+      // Old clients without a `group.id` commit their offsets under the empty name.
+      if (name !== '') checkGroupName(name)
+      this.context.broker.levels.require('this group name', kafka4Level)
+    }
     this.syncTerm()
     if (this.coordinates(name)) return
     throw new LogloomError('NOT_COORDINATOR', `another broker coordinates group ${name}`, {
@@ -91,9 +112,25 @@ export class GroupCoordinator {
 
   close(): void {
     this.cancelPoll()
-    this.consumerMembers.close()
+    this.sessions.close()
     for (const group of this.loaded.values()) group.unload(kafkaError.notCoordinator)
     this.loaded.clear()
+  }
+
+  /** Unloads a classic group that has been converted. @returns the consumer group, if classic members may join it */
+  unloadIfUpgraded(name: string): Group | undefined {
+    const { broker } = this.context
+    const group = broker.group(name)
+    if (group === undefined || group.members.size === 0 || !broker.levels.has(kafka4Level))
+      return undefined
+    const classic = this.loaded.get(name)
+    if (classic === undefined) return group
+    // The log lists a member that has left until the next rebalance completes. If this fails, its session times out.
+    for (const member of group.members.values())
+      if (member.isClassic === true && !classic.has(member.id))
+        this.sessions.leave(name, member).catch(() => {})
+    this.unload(name, kafkaError.rebalanceInProgress)
+    return group
   }
 
   private poll(): void {
@@ -174,6 +211,11 @@ export class GroupCoordinator {
     } catch (error) {
       if (!(error instanceof LogloomError)) this.context.onInternalError(error, 'kafka group')
       const code = groupCodeOf(error)
+      if (
+        code === kafkaError.inconsistentGroupProtocol &&
+        this.unloadIfUpgraded(name) !== undefined
+      )
+        return kafkaError.rebalanceInProgress
       // This broker has been fenced for the group.
       if (code === kafkaError.notCoordinator || code === kafkaError.inconsistentGroupProtocol)
         this.unload(name, code)

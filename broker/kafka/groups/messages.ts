@@ -69,6 +69,9 @@ export interface MemberDescription {
   readonly assignment: Uint8Array
 }
 
+/** Limit on one group's subscriptions, including all assignors that its members offer. */
+export const subscriptionBytesMax = 4 << 20
+
 export const noBytes = new Uint8Array(0)
 
 export function joinError({ memberId }: MemberIdentity, errorCode: number): JoinResponse {

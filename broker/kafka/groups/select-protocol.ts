@@ -1,18 +1,22 @@
 // Selects the protocol (the assignor) of a classic group from those that its members support.
 
-import type { ClassicGroupMember } from './classic-member.ts'
 import type { Protocol } from './messages.ts'
+
+interface Offer {
+  /** In order of preference. */
+  readonly protocols: readonly Protocol[]
+}
 
 /** True if one of these protocols is supported by all other members. */
 export function supportsProtocols(
-  others: readonly ClassicGroupMember[],
+  others: readonly Offer[],
   protocols: readonly Protocol[],
 ): boolean {
   return protocols.some(({ name }) => others.every(member => supports(member, name)))
 }
 
 /** Of the protocols that all members support, the one that most of them prefer. Ties are broken by name. */
-export function selectProtocol(members: readonly ClassicGroupMember[]): string {
+export function selectProtocol(members: readonly Offer[]): string {
   const [first] = members
   const candidates = new Set(
     (first?.protocols ?? [])
@@ -28,5 +32,5 @@ export function selectProtocol(members: readonly ClassicGroupMember[]): string {
   return best?.[0] ?? ''
 }
 
-const supports = ({ protocols }: ClassicGroupMember, protocol: string): boolean =>
+const supports = ({ protocols }: Offer, protocol: string): boolean =>
   protocols.some(({ name }) => name === protocol)

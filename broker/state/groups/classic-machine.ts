@@ -18,6 +18,7 @@ import { memberCount, membersFrom } from './classic.ts'
 import type { ClassicOffset, GroupCommand } from './commands.ts'
 import { committed } from './group.ts'
 import { mayCommitWith } from './member-epoch.ts'
+import { canDowngrade, downgrade } from './migration.ts'
 import { type GroupRegistry, groupsMax } from './registry.ts'
 
 type Of<T extends GroupCommand['type']> = GroupCommand & { readonly type: T }
@@ -41,6 +42,8 @@ export interface ClassicDependencies {
   ) => void
   /** Whether the log is at `integrityLevel`, where these commands also work in broker-assigned groups. */
   readonly servesBothProtocols: () => boolean
+  /** Whether the log is at `kafka4Level`, where a running group can change its protocol. */
+  readonly migrates: () => boolean
 }
 
 export class ClassicMachine {
@@ -61,6 +64,11 @@ export class ClassicMachine {
     const { group: name, generation, protocolType, protocol, leader } = command
     const known = registry.byName.get(name)
     if (known === undefined && registry.byName.size >= groupsMax) return tooManyGroups()
+    const isDowngrade = this.deps.migrates() && leader === '' && command.members.length > 0
+    if (known !== undefined && isDowngrade) {
+      if (!canDowngrade(known, generation, command.members)) return nativeProtocolConflict(known)
+      downgrade(known, registry)
+    }
     if (known !== undefined && known.members.size > 0) return nativeProtocolConflict(known)
     if (known !== undefined && generation < known.generation)
       return rejected(

@@ -2,7 +2,7 @@
 
 import type { ProducerIdentity } from '../producer-identity.ts'
 import type { ClassicMemberRow } from './classic.ts'
-import type { Assignor } from './group.ts'
+import type { Assignor, MemberClient } from './group.ts'
 
 /** `generation` is that of the claim, as sent to the member; -1 if the committer is not a member. */
 export type OffsetCommit = readonly [
@@ -51,6 +51,9 @@ export type GroupCommand =
       readonly rebalanceTimeoutMs: number
       /** Set for clients of Kafka's protocol; see `Member.readsAtOnce`. */
       readonly readsAtOnce?: true
+      /** These two require `kafka4Level`. */
+      readonly client?: MemberClient
+      readonly isClassic?: true
     }
   | { readonly type: 'leaveGroup'; readonly group: string; readonly memberId: string }
   /**
@@ -62,6 +65,8 @@ export type GroupCommand =
       readonly group: string
       readonly memberId: string
       readonly attachment: number
+      /** See `Member.hasLeft`. Requires `kafka4Level`. */
+      readonly hasLeft?: true
     }
   | {
       readonly type: 'releasePartitions'
@@ -87,7 +92,10 @@ export type GroupCommand =
       readonly groups: readonly string[]
       readonly retentionMs: number
     }
-  /** Stores a classic group after a rebalance, or after a member left or got a new id. `members` may be empty. */
+  /**
+   * Stores a classic group after a rebalance, or after a member left or got a new id. `members` may be empty. With
+   * members but no `leader`, it converts a consumer group (migration.ts).
+   */
   | ({
       readonly type: 'arrangeClassicGroup'
       readonly generation: number

@@ -12,7 +12,7 @@ import {
   type Rejection,
   rejected,
 } from '../decisions.ts'
-import { integrityLevel } from '../feature-level.ts'
+import { integrityLevel, kafka4Level } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import type { TopicState } from '../topics.ts'
@@ -23,6 +23,7 @@ import { ClassicMachine, tooManyGroups } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
 import { committed, isExpired, type Member } from './group.ts'
 import { groupEpochOf } from './member-epoch.ts'
+import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'
 import { rebalance, reconcile, sortedClaims } from './rebalance.ts'
 import { GroupRegistry, groupsMax } from './registry.ts'
@@ -33,6 +34,7 @@ export const groupMembersMax = 1000
 const formerIdsMax = 4
 
 type Offsets = GroupCommit['offsets'] | readonly ClassicOffset[]
+type JoinCommand = GroupCommand & { readonly type: 'joinGroup' }
 type ConnectionCommand = GroupCommand & { readonly type: 'attachMember' | 'detachMember' }
 
 export class GroupMachine {
@@ -63,6 +65,7 @@ export class GroupMachine {
       changed: group => this.changed(group),
       advance: (...commit) => this.advance(...commit),
       servesBothProtocols: () => level() >= integrityLevel,
+      migrates: () => level() >= kafka4Level,
     })
   }
 
@@ -309,21 +312,17 @@ export class GroupMachine {
     return [...ending]
   }
 
-  private join(command: GroupCommand & { type: 'joinGroup' }, context: ApplyContext): Outcome {
+  private join(command: JoinCommand, context: ApplyContext): Outcome {
     const { group: name, memberId, instanceId, assignor } = command
     const { time, session } = context
     const known = this.registry.byName.get(name)
-    // A member that was replaced while it was disconnected stays fenced.
-    if (this.registry.successorOf(known, memberId) !== undefined)
-      return this.unknownMember(known, name, memberId)
-    if (known === undefined && this.registry.byName.size >= groupsMax) return tooManyGroups()
+    const rejection = this.checkJoin(command, known)
+    if (rejection !== undefined) return rejection
     const group = known ?? this.registry.create(name, assignor, time)
-    if ((group.classic?.members.size ?? 0) > 0)
-      return rejected(
-        'INCONSISTENT_GROUP_PROTOCOL',
-        `group ${name} has members that use Kafka's protocol: stop them first, or use another group`,
-        { group: name, kind: 'classic' },
-      )
+    if (group.classic !== undefined && group.classic.members.size > 0) {
+      upgrade(group, group.classic, { registry: this.registry, topics: this.topics }, time)
+      this.scheduleRebalance(group, time)
+    }
     group.classic = undefined
     const named = this.registry.instance(group, instanceId)
     const holder = named?.id === memberId ? undefined : named
@@ -336,7 +335,15 @@ export class GroupMachine {
         `group ${name} has reached the limit of ${groupMembersMax} members (groupMembersMax)`,
         { limit: groupMembersMax, actual: group.members.size + 1 },
       )
-    const { topics, pattern, readsAtOnce, sessionTimeoutMs, rebalanceTimeoutMs } = command
+    const {
+      client,
+      isClassic,
+      topics,
+      pattern,
+      readsAtOnce,
+      sessionTimeoutMs,
+      rebalanceTimeoutMs,
+    } = command
     if (pattern !== undefined && !this.registry.patterns.canSubscribe(pattern))
       return limitReached('distinct subscription patterns', patternsMax, 'patternsMax')
     const member: Member = {
@@ -352,6 +359,8 @@ export class GroupMachine {
       commitSequence: before?.id === memberId ? before.commitSequence : 0,
       ...(readsAtOnce === undefined ? {} : { readsAtOnce }),
       former: formerIds(memberId, before, holder),
+      ...(client === undefined ? {} : { client }),
+      ...(isClassic === undefined ? {} : { isClassic }),
     }
     if (this.isKafkaMember(member)) {
       group.hadKafkaMember = true
@@ -381,6 +390,38 @@ export class GroupMachine {
     }
   }
 
+  /** Returns the rejection for a member that must not join. Has no side effects. */
+  private checkJoin(command: JoinCommand, known: BalancedGroup | undefined): Rejection | undefined {
+    const { group: name, memberId, instanceId, isClassic } = command
+    const details = { group: name, memberId }
+    if (isClassic === true && (known?.members.size ?? 0) === 0)
+      return rejected('STALE_GENERATION', `group ${name} is no longer a consumer group`, details)
+    if (known === undefined)
+      return this.registry.byName.size >= groupsMax ? tooManyGroups() : undefined
+    const holder = this.registry.instance(known, instanceId)
+    const isTaken = holder !== undefined && holder.id !== memberId && holder.hasLeft !== true
+    if (isTaken && releasesInstanceId(holder) && releasesInstanceId(command))
+      return rejected(
+        'MEMBER_FENCED',
+        `instance id ${instanceId} is in use by member ${holder.id}: stop it, or wait for its session to time out`,
+        { ...details, holder: holder.id },
+      )
+    // A member that was replaced while it was disconnected stays fenced.
+    const successor = this.registry.successorOf(known, memberId)
+    if (successor !== undefined && successor.hasLeft !== true)
+      return this.unknownMember(known, name, memberId)
+    const { classic } = known
+    if (classic === undefined || classic.members.size === 0) return undefined
+    const migrates = this.level() >= kafka4Level
+    if (migrates && canUpgrade(classic)) return undefined
+    const reason = migrates ? 'depend on their own assignor' : "use Kafka's protocol"
+    return rejected(
+      'INCONSISTENT_GROUP_PROTOCOL',
+      `group ${name} has members that ${reason}: stop them first, or use another group`,
+      { group: name, kind: 'classic' },
+    )
+  }
+
   /** Gives a restarted static member its predecessor's partitions immediately, which fences the predecessor. */
   private takeOver(group: BalancedGroup, before: Member, after: Member, time: number): void {
     const { holdings } = group
@@ -399,13 +440,17 @@ export class GroupMachine {
   }
 
   private detach(
-    { group: name, memberId, attachment }: ConnectionCommand,
+    { group: name, memberId, attachment, hasLeft }: ConnectionCommand,
     { time }: ApplyContext,
   ): Outcome {
     const group = this.registry.byName.get(name)
     const member = group?.members.get(memberId)
     if (group === undefined || member?.attachment !== attachment) return done
-    if (member.session === undefined) return done
+    if (hasLeft === true) {
+      member.hasLeft = true
+      for (const claim of sortedClaims(group.holdings.of(memberId)))
+        if (claim.target !== memberId) this.free(group, claim, time)
+    } else if (member.session === undefined) return done
     this.registry.setSession(group, member, undefined)
     member.detachedAt = time
     group.holdings.wake(memberId)
@@ -601,6 +646,11 @@ export class GroupMachine {
       actual: members,
     })
   }
+}
+
+/** Whether it uses `group.protocol=consumer` at `kafka4Level`, where a static member must leave to be replaced. */
+function releasesInstanceId(member: Member | JoinCommand): boolean {
+  return member.readsAtOnce === true && member.client !== undefined && member.isClassic !== true
 }
 
 const noIds: readonly string[] = []

@@ -44,8 +44,13 @@ function rowOfMember(member: Member): MemberRow {
     member.commitSequence,
     member.former,
   ] as const
-  if (member.readsAtOnce === undefined) return row
-  return member.epochFloor === undefined ? [...row, 1] : [...row, 1, member.epochFloor]
+  const { client, epochFloor = null, hasLeft = false, isClassic = false, readsAtOnce } = member
+  if (client !== undefined || hasLeft) {
+    const origin = client === undefined ? null : ([client.id, client.host] as const)
+    return [...row, readsAtOnce ? 1 : null, epochFloor, origin, isClassic, hasLeft]
+  }
+  if (readsAtOnce === undefined) return row
+  return epochFloor === null ? [...row, 1] : [...row, 1, epochFloor]
 }
 
 const rowOfClaim = (claim: Claim): ClaimRow => [
@@ -70,8 +75,11 @@ type MemberRow = readonly [
   number,
   /** Absent in older rows. */
   former?: readonly string[],
-  readsAtOnce?: 1,
-  epochFloor?: number,
+  readsAtOnce?: 1 | null,
+  epochFloor?: number | null,
+  client?: readonly [id: string, host: string] | null,
+  isClassic?: boolean,
+  hasLeft?: boolean,
 ]
 type ClassicRow = readonly [string, string, string, readonly ClassicMemberRow[]]
 type ClaimRow = readonly [number, number, string | null, number, string | null, number | null]
@@ -96,8 +104,11 @@ export function decodeGroup(value: Uint8Array): BalancedGroup {
         detachedAt: rest[1] ?? undefined,
         commitSequence: rest[2],
         former: rest[3] ?? [],
-        ...(rest[4] === undefined ? {} : { readsAtOnce: true }),
-        ...(rest[5] === undefined ? {} : { epochFloor: rest[5] }),
+        ...(rest[4] === 1 ? { readsAtOnce: true } : {}),
+        ...(typeof rest[5] === 'number' ? { epochFloor: rest[5] } : {}),
+        ...(rest[6] ? { client: { id: rest[6][0], host: rest[6][1] } } : {}),
+        ...(rest[7] === true ? { isClassic: true } : {}),
+        ...(rest[8] === true ? { hasLeft: true } : {}),
       },
     ],
   )

@@ -12,6 +12,12 @@ import type { Holdings } from './holdings.ts'
 export const assignors = ['sticky', 'range', 'roundrobin'] as const
 export type Assignor = (typeof assignors)[number]
 
+/** The client that a member last joined from. */
+export interface MemberClient {
+  readonly id: string
+  readonly host: string
+}
+
 export interface Member {
   /** Chosen by the client, unique per client start. */
   readonly id: string
@@ -39,6 +45,12 @@ export interface Member {
   epochFloor?: number
   /** The member ids that it replaced, oldest first. They stay fenced. */
   readonly former: readonly string[]
+  /** Absent if it joined below `kafka4Level`. */
+  readonly client?: MemberClient
+  /** It uses Kafka's classic protocol (migration.ts). */
+  readonly isClassic?: true
+  /** A static Kafka client that has left temporarily, so another one may use its instance id. */
+  hasLeft?: true
 }
 
 export interface CommittedOffset {
@@ -85,6 +97,12 @@ export function isExpired(group: Group, time: number, retentionMs: number): bool
 /** Whether the group has Kafka's type `consumer`: the broker assigns its partitions, or did so most recently. */
 export function isConsumerGroup({ classic, generation, hadKafkaMember, members }: Group): boolean {
   return classic === undefined && (members.size > 0 || generation > 0 || hadKafkaMember)
+}
+
+/** Whether each partition is with its target owner. */
+export function isReconciled({ claims }: Group): boolean {
+  for (const { owner, target } of claims.values()) if (owner !== target) return false
+  return true
 }
 
 export function committed(

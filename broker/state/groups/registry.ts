@@ -100,10 +100,10 @@ export class GroupRegistry {
     this.deletions.push({ type: 'delete', key: groupKey(group.id) })
   }
 
-  setClassic(group: BalancedGroup, classic: ClassicArrangement): void {
+  setClassic(group: BalancedGroup, classic: ClassicArrangement | undefined): void {
     group.classic = classic
     group.hadKafkaMember = false
-    if (classic.members.size > 0) this.classic.add(group)
+    if ((classic?.members.size ?? 0) > 0) this.classic.add(group)
     else this.classic.delete(group)
     this.changed(group)
   }

@@ -242,12 +242,6 @@ describe.each(groupProtocols)('a group with group.protocol=%s', protocol => {
     const member = await joinWith(side, protocol)
     const { groupId } = member
     await commit(member)
-    const join = { ...beatOf(member, 0), subscribedTopicNames: [full.name], topics: [] }
-    const refused =
-      protocol === 'classic'
-        ? await side.request(consumerGroupHeartbeat, join, 1)
-        : await side.request(joinGroup, joinOf(side, groupId), 3)
-    expect(refused.errorCode).toBe(23)
     await leaveWith(side, protocol, member)
     await expect.poll(() => listed(groupId)).toMatchObject({ state: 'Empty' })
     const next = protocol === 'classic' ? 'consumer' : 'classic'
@@ -378,6 +372,7 @@ describe('a member with group.protocol=consumer', () => {
         errorCode: 82,
       })
     expect(await beat({ ...member, instanceId: 'made-up' })).toMatchObject({ errorCode: 25 })
+    await beat({ ...member, generationOrEpoch: -2 })
     await joinAs(member, 'successor')
     expect(await beat({ ...member, instanceId: null })).toMatchObject({ errorCode: 82 })
   })

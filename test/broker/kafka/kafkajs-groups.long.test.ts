@@ -142,7 +142,7 @@ it('admin clients can describe, reset and delete groups of both kinds', async ()
   await client.close()
 })
 
-it('a group has members of one protocol at a time, and keeps its offsets when that changes', async () => {
+it('a group keeps its offsets when its protocol changes, and can have members of both', async () => {
   await send(...numbers(0, 20))
   const client = await connect(broker.url)
   const read = async (count: number): Promise<number[]> => {
@@ -158,7 +158,6 @@ it('a group has members of one protocol at a time, and keeps its offsets when th
   const first: string[] = []
   const kafkas = await member(first)
   await until(() => first.length >= 20)
-  await expect(read(1)).rejects.toMatchObject({ code: 'INCONSISTENT_GROUP_PROTOCOL' })
   await kafkas.disconnect()
 
   await send(...numbers(20, 30))
@@ -167,14 +166,11 @@ it('a group has members of one protocol at a time, and keeps its offsets when th
   const holder = client.consumer({ groupId, topics: [topic] })
   const waiting = holder[Symbol.asyncIterator]().next()
   await until(async () => (await client.admin().describeGroup(groupId)).members.length === 1)
-  const refused = kafka.consumer({ groupId, retry: { retries: 0 } })
-  open.push(refused)
-  const crash = new Promise<Error>(resolve =>
-    refused.on('consumer.crash', ({ payload }) => resolve(payload.error)),
-  )
-  await refused.subscribe({ topic })
-  await refused.run({ eachMessage: async () => {} }).catch(() => {})
-  expect(await crash).toMatchObject({ type: 'INCONSISTENT_GROUP_PROTOCOL' })
+  await member([])
+  await until(async () => {
+    const { members, state } = await client.admin().describeGroup(groupId)
+    return state === 'stable' && members.filter(({ partitions }) => partitions > 0).length === 2
+  })
   await holder.close()
   await waiting
   await client.close()

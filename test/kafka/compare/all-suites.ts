@@ -6,6 +6,7 @@ import * as configs from './cases/configs.ts'
 import * as consumerGroups from './cases/consumer-groups.ts'
 import * as fetchSessions from './cases/fetch-sessions.ts'
 import * as groupProtocols from './cases/group-protocols.ts'
+import * as migration from './cases/migration.ts'
 import * as mixedGroups from './cases/mixed-groups.ts'
 import * as offsets from './cases/offsets.ts'
 import * as placement from './cases/placement.ts'
@@ -31,6 +32,7 @@ const files = [
   offsets,
   consumerGroups,
   mixedGroups,
+  migration,
   groupProtocols,
 ]
 

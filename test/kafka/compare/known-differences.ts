@@ -201,28 +201,27 @@ export const knownDifferences: readonly KnownDifference[] = [
 
   // Groups
   {
-    reason: 'Groups and transactional ids need a name.',
+    reason: 'Where an empty group name or transactional id is an error, the code may differ.',
     rows: [
-      ['*: no name', '*.errorCode', any, any],
-      ['*: no group', '*errorCode', any, any],
+      ['DeleteGroups: no name', '*.errorCode', 69, 24],
+      ['ConsumerGroupDescribe: no name', '*.errorCode', 24, 69],
+      ['ConsumerGroupHeartbeat: no group', 'errorCode', 42, 24],
+      ['DescribeTransactions: no name', '*.errorCode', 42, 105],
       ['AddPartitionsToTxn: an empty transactional id', '*.errorCode', 42, 49],
     ],
   },
   {
+    reason: 'The epochs of a consumer group may have other numbers.',
+    rows: [['JoinGroup: a group of the other kind', 'generationId', 2, 3]],
+  },
+  {
     reason:
-      'Members of `group.protocol=classic` and `consumer` cannot be in one group at the same time.',
-    rows: [
-      ['ConsumerGroupHeartbeat: a group with a classic member', 'errorCode', 0, 23],
-      ['JoinGroup: a group of the other kind', 'errorCode', any, 23],
-    ],
+      'A classic group that cannot be converted exists, so the error is not GROUP_ID_NOT_FOUND.',
+    rows: [['ConsumerGroupHeartbeat: a migration from a custom assignor', '*joined', 69, 23]],
   },
   {
     reason: 'DescribeGroups shows groups of both kinds.',
     rows: [['DescribeGroups: a group of the other kind', '*', any, any]],
-  },
-  {
-    reason: 'The client id and host of members with `group.protocol=consumer` are not stored.',
-    rows: [['ConsumerGroupDescribe: a group with a member', '*.client*', any, any]],
   },
   {
     reason: 'Incomplete heartbeats are accepted, with default values.',
@@ -242,10 +241,6 @@ export const knownDifferences: readonly KnownDifference[] = [
   {
     reason: 'A heartbeat with an old epoch returns the current one; commits check the epoch.',
     rows: [['ConsumerGroupHeartbeat: an old epoch', 'errorCode', 110, 0]],
-  },
-  {
-    reason: 'A new member with the `group.instance.id` of another replaces it immediately.',
-    rows: [['ConsumerGroupHeartbeat: an instance id that is in use', 'errorCode', 111, 0]],
   },
 
   // Transactions

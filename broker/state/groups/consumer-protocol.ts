@@ -1,8 +1,8 @@
-// Kafka's embedded consumer protocol. The broker passes subscriptions and assignments through unchanged. It parses them
-// only to show partition owners, and encodes them to present native groups to Kafka's tools.
+// Kafka's embedded consumer protocol. In a classic group, subscriptions and assignments pass through unchanged, and are
+// parsed only to show partition owners or to convert the group (migration.ts).
 //
-//   subscription   i16 version · array of topic                       · nullable bytes · more in later versions
-//   assignment     i16 version · array of { topic, array of i32 }     · nullable bytes
+//   subscription   i16 version · array of topic                   · nullable bytes · owned partitions, from version 1 on
+//   assignment     i16 version · array of { topic, array of i32 } · nullable bytes
 //   array: i32 count, items      topic: i16 length, UTF-8      bytes: i32 length, bytes
 
 export interface AssignedTopic {
@@ -12,15 +12,30 @@ export interface AssignedTopic {
 
 /** The topic names; empty if the bytes are malformed. */
 export function readSubscription(bytes: Uint8Array): readonly string[] {
-  return readList(bytes, reader => reader.string())
+  return parse(bytes, [], reader => reader.list(() => reader.string()))
+}
+
+/** The partitions that a subscription reports as owned; none if the member has revoked all before joining. */
+export function readOwnedPartitions(bytes: Uint8Array): readonly AssignedTopic[] {
+  return parse(bytes, [], (reader, version) => {
+    if (version === 0) return []
+    reader.list(() => reader.string())
+    reader.skipBytes()
+    return readTopics(reader)
+  })
 }
 
 /** Empty if the bytes are malformed. */
 export function readAssignment(bytes: Uint8Array): readonly AssignedTopic[] {
-  return readList(bytes, reader => ({
-    topic: reader.string(),
-    partitions: reader.list(() => reader.i32()),
-  }))
+  return parse(bytes, [], readTopics)
+}
+
+/** Whether the assignor added data of its own to an assignment. */
+export function hasUserData(assignment: Uint8Array): boolean {
+  return parse(assignment, false, reader => {
+    readTopics(reader)
+    return reader.i32() > 0
+  })
 }
 
 export function writeSubscription(topics: readonly string[]): Uint8Array {
@@ -36,12 +51,24 @@ export function writeAssignment(topics: readonly AssignedTopic[]): Uint8Array {
   return Buffer.concat([i16(0), i32(topics.length), ...items, i32(-1)])
 }
 
-function readList<T>(bytes: Uint8Array, read: (reader: Reader) => T): readonly T[] {
+function readTopics(reader: Reader): readonly AssignedTopic[] {
+  return reader.list(() => ({
+    topic: reader.string(),
+    partitions: reader.list(() => reader.i32()),
+  }))
+}
+
+function parse<T>(
+  bytes: Uint8Array,
+  malformed: T,
+  read: (reader: Reader, version: number) => T,
+): T {
   const reader = new Reader(bytes)
   try {
-    return reader.i16() < 0 ? [] : reader.list(() => read(reader))
+    const version = reader.i16()
+    return version < 0 ? malformed : read(reader, version)
   } catch (error) {
-    if (error instanceof RangeError) return []
+    if (error instanceof RangeError) return malformed
     throw error
   }
 }
@@ -71,6 +98,11 @@ class Reader {
     if (length < 0 || this.at > this.bytes.length)
       throw new RangeError('a string extends past the end')
     return this.bytes.toString('utf8', this.at - length, this.at)
+  }
+
+  skipBytes(): void {
+    const length = this.i32()
+    this.at += Math.max(0, length)
   }
 
   list<T>(read: () => T): readonly T[] {

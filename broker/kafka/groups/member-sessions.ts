@@ -1,0 +1,179 @@
+// The Kafka clients that this broker coordinates in consumer groups, with either protocol. A member that stops sending
+// heartbeats is removed. Nothing here has to survive a failover: a member's next heartbeat attaches it again.
+
+import type { GatewayContext } from '../../service/context.ts'
+import { clientFields } from '../../service/groups.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
+import type { GroupCommand } from '../../state/groups/commands.ts'
+import type { Group, Member } from '../../state/groups/group.ts'
+import { epochFloorOf, groupEpochOf } from '../../state/groups/member-epoch.ts'
+import type { MemberView } from '../../state/groups/member-view.ts'
+import type { KafkaCaller } from '../caller.ts'
+import { ApiError, kafkaError } from '../errors.ts'
+import { MemberConnection } from './member-connection.ts'
+import type { MemberIdentity, Protocol } from './messages.ts'
+import type { SetTimer } from './pause-tolerant-timer.ts'
+
+export interface MemberSession {
+  /** The member's attachment number in the state. It changes when another broker takes over the member. */
+  readonly attachment: number
+  /** The assignment revision last sent to the member. */
+  sentRevision: number
+  /** The partitions that the member last reported, plus those sent to it since. Undefined until it reports them. */
+  mayOwn?: Set<string> | undefined
+  /** For a classic member, its last JoinGroup on this broker and the generation that it got. */
+  joined?: { readonly generation: number; readonly protocols: readonly Protocol[] }
+  readonly connection: MemberConnection
+  cancel: () => void
+}
+
+/** The sender of a request. */
+export interface Sender {
+  readonly caller: KafkaCaller
+  readonly clientId: string
+}
+
+type JoinFields = Omit<GroupCommand & { readonly type: 'joinGroup' }, 'type'>
+
+export class MemberSessions {
+  private readonly context: GatewayContext
+  private readonly after: SetTimer
+  private readonly sessions = new Map<string, MemberSession>()
+
+  constructor(context: GatewayContext, after: SetTimer) {
+    this.context = context
+    this.after = after
+  }
+
+  /** The member's session, unless another broker has taken it over. */
+  get(group: string, member: Member | undefined): MemberSession | undefined {
+    const session = member && this.sessions.get(keyOf(group, member.id))
+    return session?.attachment === member?.attachment ? session : undefined
+  }
+
+  /** Adds or updates a member, and attaches it to this broker with a new session. */
+  async join(sender: Sender, fields: JoinFields): Promise<MemberSession> {
+    const { group, memberId, sessionTimeoutMs } = fields
+    const { result = {} } = await proposeOrThrow(this.context, {
+      type: 'joinGroup',
+      ...fields,
+      ...clientFields(this.context, sender.clientId, sender.caller.address),
+      readsAtOnce: true,
+    })
+    this.end(group, memberId)
+    const session: MemberSession = {
+      attachment: Number(result['attachment']),
+      sentRevision: -1,
+      connection: new MemberConnection(),
+      cancel: () => {},
+    }
+    this.sessions.set(keyOf(group, memberId), session)
+    this.keepAlive(sender, group, memberId, sessionTimeoutMs)
+    return session
+  }
+
+  /** Restarts the member's session timeout. */
+  keepAlive({ caller }: Sender, group: string, memberId: string, timeoutMs: number): void {
+    const { broker } = this.context
+    const session = this.sessions.get(keyOf(group, memberId))
+    if (session === undefined) return
+    session.connection.set(caller.memberCounter)
+    session.cancel()
+    session.cancel = this.after(timeoutMs, () => {
+      this.end(group, memberId)
+      // Skip the removal if another broker has taken over the member.
+      const { attachment } = broker.group(group)?.members.get(memberId) ?? {}
+      if (attachment !== session.attachment) return
+      // If neither command can be proposed now, the periodic group sweep removes the member.
+      broker
+        .propose({ type: 'leaveGroup', group, memberId })
+        .catch(() => broker.propose({ type: 'detachMember', group, memberId, attachment }))
+        .catch(() => {})
+    })
+  }
+
+  /** Releases revoked partitions to their next owners. */
+  async release(group: string, memberId: string, revoking: MemberView['revoking']): Promise<void> {
+    const partitions = revoking.map(
+      each => [each.topicId, each.partition, each.generation] as const,
+    )
+    await proposeOrThrow(this.context, { type: 'releasePartitions', group, memberId, partitions })
+  }
+
+  /** A static member that leaves temporarily keeps its partitions until its session times out. */
+  async leave(group: string, member: Member, isTemporary = false): Promise<void> {
+    const { attachment, id: memberId } = member
+    const mark = this.context.broker.levels.has(kafka4Level) ? ({ hasLeft: true } as const) : {}
+    await proposeOrThrow(
+      this.context,
+      isTemporary
+        ? { type: 'detachMember', group, memberId, attachment, ...mark }
+        : { type: 'leaveGroup', group, memberId },
+    )
+    // If the proposal fails, the session timeout still removes the member.
+    if (this.sessions.get(keyOf(group, memberId))?.attachment === attachment)
+      this.end(group, memberId)
+  }
+
+  end(group: string, memberId: string): void {
+    const key = keyOf(group, memberId)
+    stop(this.sessions.get(key))
+    this.sessions.delete(key)
+  }
+
+  close(): void {
+    for (const session of this.sessions.values()) stop(session)
+    this.sessions.clear()
+  }
+}
+
+function stop(session: MemberSession | undefined): void {
+  session?.cancel()
+  session?.connection.set()
+}
+
+/** Both names may contain any character. */
+function keyOf(group: string, memberId: string): string {
+  return `${group.length} ${group}${memberId}`
+}
+
+/**
+ * The epoch to send to a member that is at `epoch`, and the partitions that it may own in it. A member keeps its epoch,
+ * and gets no new partitions, until it has released the revoked ones.
+ */
+export function nextEpoch(
+  group: Group,
+  member: Member,
+  { assigned, revoking }: MemberView,
+  epoch: number | undefined,
+): { readonly epoch: number; readonly assigned: MemberView['assigned'] } {
+  const next =
+    revoking.length > 0 && epoch !== undefined
+      ? Math.max(epoch, epochFloorOf(group, member) ?? 0)
+      : groupEpochOf(group)
+  return { epoch: next, assigned: assigned.filter(({ generation }) => generation < next) }
+}
+
+/** Finds a member by id, or by instance id if the member id is empty. @throws ApiError */
+export function findMember(
+  group: Group | undefined,
+  { instanceId, memberId }: MemberIdentity,
+): Member {
+  const member = group?.members.get(memberId)
+  if (member !== undefined && (instanceId === null || instanceId === member.instanceId))
+    return member
+  for (const other of group?.members.values() ?? []) {
+    if (memberId === '' && other.instanceId === instanceId) return other
+    if (other.instanceId === instanceId || other.former.includes(memberId))
+      throw new ApiError(
+        kafkaError.fencedInstanceId,
+        `instance id ${other.instanceId} belongs to member ${other.id}, not to ${memberId}`,
+      )
+  }
+  throw notMember(memberId)
+}
+
+export function notMember(memberId: string): ApiError {
+  return new ApiError(kafkaError.unknownMemberId, `${memberId} is not a member: join again`)
+}
