@@ -16,6 +16,7 @@ export type {
   SwitchComparison,
 } from '../wire/load-history.ts'
 export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/schemas.ts'
+export type { FoundRecord, SearchGap, SearchPage } from '../wire/search.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
 export type {
@@ -48,6 +49,7 @@ export type {
   SegmentMove,
   SwitchCheck,
 } from './admin/log-admin.ts'
+export type { SearchOptions } from './admin/search-records.ts'
 export type {
   AclBinding,
   AclFilter,

@@ -7,6 +7,12 @@ import type { Steps } from '../state/steps.ts'
 import type { IndexEntry, PartitionState } from '../state/topics.ts'
 import { isAborted } from './aborted.ts'
 import { chunksOf, isIntact, type Location } from './batch-reads.ts'
+import {
+  type BatchWindow,
+  type OffsetRange,
+  selectWindow,
+  type WindowOptions,
+} from './batch-window.ts'
 import type { Extent, PlannedRead } from './planned-read.ts'
 import {
   type PlanOptions,
@@ -35,6 +41,14 @@ export class PlannedReads {
   /** See {@link planReads}. */
   plan(wanted: readonly WantedRead[], options: PlanOptions): Steps<ReadPlan> {
     return planReads(this.options, wanted, options)
+  }
+
+  /** See {@link selectWindow}. */
+  window<R extends OffsetRange>(
+    ranges: readonly R[],
+    options: WindowOptions,
+  ): Steps<BatchWindow<R>> {
+    return selectWindow(this.options.topics, ranges, options)
   }
 
   /** Starts reading the uncached batches. Returns a promise for each chunk, which never rejects. */

@@ -49,6 +49,7 @@ import {
 import { produce } from './produce.ts'
 import { publish } from './publish.ts'
 import type { Requests } from './requests.ts'
+import { searchRecords } from './search/search-records.ts'
 import {
   createAcls,
   createToken,
@@ -148,6 +149,7 @@ export const operations: Operations = {
   initProducer: admin(anyPrincipal, initProducer),
   fetch: { api: 'fetch', rule: topic('read'), handle: fetch },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
+  searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin((access, request) => access.requireCreate(request.topic), createTopic),
   deleteTopic: admin(topic('delete'), deleteTopic),
   alterTopic: admin(topic('alter'), alterTopic),

@@ -72,6 +72,18 @@ export interface FormatOptions {
   readonly stored?: boolean | undefined
 }
 
+export interface SearchRequest extends TopicRef {
+  /** Empty to match all records. */
+  readonly text: string
+  readonly order: 'oldest' | 'newest'
+  readonly partition: number | undefined
+  readonly from: OffsetSpec
+  readonly after: Uint8Array | undefined
+  readonly cursor: Uint8Array | undefined
+  readonly limit: number
+  readonly recordBytesMax: number
+}
+
 export interface ReadRequest extends PartitionRef, FormatOptions {
   readonly from: OffsetSpec
   /** Reads the partition as of this log position. */
@@ -219,6 +231,7 @@ export interface Requests {
   readonly publish: PublishRequest
   readonly initProducer: InitProducerRequest
   readonly fetch: FetchRequest
+  readonly searchRecords: SearchRequest
   readonly decodeRecords: TopicRef & { readonly records: readonly EncodedRecord[] }
   readonly createTopic: CreateTopicRequest
   readonly deleteTopic: TopicRef & Idempotent

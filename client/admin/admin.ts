@@ -7,6 +7,7 @@
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
+import type { SearchPage } from '../../wire/search.ts'
 import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
@@ -43,6 +44,7 @@ import type {
   SegmentMove,
   SwitchCheck,
 } from './log-admin.ts'
+import { type SearchOptions, searchRecords } from './search-records.ts'
 import {
   type AclBinding,
   type AclFilter,
@@ -197,6 +199,15 @@ export class Admin {
     const { partition, asOf } = options
     const fields = { topic, at: toWirePosition('at', at), ...withoutUndefined({ partition, asOf }) }
     return this.#list('listOffsets', 'offsets', fields, options)
+  }
+
+  /**
+   * Searches a topic on the broker, and yields a page for each step, with or without matches. It covers the records
+   * that were committed when it began, and continues across reconnects. To cancel it, stop iterating or abort it.
+   * @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION, INVALID_REQUEST
+   */
+  searchRecords(topic: string, options: SearchOptions = {}): AsyncGenerator<SearchPage, void> {
+    return searchRecords(this.#calls, topic, options)
   }
 
   /** Returns the shared log's chain of segments, with its tail and trim point. */

@@ -13,6 +13,7 @@ import { partitionsMax } from '../../broker/state/topics.ts'
 import { entryBytesMax, stripesMax } from '../../loglets/index.ts'
 import { groupNameBytesMax } from '../../wire/group-name.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { searchLimits } from '../../wire/search.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
 
@@ -69,10 +70,10 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of tables, by its name', () => {
+it('docs/limits.md has each limit of tables and searches, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
   ])
-  expect(Object.fromEntries(named)).toMatchObject(tableLimits)
+  expect(Object.fromEntries(named)).toMatchObject({ ...tableLimits, ...searchLimits })
 })

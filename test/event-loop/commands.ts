@@ -166,6 +166,10 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   ],
   listTopics: plain,
   describeTopic: [{ fields: () => ({ topic: 'wide' }) }],
+  searchRecords: [
+    { what: 'newest', fields: () => ({ topic: 'wide', order: 'newest' }) },
+    { what: 'text', fields: async world => ({ topic: (await deep(world)).topic, text: 'absent' }) },
+  ],
   listOffsets: [
     { what: 'ends', fields: () => ({ topic: 'wide', at: 'end' }) },
     { what: 'times', fields: () => ({ topic: 'wide', at: { timestamp: 1 } }) },

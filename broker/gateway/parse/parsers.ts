@@ -17,6 +17,7 @@ export const parsers: Parsers = {
   produce: records.produce,
   publish: records.publish,
   fetch: records.fetch,
+  searchRecords: records.searchRecords,
   decodeRecords: records.decodeRecords,
   listOffsets: records.listOffsets,
   initProducer: administration.initProducer,

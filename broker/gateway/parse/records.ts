@@ -1,9 +1,19 @@
 // Parses produce and fetch requests (protocol.md 3, 4, 6).
 
 import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
-import { bin, optBin, optInt, optMap, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import {
+  bin,
+  optBin,
+  optInt,
+  optMap,
+  optStr,
+  optUint,
+  str,
+  uint,
+} from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { recordsPerDecodeMax, schemaIdHeaders } from '../../../wire/schemas.ts'
+import { searchLimits } from '../../../wire/search.ts'
 import type {
   FetchRequest,
   ListOffsetsRequest,
@@ -12,6 +22,7 @@ import type {
   PublishRequest,
   ReadRequest,
   Requests,
+  SearchRequest,
 } from '../../service/requests.ts'
 import { invalidUtf8Key } from './byte-strings.ts'
 import { formatOf, invalid, offsetSpec, optRows, producerOf, rows } from './fields.ts'
@@ -132,6 +143,40 @@ export function decodeRecords(frame: Frame): Requests['decodeRecords'] {
   if (records.length <= recordsPerDecodeMax) return { topic, records }
   const problem = `${records.length} records are more than ${recordsPerDecodeMax} (recordsPerDecodeMax)`
   throw invalid(frame, problem, 'records')
+}
+
+export function searchRecords(frame: Frame): SearchRequest {
+  const bounded = (key: string, name: keyof typeof searchLimits, fallback: number): number => {
+    const value = optUint(frame, key) ?? fallback
+    if (value >= 1 && value <= searchLimits[name]) return value
+    throw invalid(frame, `${key} must be 1 to ${searchLimits[name]} (${name}), got ${value}`, key)
+  }
+  const text = optStr(frame, 'text') ?? ''
+  const lengthMax = searchLimits.searchTextLengthMax
+  if (text.length > lengthMax)
+    throw invalid(
+      frame,
+      `text has ${text.length} characters, the limit is ${lengthMax} (searchTextLengthMax): search for a part`,
+      'text',
+    )
+  const order = optStr(frame, 'order') ?? 'oldest'
+  if (order !== 'oldest' && order !== 'newest')
+    throw invalid(
+      frame,
+      `order must be "oldest" or "newest", got ${JSON.stringify(order.slice(0, 40))}`,
+      'order',
+    )
+  return {
+    topic: str(frame, 'topic'),
+    text,
+    order,
+    partition: optUint(frame, 'partition'),
+    from: frame.from === undefined || frame.from === null ? 'beginning' : offsetSpec(frame, 'from'),
+    after: optBin(frame, 'after'),
+    cursor: optBin(frame, 'cursor'),
+    limit: bounded('limit', 'searchRecordsMax', 100),
+    recordBytesMax: bounded('recordBytesMax', 'searchBytesMax', searchLimits.searchBytesMax),
+  }
 }
 
 export function listOffsets(frame: Frame): ListOffsetsRequest {

@@ -150,6 +150,7 @@ describe('random bytes', () => {
     'alterTopic',
     'describeTopic',
     'listOffsets',
+    'searchRecords',
     'trimLog',
     'switchLog',
     'ping',

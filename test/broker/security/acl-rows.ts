@@ -189,6 +189,7 @@ export const rows: readonly Row[] = [
     fields: n => ({ topic: n.topic, partition: 0, before: 0 }),
   },
   { op: 'describeTopic', needs: topic('describe'), fields: n => ({ topic: n.topic }) },
+  { op: 'searchRecords', needs: topic('read'), fields: n => ({ topic: n.topic, text: 'v' }) },
   { op: 'listOffsets', needs: topic('describe'), fields: n => ({ topic: n.topic, at: 'end' }) },
   {
     op: 'joinGroup',

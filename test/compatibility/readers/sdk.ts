@@ -91,6 +91,28 @@ export const sdkReaders: readonly Reader[] = [
     read: read => readToEnd(read, { from: { timestamp: searchedTime }, ...withGaps(read) }),
   },
   {
+    name: 'searchRecords, newest first',
+    reports: { lost: 'gap' },
+    async read({ broker, from, partitions, seen, topic }) {
+      for (let partition = 0; partition < partitions; partition++) {
+        const options = {
+          partition,
+          from: partition === 0 ? from : 0,
+          order: 'newest',
+          limit: 3,
+        } as const
+        const pages = []
+        for await (const page of broker.client.admin().searchRecords(topic, options))
+          pages.unshift(page)
+        for (const { gaps, records } of pages) {
+          seen.records.push(...records.toReversed())
+          for (const gap of gaps)
+            if (gap.type === 'lost') seen.gaps.push({ ...gap, type: gap.type })
+        }
+      }
+    },
+  },
+  {
     name: 'group',
     follows: 'partitions',
     reports: allGaps,
