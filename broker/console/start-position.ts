@@ -29,7 +29,8 @@ export function parsePosition(
   return { timestamp }
 }
 
-function nonNegativeInteger(text: string): number {
+/** @throws Error with a message for the user */
+export function nonNegativeInteger(text: string): number {
   const value = Number(text)
   if (!Number.isSafeInteger(value) || value < 0)
     throw new Error(`${text} is not a non-negative integer`)

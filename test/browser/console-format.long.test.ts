@@ -2,6 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { pretty } from '../../broker/console/format.ts'
+import { csvField } from '../../broker/console/records/file-formats.ts'
 import { parsePosition } from '../../broker/console/start-position.ts'
 
 describe('the console', () => {
@@ -10,6 +11,22 @@ describe('the console', () => {
       '{\n  "id": 12345678901234567890,\n  "price": 1.0\n}',
     )
     expect(pretty('12345678901234567890', 1000)).toBe('12345678901234567890')
+  })
+
+  it.each([
+    ['=1+1', "'=1+1"],
+    ['  @SUM(A1)', "  '@SUM(A1)"],
+    ['\t=1', "'\t'=1"],
+    ['\rtext', "'\rtext"],
+    ['a;=1;"+2', `a;'=1;""'+2`],
+    ['a\n-1', "a\n'-1"],
+    ['12345678901234567890', "'12345678901234567890"],
+    ['007', "'007"],
+    ['1.10', "'1.10"],
+    ['42', '42'],
+    ['{"a":-1,"b":"x=y"}', '{""a"":-1,""b"":""x=y""}'],
+  ])('keeps %j text in a spreadsheet', (text, quoted) => {
+    expect(csvField(text)).toBe(`"${quoted}"`)
   })
 
   it('parses times like the CLI', () => {

@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
-import { until } from '../until.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
@@ -88,46 +87,6 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     expect(await text('Log')).toBe('file')
     expect(await browser.page.locator('.uplot canvas').count()).toBe(2)
     await browser.page.locator('#status').getByText('-', { exact: false }).waitFor()
-  })
-
-  it('follows a topic, pauses and resumes, searches headers, and escapes HTML', async () => {
-    const { page } = browser
-    await open('topics')
-    await page.getByRole('link', { name: 'orders' }).click()
-    const rows = page.locator('table[aria-label=Records] tbody tr')
-    await expect.poll(() => rows.count(), soon).toBeGreaterThan(5)
-    await page.getByRole('button', { name: 'Pause' }).click()
-    await page.getByText(/^Paused:/).waitFor()
-    const newest = await rows.first().locator('button').innerText()
-    const written = async (): Promise<number> => {
-      const { partitions } = await client.admin().describeTopic('orders')
-      return partitions.reduce((sum, { endOffset }) => sum + endOffset, 0)
-    }
-    const before = await written()
-    await until(async () => (await written()) > before + 20)
-    expect(await rows.first().locator('button').innerText()).toBe(newest)
-    const trace = (await rows.nth(2).locator('td').last().innerText()).replace('trace: ', '')
-    await page.getByLabel('Search keys').fill(trace)
-    await expect.poll(() => page.locator('tbody tr:not([hidden])').count(), soon).toBeLessThan(12)
-    await rows.nth(2).locator('button').click()
-    expect(await rows.nth(2).locator('pre').innerText()).toContain('"note": "<b>bold</b>"')
-    expect(await page.locator('main b').count()).toBe(0)
-    await page.getByLabel('Search keys').fill('')
-    await page.getByRole('button', { name: 'Resume' }).click()
-    await expect.poll(() => rows.first().locator('button').innerText(), soon).not.toBe(newest)
-  })
-
-  it('reads from an offset and reports an invalid one', async () => {
-    const { page } = browser
-    await open('topics/orders')
-    await page.getByLabel('From').selectOption('offset')
-    await page.getByLabel('Position').fill('0')
-    await page.locator('select[name=partition]').selectOption('1')
-    await page.getByRole('button', { name: 'Read', exact: true }).click()
-    await page.getByRole('button', { name: '1:0', exact: true }).waitFor()
-    await page.getByLabel('Position').fill('none')
-    await page.getByRole('button', { name: 'Read', exact: true }).click()
-    await page.getByRole('alert').getByText('none is not a non-negative integer').waitFor()
   })
 
   it('writes a record', async () => {

@@ -3,12 +3,12 @@
 import type { TopicDescription } from '../../../client/index.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime, sum } from '../format.ts'
+import { RecordBrowser } from '../records/browser.ts'
 import { href, tabs } from '../route.ts'
 import { repeat, type View, type ViewContext } from '../view.ts'
 import { aclList } from './acls.ts'
 import { groupList } from './groups.ts'
 import { produceButton } from './produce.ts'
-import { RecordBrowser } from './record-browser.ts'
 import { partitionsTab } from './topic-partitions.ts'
 import { settingsTab } from './topic-settings.ts'
 
@@ -45,12 +45,7 @@ export const topicView: View = (view, [topic = '', tab]) => {
 }
 
 function recordsTab(context: TopicContext): HTMLElement {
-  const partition = h('select', { name: 'partition' }, h('option', { value: '' }, 'all'))
-  context.watch(({ partitions }) => {
-    for (let p = partition.options.length - 1; p < partitions.length; p++)
-      partition.append(h('option', { value: p }, p))
-  })
-  return new RecordBrowser(context, context.topic, partition).element
+  return new RecordBrowser(context, context.topic).element
 }
 
 function summaryOf(description: TopicDescription): readonly (HTMLElement | false)[] {
