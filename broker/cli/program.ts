@@ -12,6 +12,7 @@ import { addHealthCommand, isWaitingForHealth } from './admin/health-command.ts'
 import { addLogCommand } from './admin/log-command.ts'
 import { addProfileCommand } from './admin/profile-command.ts'
 import { addQuotaCommand } from './admin/quota-command.ts'
+import { addScramCommand } from './admin/scram-command.ts'
 import { addTokenCommand } from './admin/token-command.ts'
 import { addTopicCommand } from './admin/topic-command.ts'
 import { addTransactionCommand } from './admin/transaction-command.ts'
@@ -66,6 +67,7 @@ export function buildProgram(version: string, format: Format): Command {
   addTokenCommand(program)
   addAclCommand(program)
   addQuotaCommand(program)
+  addScramCommand(program)
   addHealthCommand(program)
   addProfileCommand(program)
   addBenchCommand(program)

@@ -28,6 +28,8 @@ export interface MessageHandler {
   readonly account: Account | undefined
   readonly output: { readonly isFull: boolean }
   handleMessage(bytes: Uint8Array): void
+  /** The remaining throttle time of a quota that is not the principal's. */
+  clientDebtMs?(): number
 }
 
 export class InboundFlow {
@@ -161,13 +163,14 @@ export class InboundFlow {
     this.context.load.accounts.refresh(account)
     const now = performance.now()
     // The throttle ends early if the quota was raised, and is extended by the principal's other connections.
-    const remainingMs = account.isUnthrottled
+    const accountMs = account.isUnthrottled
       ? 0
       : Math.max(
           account.debtMs('request', now),
           account.debtMs('produce', now),
           account.debtMs('consume', now),
         )
+    const remainingMs = Math.max(accountMs, this.handler.clientDebtMs?.() ?? 0)
     this.mutedUntil = undefined
     if (remainingMs > 0) this.mute(remainingMs)
     else this.resumeIfPossible()

@@ -59,7 +59,7 @@ export class Session implements MemberCaller, Receiver {
     this.address = connection.address
     this.output = connection.output
     this.currentPrincipal = principal
-    this.access = context.authorizer.accessOf(principal)
+    this.access = context.authorizer.accessOf(principal, this.address)
     this.account = context.load.accounts.connect(principal)
     this.pushes = new PushScheduler(context, connection.output, this.account)
   }
@@ -81,7 +81,7 @@ export class Session implements MemberCaller, Receiver {
           'the token belongs to a different principal than this connection: open a new connection',
         )
       this.currentPrincipal = principal
-      this.access = this.context.authorizer.accessOf(principal)
+      this.access = this.context.authorizer.accessOf(principal, this.address)
       this.reauthorize()
       this.failedAuthentications = 0
       return principal

@@ -122,7 +122,7 @@ async function authenticateHttp(
   try {
     const address = request.socket.remoteAddress ?? ''
     const principal = await authenticator.authenticate(bearerOf(request), address)
-    return { access: authorizer.accessOf(principal) }
+    return { access: authorizer.accessOf(principal, address) }
   } catch (error) {
     return { denied: { status: 401, error: error as LogloomError } }
   }

@@ -1,10 +1,15 @@
-// Converts between Kafka ACLs and Logloom's. The model is the same, but Kafka has more resource types and operations.
-// Unsupported values are rejected, never widened. Kafka's operation `All` is stored as one binding per operation, and a
-// complete set is reported as `All` again.
+// Converts between Kafka ACLs and Logloom's. Kafka's operation `All` is stored as one binding per operation, and a
+// complete set is reported as `All` again. Bindings that were created one by one are marked, and reported that way.
 
-import type { AclBinding } from '../security/acl.ts'
-import { operationsOn, readBinding } from '../security/check-binding.ts'
-import { type AclOperation, clusterName, covers, type ResourceType } from '../security/grant.ts'
+import { type AclBinding, anyHost, completeSets, operationsOn } from '../security/acl.ts'
+import { readAnyBinding } from '../security/check-binding.ts'
+import {
+  type AclOperation,
+  allOperations,
+  allResourceTypes,
+  clusterName,
+  covers,
+} from '../security/grant.ts'
 import { invalidRequest } from './errors.ts'
 
 /** An ACL binding with Kafka's numeric codes. */
@@ -25,83 +30,58 @@ const any = 1
 const all = 2
 const patterns = { match: 2, literal: 3, prefixed: 4 } as const
 const permissions = { deny: 2, allow: 3 } as const
-const resources: Readonly<Record<ResourceType, number>> = { topic: 2, group: 3, cluster: 4 }
-const operations: Readonly<Record<AclOperation, number>> = {
-  read: 3,
-  write: 4,
-  create: 5,
-  delete: 6,
-  alter: 7,
-  describe: 8,
-}
+const firstResourceType = 2
+const firstOperation = 3
 const kafkaClusterName = 'kafka-cluster'
-const anyHost = '*'
 
-/** Error messages for unsupported operations. */
-const unsupportedOperations: Readonly<Record<number, string>> = {
-  9: 'ClusterAction is for brokers, which need no ACL',
-  10: 'use Describe, which includes DescribeConfigs',
-  11: 'use Alter, which includes AlterConfigs',
-  12: 'IdempotentWrite is not needed: Write includes it',
+export function operationCode(operation: AclOperation): number {
+  return firstOperation + allOperations.indexOf(operation)
 }
 
-/** @throws ApiError, INVALID_REQUEST */
-export function bindingsOf(acl: KafkaAcl): readonly AclBinding[] {
-  const { host, operation, patternType, permissionType, principal, resourceName } = acl
-  const resource = keyOf(resources, acl.resourceType)
-  if (resource === undefined)
-    invalidRequest(
-      acl.resourceType === 5
-        ? 'a transactional id belongs to its first user and needs no ACL'
-        : `resource type ${acl.resourceType} has no ACLs: use topics, groups or the cluster`,
-    )
-  if (host !== anyHost) invalidRequest(`host ${host}: ACLs apply to all hosts, use *`)
+/** `canMark`: the feature level allows `separate`. @throws ApiError, INVALID_REQUEST */
+export function bindingsOf(acl: KafkaAcl, canMark: boolean): readonly AclBinding[] {
+  const { host, patternType, permissionType, principal, resourceName, resourceType } = acl
+  const resource = allResourceTypes[resourceType - firstResourceType]
+  if (resource === undefined) invalidRequest(`unsupported resource type ${resourceType}`)
   const pattern = keyOf(patterns, patternType)
   if (pattern === undefined || pattern === 'match')
     invalidRequest(`unsupported pattern type ${patternType}`)
   const permission = keyOf(permissions, permissionType)
   if (permission === undefined) invalidRequest(`unsupported permission type ${permissionType}`)
-  const single = keyOf(operations, operation)
-  const expanded = operation === all ? operationsOn[resource] : single === undefined ? [] : [single]
-  if (expanded.length === 0 || (single !== undefined && !operationsOn[resource].includes(single)))
-    invalidRequest(
-      unsupportedOperations[operation] ?? `operation ${operation} does not apply to a ${resource}`,
-    )
   const name =
     resource === 'cluster' && resourceName === kafkaClusterName ? clusterName : resourceName
-  return expanded.map(each =>
-    readBinding({ principal, permission, resource, pattern, name, operation: each }),
-  )
+  const bindingOf = (operation: AclOperation): AclBinding =>
+    readAnyBinding({ principal, permission, resource, pattern, name, operation, host })
+  if (acl.operation === all) return operationsOn[resource].map(bindingOf)
+  const operation = allOperations[acl.operation - firstOperation]
+  if (operation === undefined) invalidRequest(`unsupported operation ${acl.operation}`)
+  const binding = bindingOf(operation)
+  const isMarked = canMark && operationsOn[resource].includes(operation)
+  return [isMarked ? { ...binding, separate: true } : binding]
 }
 
-type FoldedAcl = readonly [KafkaAcl, readonly AclBinding[]]
+export type FoldedAcl = readonly [KafkaAcl, readonly AclBinding[]]
 
-/** Converts bindings to Kafka ACLs, each paired with the bindings that it represents. */
+/** Converts bindings to distinct Kafka ACLs, each paired with the bindings that it represents. */
 export function foldBindings(bindings: readonly AclBinding[]): readonly FoldedAcl[] {
-  const groups = new Map<string, AclBinding[]>()
+  const inAll = new Set(completeSets(bindings).flat())
+  const acls = new Map<string, readonly [KafkaAcl, AclBinding[]]>()
   for (const binding of bindings) {
-    const { name, pattern, permission, principal, resource } = binding
-    const key = JSON.stringify([name, pattern, permission, principal, resource])
-    const group = groups.get(key)
-    if (group === undefined) groups.set(key, [binding])
-    else group.push(binding)
+    const acl = kafkaAcl(binding, inAll.has(binding) ? all : operationCode(binding.operation))
+    const key = JSON.stringify(acl)
+    if (acls.get(key)?.[1].push(binding) === undefined) acls.set(key, [acl, [binding]])
   }
-  return [...groups.values()].flatMap((group): readonly FoldedAcl[] => {
-    const [first] = group
-    const isAll = first !== undefined && group.length === operationsOn[first.resource].length
-    if (isAll) return [[kafkaAcl(first, all), group]]
-    return group.map(each => [kafkaAcl(each, operations[each.operation]), [each]])
-  })
+  return [...acls.values()]
 }
 
 function kafkaAcl(binding: AclBinding, operation: number): KafkaAcl {
-  const { name, pattern, permission, principal, resource } = binding
+  const { host = anyHost, name, pattern, permission, principal, resource } = binding
   return {
-    resourceType: resources[resource],
+    resourceType: firstResourceType + allResourceTypes.indexOf(resource),
     resourceName: resource === 'cluster' ? kafkaClusterName : name,
     patternType: patterns[pattern],
     principal,
-    host: anyHost,
+    host,
     operation,
     permissionType: permissions[permission],
   }

@@ -2,8 +2,9 @@
 
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Output } from '../gateway/output.ts'
-import type { Account } from '../load/account.ts'
+import { type Account, rateOf } from '../load/account.ts'
 import type { Access } from '../security/authorizer.ts'
+import type { ByteRateKind } from '../security/client-quota.ts'
 import type { Principal } from '../security/principal.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -27,6 +28,8 @@ export class KafkaCaller implements Caller {
   lastProduce: Promise<void> | undefined
   readonly fetchReader: FetchReader
   private readonly context: GatewayContext
+  /** The client quota that last throttled this connection. */
+  private throttledBy: readonly [clientId: string, ByteRateKind] | undefined
   private readonly closeListeners = new Set<() => void>()
   private readonly reauthorizeListeners = new Set<() => void>()
 
@@ -36,7 +39,7 @@ export class KafkaCaller implements Caller {
     this.address = address
     this.output = output
     this.fetchReader = new FetchReader(context)
-    this.access = context.authorizer.accessOf(principal)
+    this.access = context.authorizer.accessOf(principal, address)
     this.account = context.load.accounts.connect(principal)
   }
 
@@ -57,6 +60,27 @@ export class KafkaCaller implements Caller {
 
   reportDenied(op: string, error: LogloomError): void {
     reportDenied(this.context, this, op, error)
+  }
+
+  /** Charges the quota of a request's client id. @returns the throttle time in ms */
+  chargeClient(clientId: string, direction: 'produce' | 'consume', bytes: number): number {
+    const { load, stats } = this.context
+    const kind = rateOf[direction]
+    const ms = load.clients.charge(this.principal.name, clientId, kind, bytes, performance.now())
+    if (ms === 0) return 0
+    this.throttledBy = [clientId, kind]
+    stats.throttled(direction, ms / 1000)
+    return ms
+  }
+
+  clientDebtMs(): number {
+    if (this.throttledBy === undefined) return 0
+    return this.context.load.clients.charge(
+      this.principal.name,
+      ...this.throttledBy,
+      0,
+      performance.now(),
+    )
   }
 
   reauthorize(): void {

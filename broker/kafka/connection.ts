@@ -100,6 +100,10 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     return this.inbound.requestsInFlight === 0
   }
 
+  clientDebtMs(): number {
+    return this.requests?.caller.clientDebtMs() ?? 0
+  }
+
   describe(): Frame {
     return {
       id: this.id,

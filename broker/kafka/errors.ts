@@ -41,6 +41,7 @@ export const kafkaError = {
   invalidTxnState: 48,
   invalidProducerIdMapping: 49,
   invalidTransactionTimeout: 50,
+  transactionalIdAuthorizationFailed: 53,
   operationNotAttempted: 55,
   kafkaStorageError: 56,
   saslAuthenticationFailed: 58,
@@ -60,6 +61,7 @@ export const kafkaError = {
   unstableOffsetCommit: 88,
   producerFenced: 90,
   resourceNotFound: 91,
+  duplicateResource: 92,
   unacceptableCredential: 93,
   unknownTopicId: 100,
   transactionalIdNotFound: 105,
@@ -143,6 +145,7 @@ const authorizationErrors: Readonly<Record<string, number>> = {
   topic: kafkaError.topicAuthorizationFailed,
   group: kafkaError.groupAuthorizationFailed,
   cluster: kafkaError.clusterAuthorizationFailed,
+  transactionalId: kafkaError.transactionalIdAuthorizationFailed,
 }
 
 export function kafkaCodeOf(error: unknown): number {

@@ -227,7 +227,8 @@ export class RequestQueue {
       const ms = performance.now() - start - (activeCall?.parkedMs ?? 0)
       this.context.stats.kafkaRequest(handler.api.name, ms / 1000)
       this.inbound.onRequestEnd(request.bytes.length)
-      const writing = this.finish(request, slot, parsed, outcome)
+      const throttleMs = Math.max(outcome.throttleMs, this.chargeClient(request, activeCall))
+      const writing = this.finish(request, slot, parsed, { ...outcome, throttleMs })
       if (writing === undefined) proceed()
       else void writing.then(proceed)
     }
@@ -271,6 +272,15 @@ export class RequestQueue {
     }
     const op = `kafka ${handler.api.name}`
     this.pipeline.run({ op, operation, parse, bytes: request.bytes.length }, done)
+  }
+
+  /** `call` is undefined if the request was rejected before it ran. @returns the throttle time in ms */
+  private chargeClient({ bytes, handler, header }: QueuedRequest, call: Call | undefined): number {
+    if (call === undefined) return 0
+    const clientId = header.clientId ?? ''
+    if (handler.category === 'produce')
+      return this.caller.chargeClient(clientId, 'produce', bytes.length)
+    return call.readBytes === 0 ? 0 : this.caller.chargeClient(clientId, 'consume', call.readBytes)
   }
 
   /** Runs a handler without metering, for APIs whose service operations are counted and charged individually. */

@@ -2,12 +2,12 @@
 // principal.
 //
 //   PLAIN            one step, RFC 4616   the password is an API key or another token that the broker accepts
-//   SCRAM-SHA-*      two steps, RFC 5802  the user is an API key's id and the password is the key, which is never sent
+//   SCRAM-SHA-*      two steps, RFC 5802  a SCRAM user and its password, or an API key's id and the key
 //   OAUTHBEARER      one step, RFC 7628   a JWT or another token
 
 import type { Authenticator } from '../security/authenticator.ts'
 import type { Principal } from '../security/principal.ts'
-import { type ScramExchange, type ScramHash, scramHashes } from '../security/scram.ts'
+import { mechanismOf, type ScramExchange, type ScramHash, scramHashes } from '../security/scram.ts'
 
 /** A token for the client. `principal` is set on the final one. */
 export interface SaslResponse {
@@ -42,7 +42,7 @@ const mechanisms: Readonly<
   },
   ...Object.fromEntries(
     scramHashes.map(hash => [
-      `SCRAM-SHA-${hash.slice(3)}`,
+      mechanismOf[hash],
       (authenticator: Authenticator, address: string) => scram(hash, authenticator, address),
     ]),
   ),

@@ -1,21 +1,21 @@
 // Helpers shared by the transaction APIs.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { kafkaTransactionalId } from '../service/producer-owner.ts'
+import { kafkaTransactionalId, sharedTransactionalId } from '../service/producer-owner.ts'
 import type { TransactionalProducer } from '../state/transactions/commands.ts'
 import type { RequestContext } from './api-handler.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from './errors.ts'
 
-/** The producer's identity in the log, where transactional ids are scoped by principal. */
+/** The producer's identity in the log, where transactional ids are scoped by owner. @throws AUTHORIZATION_FAILED */
 export function producerOf(
-  { caller }: RequestContext,
-  { producerEpoch, producerId, transactionalId }: TransactionalProducer,
+  { caller, context }: RequestContext,
+  { producerEpoch, producerId, transactionalId: id }: TransactionalProducer,
 ): TransactionalProducer {
-  return {
-    transactionalId: kafkaTransactionalId(caller.principal, transactionalId),
-    producerId,
-    producerEpoch,
-  }
+  caller.access?.require('transactionalId', id, 'write')
+  const own = kafkaTransactionalId(caller.principal, id)
+  const isOwn = context.broker.producer(producerId)?.transactionalId === own
+  const shared = isOwn ? undefined : sharedTransactionalId(context, caller.principal, id)
+  return { transactionalId: shared ?? own, producerId, producerEpoch }
 }
 
 /** These map to COORDINATOR_NOT_AVAILABLE, so that clients find the coordinator again and retry. */

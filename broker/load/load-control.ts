@@ -4,6 +4,7 @@
 import type { Settings } from '../config/settings.ts'
 import { Accounts, type QuotaSource } from './accounts.ts'
 import { Admission, loadTickMs } from './admission.ts'
+import { type ClientQuotaSource, ClientThrottle } from './client-throttle.ts'
 import { ConnectionLimiter } from './connection-limiter.ts'
 import { MemoryBudget } from './memory-budget.ts'
 import { SubscriptionLimiter } from './subscription-limiter.ts'
@@ -15,11 +16,16 @@ export class LoadControl {
   readonly subscriptions: SubscriptionLimiter
   readonly admission: Admission
   readonly accounts: Accounts
+  readonly clients: ClientThrottle
   readonly connectionLimiter: ConnectionLimiter
   private readonly intervals: ReturnType<typeof setInterval>[]
 
   /** `rejected` counts rejected sockets by code. */
-  constructor(settings: Settings, quotas: QuotaSource, rejected: Map<string, number>) {
+  constructor(
+    settings: Settings,
+    quotas: QuotaSource & ClientQuotaSource,
+    rejected: Map<string, number>,
+  ) {
     this.budget = new MemoryBudget(settings.memoryBudgetBytes)
     this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
     this.admission = new Admission({
@@ -29,6 +35,7 @@ export class LoadControl {
       now: performance.now(),
     })
     this.accounts = new Accounts(settings, quotas)
+    this.clients = new ClientThrottle(quotas)
     this.connectionLimiter = new ConnectionLimiter(settings, rejected)
     this.intervals = [
       setInterval(() => this.admission.tick(performance.now()), loadTickMs),
@@ -43,6 +50,7 @@ export class LoadControl {
 
   private sweep(now: number): void {
     this.accounts.sweep(now)
+    this.clients.sweep(now)
     this.connectionLimiter.sweep(now)
   }
 }

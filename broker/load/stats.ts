@@ -1,8 +1,7 @@
 // Gateway counters: plain numbers on the hot path, converted to metrics on each scrape.
 
 import type { ErrorCode } from '../../wire/errors.ts'
-import { operationsOn } from '../security/check-binding.ts'
-import { resourceTypes } from '../security/grant.ts'
+import { checkedOn } from '../security/check-binding.ts'
 import { type ThrottleKind, throttleKinds } from './account.ts'
 import { count } from './count.ts'
 import type { LoadHistory } from './history/load-history.ts'
@@ -125,7 +124,7 @@ export class GatewayStats {
   readonly resumes = zeros<string>(['resumed', 'trimmed'])
   /** Denied requests by missing permission, keyed `operation resource`. */
   readonly denied = zeros<string>(
-    resourceTypes.flatMap(resource => operationsOn[resource].map(op => `${op} ${resource}`)),
+    Object.entries(checkedOn).flatMap(([resource, all]) => all.map(op => `${op} ${resource}`)),
   )
   readonly traffic = new Map<string, TopicTraffic>()
   readonly topicsMax: number

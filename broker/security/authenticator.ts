@@ -4,7 +4,6 @@
 // counted, and each failure from an address delays the response further. A principal records its credential so that
 // revocation can be detected (`isCurrent`). Sockets and authorization are handled elsewhere.
 
-import { randomBytes } from 'node:crypto'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -17,7 +16,15 @@ import type { JwtChecker, JwtSettings } from './jwt.ts'
 import { anonymous, type Mechanism, type Principal } from './principal.ts'
 import { isWithin } from './scope.ts'
 import type { ScopedTokens } from './scoped-tokens.ts'
-import { fakeVerifier, ScramError, ScramExchange, type ScramHash } from './scram.ts'
+import {
+  fakeVerifier,
+  fakeVerifierLike,
+  mechanismOf,
+  ScramError,
+  ScramExchange,
+  type ScramHash,
+} from './scram.ts'
+import type { ScramCredential, ScramMechanism, ScramVerifier } from './scram-credential.ts'
 import { kindOf, type TokenKind, tokenCharactersMax } from './secrets.ts'
 
 export interface AuthenticatorOptions {
@@ -27,10 +34,15 @@ export interface AuthenticatorOptions {
   }
   readonly adminToken: AdminToken | undefined
   readonly scopedTokens: ScopedTokens
-  readonly keys: KnownKeys
+  readonly keys: KnownKeys & ScramUsers
   /** Catches up with the log, so that keys created on other brokers are known. */
   readonly catchUp: () => Promise<void>
   readonly logger: BrokerLogger
+}
+
+export interface ScramUsers {
+  scramCredential(principal: string, mechanism: ScramMechanism): ScramCredential | undefined
+  scramCredentials(): Iterable<ScramCredential>
 }
 
 /** Failed authentications by mechanism. */
@@ -44,11 +56,14 @@ export class Authenticator {
   /** Whether every client needs a token. */
   readonly required: boolean
   readonly failures: AuthFailures = new Map(
-    (['missing', 'admin-token', 'api-key', 'jwt', 'scoped-token'] as const).map(key => [key, 0]),
+    (['missing', 'admin-token', 'api-key', 'jwt', 'scoped-token', 'scram'] as const).map(key => [
+      key,
+      0,
+    ]),
   )
   private readonly options: AuthenticatorOptions
-  /** Used to generate plausible SCRAM challenges for keys that do not exist. */
-  private readonly secret = randomBytes(32)
+  /** Used to generate plausible SCRAM challenges for users that do not exist. */
+  private readonly secret: Uint8Array
   private readonly throttle = new AuthThrottle(() => performance.now(), Math.random)
   private readonly log: FailureLog
   private jwt: Promise<JwtChecker> | undefined
@@ -56,6 +71,7 @@ export class Authenticator {
 
   constructor(options: AuthenticatorOptions) {
     this.options = options
+    this.secret = options.scopedTokens.deriveKey('logloom scram challenges 1')
     this.required = options.settings.authentication === 'required'
     this.log = new FailureLog(options.logger, () => performance.now())
   }
@@ -97,7 +113,7 @@ export class Authenticator {
       new ScramExchange(
         hash,
         message,
-        user => keys.apiKey(user)?.scram ?? fakeVerifier(user, this.secret),
+        user => keys.apiKey(user)?.scram ?? this.userVerifier(user, mechanismOf[hash]),
       )
     try {
       const exchange = begin()
@@ -120,23 +136,35 @@ export class Authenticator {
     message: string,
     address: string,
   ): Promise<{ readonly principal: Principal; readonly proof: string }> {
-    const key = this.options.keys.apiKey(exchange.user)
-    const reject = (reason: string): Promise<never> => this.reject('api-key', address, reason)
+    const { keys } = this.options
+    const key = keys.apiKey(exchange.user)
+    const user =
+      key === undefined
+        ? keys.scramCredential(`User:${exchange.user}`, mechanismOf[exchange.hash])
+        : undefined
+    const reject = (reason: string): Promise<never> =>
+      this.reject(user === undefined ? 'api-key' : 'scram', address, reason)
     try {
       const proof = exchange.finish(message)
-      const principal = key === undefined ? undefined : principalOf(key, Date.now())
+      if (user === exchange.verifier) return { principal: scramPrincipal(user), proof }
+      if (key === undefined) throw new ScramError('the credential changed during the exchange')
+      const principal = principalOf(key, Date.now())
       if (principal !== undefined) return { principal, proof }
       return await reject(`API key ${exchange.user} has expired`)
     } catch (error) {
       if (!(error instanceof ScramError)) throw error
       const reason = key !== undefined && key.scram === undefined ? scramMissing : error.message
-      return reject(`SCRAM for API key ${exchange.user.slice(0, 100)}: ${reason}`)
+      return reject(
+        `SCRAM for ${key === undefined ? 'user' : 'API key'} ${exchange.user.slice(0, 100)}: ${reason}`,
+      )
     }
   }
 
   /** Whether the principal's credential is still valid: neither expired nor revoked. */
   isCurrent(principal: Principal): boolean {
-    const { tokenId, expiresAt } = principal
+    const { name, scram, tokenId, expiresAt } = principal
+    if (scram !== undefined)
+      return this.options.keys.scramCredential(name, scram.mechanism)?.createdAt === scram.createdAt
     const now = Date.now()
     if (expiresAt !== undefined && expiresAt <= now) return false
     if (tokenId === undefined) return true
@@ -199,6 +227,14 @@ export class Authenticator {
     return { token, expiresAt }
   }
 
+  private userVerifier(user: string, mechanism: ScramMechanism): ScramVerifier | Uint8Array {
+    const { keys } = this.options
+    // Computed for known users too, so that both cases take the same time.
+    const real = [...keys.scramCredentials()].filter(each => each.mechanism === mechanism)
+    const fake = fakeVerifierLike(real, user, this.secret) ?? fakeVerifier(user, this.secret)
+    return keys.scramCredential(`User:${user}`, mechanism) ?? fake
+  }
+
   private async check(kind: TokenKind, token: string): Promise<Principal | string | symbol> {
     if (token.length > tokenCharactersMax)
       return `${token.length} characters, the limit is ${tokenCharactersMax} (tokenCharactersMax)`
@@ -259,6 +295,10 @@ export class Authenticator {
     const from = jwtJwksUrl === '' ? jwtJwksFile : jwtJwksUrl
     this.options.logger.warn({ from, error }, 'cannot load the JWT signing keys')
   }
+}
+
+function scramPrincipal({ principal, mechanism, createdAt }: ScramCredential): Principal {
+  return { name: principal, mechanism: 'scram', superUser: false, scram: { mechanism, createdAt } }
 }
 
 /** The same error for all causes. `retriable` means that the token cannot be checked right now. */

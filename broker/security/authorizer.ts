@@ -1,23 +1,26 @@
 // Authorization (protocol.md 12.3). Access is denied by default, and super users bypass ACLs. A token's scope is an
-// additional restriction that applies to super users too.
+// additional restriction that applies to super users too. A transactional id is the exception: any principal that is
+// not denied may use it, until a binding allows some principal to write it.
 //
 // `Access` holds one connection's permissions. It caches decisions until the ACLs change, so a request costs one
 // lookup. It knows nothing about protocol operations.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { AclBinding } from './acl.ts'
-import { AclIndex } from './acl-index.ts'
+import { AclIndex, type Verdict } from './acl-index.ts'
 import {
   type AclOperation,
-  aclOperations,
+  allOperations,
   allows,
+  allResourceTypes,
   clusterName,
   type Grant,
   type GrantResource,
+  includedIn,
   type Permission,
   type ResourceType,
-  resourceTypes,
 } from './grant.ts'
+import { parseAddress } from './ip-range.ts'
 import type { Principal } from './principal.ts'
 
 /** Provides the ACL bindings. */
@@ -29,17 +32,20 @@ export interface AclSource {
 
 /** Maximum number of cached decisions per connection. The cache is cleared when it is full. */
 const cachedDecisionsMax = 128
-/** No valid name is longer, so decisions about longer names are not cached. */
+/** No topic name is longer. Decisions about longer names are not cached. */
 const cachedNameLengthMax = 249
 const shownNameLength = 100
 
 export class Authorizer {
+  /** Whether ACLs have exactly Kafka's meaning (`strictAcls`). */
+  readonly isStrict: boolean
   private readonly source: AclSource
   private readonly superUsers: ReadonlySet<string>
   private index = new AclIndex([])
   private indexedVersion = -1
 
-  constructor(source: AclSource, superUsers: Iterable<string>) {
+  constructor(source: AclSource, superUsers: Iterable<string>, isStrict = false) {
+    this.isStrict = isStrict
     this.source = source
     this.superUsers = new Set(superUsers)
   }
@@ -48,32 +54,46 @@ export class Authorizer {
     return this.source.aclVersion
   }
 
-  /** The principal's permissions, or undefined if it is unrestricted. */
-  accessOf(principal: Principal): Access | undefined {
+  /** The principal's permissions when it connects from `address`, or undefined if it is unrestricted. */
+  accessOf(principal: Principal, address = ''): Access | undefined {
     const isRestricted = principal.scope !== undefined || !this.isSuper(principal)
-    return isRestricted ? new Access(this, principal) : undefined
+    return isRestricted ? new Access(this, principal, parseAddress(address)) : undefined
   }
 
-  allows(principal: Principal, permission: Permission): boolean {
+  allows(principal: Principal, permission: Permission, address?: bigint): boolean {
+    // A scope cannot name transactional ids: scoped tokens have their own (service/producer-owner.ts).
+    if (permission.resource === 'transactionalId') {
+      const verdict = this.isSuper(principal)
+        ? 'allow'
+        : this.decide(principal, permission, address)
+      return verdict === 'none' ? !this.governs(permission.name) : verdict === 'allow'
+    }
     const { scope } = principal
     if (scope !== undefined && !allows(scope, permission)) return false
-    return this.allowsUnscoped(principal, permission)
+    return this.allowsUnscoped(principal, permission, address)
+  }
+
+  /** Whether ACLs decide who may use a transactional id, because one allows some principal to write it. */
+  governs(transactionalId: string): boolean {
+    return this.current().governs(transactionalId)
   }
 
   /** The principal's own permission, whatever the scope of its token. */
-  allowsUnscoped(principal: Principal, permission: Permission): boolean {
-    return this.isSuper(principal) || this.decide(principal, permission) === 'allow'
+  allowsUnscoped(principal: Principal, permission: Permission, address?: bigint): boolean {
+    return this.isSuper(principal) || this.decide(principal, permission, address) === 'allow'
   }
 
   /** Requires `create` on the topic, or `create` on the cluster with no deny on the topic. */
-  allowsCreate(principal: Principal, topic: string): boolean {
+  allowsCreate(principal: Principal, topic: string, address?: bigint): boolean {
     const own: Permission = { resource: 'topic', name: topic, operation: 'create' }
     const any: Permission = { resource: 'cluster', name: clusterName, operation: 'create' }
     const { scope } = principal
     if (scope !== undefined && !allows(scope, own) && !allows(scope, any)) return false
     if (this.isSuper(principal)) return true
-    const verdict = this.decide(principal, own)
-    return verdict === 'none' ? this.decide(principal, any) === 'allow' : verdict === 'allow'
+    const verdict = this.decide(principal, own, address)
+    return verdict === 'none'
+      ? this.decide(principal, any, address) === 'allow'
+      : verdict === 'allow'
   }
 
   /** Checks every name that starts with `prefix`, existing or not. */
@@ -82,26 +102,31 @@ export class Authorizer {
     resource: ResourceType,
     prefix: string,
     operation: AclOperation,
+    address?: bigint,
   ): boolean {
     const { scope } = principal
     if (scope !== undefined && !scope.some(grant => coversAll(grant, resource, prefix, operation)))
       return false
     if (this.isSuper(principal)) return true
-    return this.current().allowsAll(principal.name, resource, prefix, operation)
+    return this.current().allowsAll(principal.name, resource, prefix, operation, address)
   }
 
-  private decide(principal: Principal, permission: Permission) {
-    return this.current().decide(principal.name, permission)
+  private decide(
+    principal: Principal,
+    permission: Permission,
+    address: bigint | undefined,
+  ): Verdict {
+    return this.current().decide(principal.name, permission, address)
   }
 
-  private isSuper({ superUser, name }: Principal): boolean {
+  isSuper({ superUser, name }: Pick<Principal, 'superUser' | 'name'>): boolean {
     return superUser || this.superUsers.has(name)
   }
 
   private current(): AclIndex {
     if (this.indexedVersion !== this.version) {
       this.indexedVersion = this.version
-      this.index = new AclIndex(this.source.acls())
+      this.index = new AclIndex(this.source.acls(), this.isStrict)
     }
     return this.index
   }
@@ -110,12 +135,14 @@ export class Authorizer {
 export class Access {
   readonly principal: Principal
   private readonly authorizer: Authorizer
+  private readonly address: bigint | undefined
   private version: number
   /** Cached decisions, indexed by resource and operation, then by name. */
   private readonly cache: (Map<string, boolean> | undefined)[] = []
   private count = 0
 
-  constructor(authorizer: Authorizer, principal: Principal) {
+  constructor(authorizer: Authorizer, principal: Principal, address: bigint | undefined) {
+    this.address = address
     this.authorizer = authorizer
     this.principal = principal
     this.version = authorizer.version
@@ -126,32 +153,52 @@ export class Access {
     const slot = slots[resource] + slots[operation]
     const cached = this.cache[slot]?.get(name)
     if (cached !== undefined) return cached
-    const isAllowed = this.authorizer.allows(this.principal, { resource, name, operation })
+    const isAllowed = this.authorizer.allows(
+      this.principal,
+      { resource, name, operation },
+      this.address,
+    )
     if (name.length <= cachedNameLengthMax) this.remember(slot, name, isAllowed)
     return isAllowed
   }
 
   /** Checks `describe` without caching. Use it to filter long lists of names. */
   mayDescribe(resource: ResourceType, name: string): boolean {
-    return this.authorizer.allows(this.principal, { resource, name, operation: 'describe' })
+    return this.authorizer.allows(
+      this.principal,
+      { resource, name, operation: 'describe' },
+      this.address,
+    )
   }
 
   /** Ignores the token's scope. Use it only after finding a `row` grant, which stands in for a grant on the topic. */
   mayUnscoped(topic: string, operation: AclOperation): boolean {
-    return this.authorizer.allowsUnscoped(this.principal, {
-      resource: 'topic',
-      name: topic,
-      operation,
-    })
+    return this.authorizer.allowsUnscoped(
+      this.principal,
+      {
+        resource: 'topic',
+        name: topic,
+        operation,
+      },
+      this.address,
+    )
+  }
+
+  /** See {@link Authorizer.governs}. */
+  isGoverned(transactionalId: string): boolean {
+    return this.authorizer.governs(transactionalId)
   }
 
   mayCreate(topic: string): boolean {
-    return this.authorizer.allowsCreate(this.principal, topic)
+    return this.authorizer.allowsCreate(this.principal, topic, this.address)
   }
 
   /** @throws AUTHORIZATION_FAILED */
   require(resource: ResourceType, name: string, operation: AclOperation): void {
-    if (!this.may(resource, name, operation)) throw this.denial(resource, name, operation)
+    if (this.may(resource, name, operation)) return
+    // Name the broader operation if the principal lacks that too, and allowing it would help.
+    const broader = this.authorizer.isStrict ? operation : (includedIn[operation] ?? operation)
+    throw this.denial(resource, name, this.may(resource, name, broader) ? operation : broader)
   }
 
   /** @throws AUTHORIZATION_FAILED */
@@ -166,12 +213,16 @@ export class Access {
 
   /** Checks every name that starts with `prefix`. @throws AUTHORIZATION_FAILED */
   requireAll(resource: ResourceType, prefix: string, operation: AclOperation): void {
-    if (this.authorizer.allowsAll(this.principal, resource, prefix, operation)) return
+    if (this.authorizer.allowsAll(this.principal, resource, prefix, operation, this.address)) return
     throw this.denial(resource, `${prefix}*`, operation)
   }
 
   /** The error is the same whether the name exists or not. */
-  denial(resource: GrantResource, fullName: string, operation: AclOperation): LogloomError {
+  denial(
+    resource: GrantResource | ResourceType,
+    fullName: string,
+    operation: AclOperation,
+  ): LogloomError {
     const principal = this.principal.name
     const name = fullName.slice(0, shownNameLength)
     const scoped = this.principal.scope === undefined ? '' : ' with this token'
@@ -206,8 +257,8 @@ export class Access {
 }
 
 const slots = Object.fromEntries([
-  ...resourceTypes.map((resource, i) => [resource, i * aclOperations.length]),
-  ...aclOperations.map((operation, i) => [operation, i]),
+  ...allResourceTypes.map((resource, i) => [resource, i * allOperations.length]),
+  ...allOperations.map((operation, i) => [operation, i]),
 ]) as Readonly<Record<ResourceType | AclOperation, number>>
 
 function coversAll(

@@ -1,46 +1,70 @@
-// Validates ACL bindings. A binding for an operation that is never checked would have no effect, so it is rejected.
+// Validates ACL bindings. Logloom's own clients cannot create one that would have no effect. Kafka's tools can, so that
+// an existing list applies as a whole.
 
 import { LogloomError } from '../../wire/errors.ts'
-import { isTopicName } from '../../wire/topic-name.ts'
-import { type AclBinding, type AclFilter, aclPermissions } from './acl.ts'
+import {
+  type AclBinding,
+  type AclFilter,
+  aclPermissions,
+  anyHost,
+  isTopicPattern,
+  operationsOn,
+} from './acl.ts'
 import {
   type AclOperation,
-  aclOperations,
+  allOperations,
+  allResourceTypes,
   clusterName,
   patternTypes,
   type ResourceType,
-  resourceTypes,
 } from './grant.ts'
+import { parseRange } from './ip-range.ts'
 import { checkPrincipal } from './principal-name.ts'
 
-/** The operations that apply to each resource type. */
-export const operationsOn: Readonly<Record<ResourceType, readonly AclOperation[]>> = {
-  topic: aclOperations,
-  group: ['read', 'delete', 'alter', 'describe'],
-  cluster: ['create', 'alter', 'describe'],
+export { operationsOn }
+
+/** The operations that are checked on each resource type. */
+export const checkedOn: Readonly<Partial<Record<ResourceType, readonly AclOperation[]>>> = {
+  topic: [...operationsOn.topic, 'describeConfigs', 'alterConfigs'],
+  group: [...operationsOn.group, 'describeConfigs', 'alterConfigs'],
+  cluster: [...operationsOn.cluster, 'describeConfigs', 'alterConfigs', 'clusterAction'],
+  transactionalId: operationsOn.transactionalId,
 }
 
-const nameLengthMax = 249
-const filterFields = ['principal', 'permission', 'resource', 'pattern', 'name', 'operation']
-const visible = /^[!-~]+$/
+const aclNameLengthMax = 1000
+const filterFields = ['principal', 'permission', 'resource', 'pattern', 'name', 'operation', 'host']
 
 type Fields = Readonly<Record<string, unknown>>
 
-/** @throws INVALID_REQUEST */
+/** @throws INVALID_REQUEST, also if the binding would have no effect */
 export function readBinding(fields: Fields): AclBinding {
-  const resource = oneOf(fields, 'resource', resourceTypes)
+  const binding = readAnyBinding(fields)
+  const { resource, name, operation } = binding
+  const checked = checkedOn[resource]
+  if (checked === undefined)
+    throw invalid('resource', `${resource} has no effect: use ${Object.keys(checkedOn).join(', ')}`)
+  if (resource === 'topic' && !isTopicPattern(binding))
+    throw invalid('name', `${JSON.stringify(name.slice(0, 100))} is not a valid topic name`)
+  if (!checked.includes(operation))
+    throw invalid(
+      'operation',
+      `${operation} does not apply to a ${resource}: use ${checked.join(', ')}`,
+    )
+  return binding
+}
+
+/** Accepts what Kafka does, except for hosts and principals that cannot be enforced. @throws INVALID_REQUEST */
+export function readAnyBinding(fields: Fields): AclBinding {
+  const resource = oneOf(fields, 'resource', allResourceTypes)
   const pattern = oneOf(fields, 'pattern', patternTypes, 'literal')
-  const operation = oneOf(fields, 'operation', aclOperations)
+  const operation = oneOf(fields, 'operation', allOperations)
   const permission = oneOf(fields, 'permission', aclPermissions, 'allow')
   const principal = checkPrincipal(stringField(fields, 'principal'), true)
   const name = stringField(fields, 'name', resource === 'cluster' ? clusterName : undefined)
   checkName(resource, pattern, name)
-  if (!operationsOn[resource].includes(operation))
-    throw invalid(
-      'operation',
-      `${operation} does not apply to a ${resource}: use ${operationsOn[resource].join(', ')}`,
-    )
-  return { principal, permission, resource, pattern, name, operation }
+  const host = hostOf(fields)
+  const binding = { principal, permission, resource, pattern, name, operation }
+  return host === anyHost ? binding : { ...binding, host }
 }
 
 /** @throws INVALID_REQUEST, also for an unknown field, so that a typo cannot widen the filter */
@@ -52,12 +76,13 @@ export function readFilter(fields: Fields): AclFilter {
   return {
     ...(has('principal') && { principal: checkPrincipal(stringField(fields, 'principal'), true) }),
     ...(has('permission') && { permission: oneOf(fields, 'permission', aclPermissions) }),
-    ...(has('resource') && { resource: oneOf(fields, 'resource', resourceTypes) }),
+    ...(has('resource') && { resource: oneOf(fields, 'resource', allResourceTypes) }),
     ...(has('pattern') && {
       pattern: oneOf(fields, 'pattern', [...patternTypes, 'match'] as const),
     }),
-    ...(has('name') && { name: stringField(fields, 'name').slice(0, nameLengthMax + 1) }),
-    ...(has('operation') && { operation: oneOf(fields, 'operation', aclOperations) }),
+    ...(has('name') && { name: stringField(fields, 'name').slice(0, aclNameLengthMax + 1) }),
+    ...(has('operation') && { operation: oneOf(fields, 'operation', allOperations) }),
+    ...(has('host') && { host: hostOf(fields) }),
   }
 }
 
@@ -66,12 +91,21 @@ function checkName(resource: ResourceType, pattern: string, name: string): void 
     if (pattern === 'literal' && (name === clusterName || name === '*')) return
     throw invalid('name', `the cluster resource must have the literal name ${clusterName}`)
   }
-  if (name === '*' && pattern === 'literal') return
-  const isName =
-    resource === 'topic' ? isTopicName(name) : name.length <= nameLengthMax && visible.test(name)
-  // `.` is not a valid topic name, but it is a valid prefix.
-  if (isName || (pattern === 'prefixed' && /^\.\.?$/.test(name))) return
-  throw invalid('name', `${JSON.stringify(name.slice(0, 100))} is not a valid ${resource} name`)
+  if (name !== '' && name.length <= aclNameLengthMax && !/\p{Cs}/u.test(name)) return
+  throw invalid(
+    'name',
+    `${JSON.stringify(name.slice(0, 100))} is not a valid ${resource} name: ` +
+      `use 1 to ${aclNameLengthMax} characters (aclNameLengthMax), or a prefix`,
+  )
+}
+
+function hostOf(fields: Fields): string {
+  const host = stringField(fields, 'host', anyHost)
+  if (host === anyHost || parseRange(host) !== undefined) return host
+  throw invalid(
+    'host',
+    `${JSON.stringify(host.slice(0, 100))} is not an IP address, a CIDR range or *; host names are not resolved`,
+  )
 }
 
 function oneOf<T extends string>(

@@ -1,15 +1,42 @@
-// Permissions and grants: the subset of Kafka's authorization model (KIP-11, KIP-290) that Logloom needs.
+// Permissions and grants: Kafka's authorization model (KIP-11, KIP-290).
 
-/** The cluster resource has only one name, {@link clusterName}. */
+/** The resources that both ACLs and scopes can name. The cluster has only one name, {@link clusterName}. */
 export const resourceTypes = ['topic', 'group', 'cluster'] as const
-export type ResourceType = (typeof resourceTypes)[number]
+/** The last two are accepted from Kafka's tools, and have no effect. */
+export const allResourceTypes = [
+  ...resourceTypes,
+  'transactionalId',
+  'delegationToken',
+  'user',
+] as const
+export type ResourceType = (typeof allResourceTypes)[number]
 
 /** A token's scope may also name the rows of a table, as `TABLE/KEY`. ACLs cannot. */
 export const grantResources = [...resourceTypes, 'row'] as const
 export type GrantResource = (typeof grantResources)[number]
 
+/** The operations that both ACLs and scopes can name. */
 export const aclOperations = ['read', 'write', 'create', 'delete', 'alter', 'describe'] as const
-export type AclOperation = (typeof aclOperations)[number]
+/** In the order of Kafka's codes. The last three are accepted from Kafka's tools, and have no effect. */
+export const allOperations = [
+  ...aclOperations,
+  'clusterAction',
+  'describeConfigs',
+  'alterConfigs',
+  'idempotentWrite',
+  'createTokens',
+  'describeTokens',
+  'twoPhaseCommit',
+] as const
+export type AclOperation = (typeof allOperations)[number]
+
+/** The operation that includes a narrower one: in scopes, and in ACLs unless `strictAcls` is set. */
+export const includedIn: Readonly<Partial<Record<AclOperation, AclOperation>>> = {
+  clusterAction: 'alter',
+  describeConfigs: 'describe',
+  alterConfigs: 'alter',
+  idempotentWrite: 'create',
+}
 
 /** `literal` matches one name, and `prefixed` all names that start with it. The literal name `*` matches every name. */
 export const patternTypes = ['literal', 'prefixed'] as const
@@ -44,10 +71,16 @@ export function covers(pattern: PatternType, name: string, actual: string): bool
   return name === '*' || name === actual
 }
 
-/** Permission to read, write, delete or alter a resource implies permission to describe it (as in Kafka). */
+/** The permissions that imply another, as in Kafka. */
+const impliedBy: Readonly<Partial<Record<AclOperation, readonly AclOperation[]>>> = {
+  describe: ['read', 'write', 'delete', 'alter'],
+  describeConfigs: ['alterConfigs'],
+  // It is only needed to abort a transaction, which Kafka also allows with `alter`.
+  clusterAction: ['alter'],
+}
+
 export function implies(granted: AclOperation, requested: AclOperation): boolean {
-  if (granted === requested) return true
-  return requested === 'describe' && granted !== 'create'
+  return granted === requested || impliedBy[requested]?.includes(granted) === true
 }
 
 /** True if any of the grants includes the permission. */
@@ -59,6 +92,6 @@ export function allows(
     grant =>
       grant.resource === resource &&
       covers(grant.pattern, grant.name, name) &&
-      grant.operations.some(granted => implies(granted, operation)),
+      grant.operations.some(granted => implies(granted, includedIn[operation] ?? operation)),
   )
 }

@@ -1,9 +1,17 @@
 // The authenticated client of a connection.
 
 import type { Grant } from './grant.ts'
+import type { ScramCredential } from './scram-credential.ts'
 
 /** How a client authenticated; `none` while authentication is off. */
-export const mechanisms = ['none', 'admin-token', 'api-key', 'jwt', 'scoped-token'] as const
+export const mechanisms = [
+  'none',
+  'admin-token',
+  'api-key',
+  'jwt',
+  'scoped-token',
+  'scram',
+] as const
 export type Mechanism = (typeof mechanisms)[number]
 
 export interface Principal {
@@ -14,6 +22,8 @@ export interface Principal {
   readonly superUser: boolean
   /** The API key or admin token that was presented or that minted the scoped token. Revoking it ends access. */
   readonly tokenId?: string
+  /** Identifies a SCRAM user's credential. Deleting it ends access. */
+  readonly scram?: Pick<ScramCredential, 'mechanism' | 'createdAt'>
   /** The issuer of a JWT. */
   readonly issuer?: string
   /** Wall-clock time in ms; absent if the credential never expires. */

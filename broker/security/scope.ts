@@ -51,7 +51,7 @@ export function readScope(frame: Frame): readonly Grant[] {
 /** Returns undefined if the string is not a grant. */
 export function parseGrant(text: string): Grant | undefined {
   const [, resourceText = '', nameText = '', operationsText = ''] =
-    /^([a-z]+):(.+):([a-z,]+)$/.exec(text) ?? []
+    /^([a-z]+):(.+):([a-z,]+)$/s.exec(text) ?? []
   const resource = grantResources.find(each => each === resourceText)
   const operations = operationsText.split(',').map(each => aclOperations.find(op => op === each))
   if (resource === undefined || operations.includes(undefined)) return undefined

@@ -46,6 +46,11 @@ export class ScopedTokens {
     this.key = key
   }
 
+  /** A key for another purpose, which all brokers share and a restart keeps. */
+  deriveKey(purpose: string): Uint8Array {
+    return new Uint8Array(hkdfSync('sha256', this.key, '', purpose, keyBytes))
+  }
+
   /** Mints a token for `issuer`. The caller must have checked that `scope` is within the issuer's scope. */
   mint(issuer: Principal, scope: readonly Grant[], expiresAt: number): string {
     const claims: Claims = {

@@ -48,6 +48,14 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['createAcls', fields('bindings')],
   ['deleteAcls', fields('filter', 'dryRun')],
   ['setQuota', fields('principal', 'quota')],
+  ['setClientQuota', fields('entity', 'quota')],
+  [
+    'setScramCredential',
+    request => ({
+      ...fields('principal', 'mechanism')(request),
+      deleted: request['password'] === null,
+    }),
+  ],
 ])
 
 const notFound = 'not-found'

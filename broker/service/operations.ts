@@ -38,6 +38,7 @@ import {
   anyPrincipal,
   group,
   mayAcknowledge,
+  mayAlterTopic,
   mayCommit,
   mayJoin,
   mayPublish,
@@ -55,10 +56,14 @@ import {
   createToken,
   deleteAcls,
   listAcls,
+  listClientQuotas,
   listQuotas,
+  listScramCredentials,
   listTokens,
   revokeToken,
+  setClientQuota,
   setQuota,
+  setScramCredential,
 } from './security-admin.ts'
 import { leaveShareGroup, openShareGroup, shareAcknowledge } from './share.ts'
 import { shareFetch } from './share-fetch.ts'
@@ -145,14 +150,14 @@ export const operations: Operations = {
     handle: publish,
     hasRecords: ({ batches }) => batches?.length !== 0,
   },
-  // Transactional ids belong to their principal: see producer-owner.ts.
+  // The handler checks the transactional id: see producer-owner.ts.
   initProducer: admin(anyPrincipal, initProducer),
   fetch: { api: 'fetch', rule: topic('read'), handle: fetch },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin((access, request) => access.requireCreate(request.topic), createTopic),
   deleteTopic: admin(topic('delete'), deleteTopic),
-  alterTopic: admin(topic('alter'), alterTopic),
+  alterTopic: admin(mayAlterTopic, alterTopic),
   deleteRecords: admin(topic('delete'), deleteRecords),
   // Lists only the topics that the caller may describe.
   listTopics: admin(anyPrincipal, listTopics),
@@ -198,7 +203,7 @@ export const operations: Operations = {
   listConnections: clusterAdmin('describe', listConnections),
   closeConnection: clusterAdmin('alter', closeConnection),
   listTransactions: clusterAdmin('describe', listTransactions),
-  abortTransaction: clusterAdmin('alter', abortTransaction),
+  abortTransaction: clusterAdmin('clusterAction', abortTransaction),
   addNode: clusterAdmin('alter', addNode),
   removeNode: clusterAdmin('alter', removeNode),
   createToken: clusterAdmin('alter', createToken),
@@ -207,8 +212,12 @@ export const operations: Operations = {
   createAcls: clusterAdmin('alter', createAcls),
   deleteAcls: clusterAdmin('alter', deleteAcls),
   listAcls: clusterAdmin('describe', listAcls),
-  setQuota: clusterAdmin('alter', setQuota),
-  listQuotas: clusterAdmin('describe', listQuotas),
+  setQuota: clusterAdmin('alterConfigs', setQuota),
+  listQuotas: clusterAdmin('describeConfigs', listQuotas),
+  setClientQuota: clusterAdmin('alterConfigs', setClientQuota),
+  listClientQuotas: clusterAdmin('describeConfigs', listClientQuotas),
+  setScramCredential: clusterAdmin('alter', setScramCredential),
+  listScramCredentials: clusterAdmin('describe', listScramCredentials),
   health: admin(anyPrincipal, health),
   ping: admin(anyPrincipal, () => ({})),
 }

@@ -9,6 +9,7 @@ import type { AclOperation } from '../security/grant.ts'
 import { literalPrefix } from '../security/literal-prefix.ts'
 import type {
   AcknowledgeRequest,
+  AlterTopicRequest,
   CommitRequest,
   JoinGroupRequest,
   PublishRequest,
@@ -46,6 +47,13 @@ export const mayJoin: Rule<Pick<JoinGroupRequest, 'group' | 'topics' | 'pattern'
   access.require('group', name, 'read')
   for (const each of topics) access.require('topic', each, 'read')
   if (pattern !== undefined) access.requireAll('topic', literalPrefix(pattern), 'read')
+}
+
+export const mayAlterTopic: Rule<AlterTopicRequest> = (access, request) => {
+  const { topic: name, partitions, config = {}, unset = [] } = request
+  if (partitions !== undefined) access.require('topic', name, 'alter')
+  if (partitions === undefined || Object.keys(config).length + unset.length > 0)
+    access.require('topic', name, 'alterConfigs')
 }
 
 export const mayCommit: Rule<CommitRequest> = (access, { group: name, offsets }) => {

@@ -5,7 +5,10 @@ import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { EncodedRecord } from '../../wire/schemas.ts'
 import type { OffsetSpec } from '../engine/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
+import type { ClientQuota, QuotaEntity } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
+import type { SaltedPassword } from '../security/scram.ts'
+import type { ScramMechanism } from '../security/scram-credential.ts'
 import type { ProducerIdentity } from '../state/producer-identity.ts'
 
 /** Keys and values as received; the code that uses them validates them. */
@@ -301,10 +304,23 @@ export interface Requests {
     readonly filter: AclFilter
     readonly dryRun?: boolean | undefined
   }
-  readonly listAcls: { readonly filter?: AclFilter | undefined }
+  /** `asStored` keeps the bindings' `separate` field. */
+  readonly listAcls: { readonly filter?: AclFilter | undefined; readonly asStored?: boolean }
   /** `null` removes the quota. */
   readonly setQuota: Idempotent & { readonly principal: string; readonly quota: Quota | null }
   readonly listQuotas: NoParams
+  readonly setClientQuota: Idempotent & {
+    readonly entity: QuotaEntity
+    readonly quota: ClientQuota | null
+  }
+  readonly listClientQuotas: NoParams
+  /** `null` deletes the credential. */
+  readonly setScramCredential: Idempotent & {
+    readonly principal: string
+    readonly mechanism: ScramMechanism
+    readonly password: SaltedPassword | null
+  }
+  readonly listScramCredentials: NoParams
   readonly health: NoParams
   readonly ping: NoParams
 }

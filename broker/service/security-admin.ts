@@ -1,11 +1,18 @@
-// Operations on API keys, ACLs and quotas (protocol.md 12).
+// Operations on API keys, SCRAM users, ACLs and quotas (protocol.md 12).
 
 import { apiKeyHashBytes, apiKeyIdPattern } from '../../wire/api-key.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { matches } from '../security/acl.ts'
+import { type AclBinding, bindingKey, matches } from '../security/acl.ts'
+import { entityKey } from '../security/client-quota.ts'
+import { clusterName } from '../security/grant.ts'
 import { checkPrincipal } from '../security/principal-name.ts'
-import { isScramVerifier, scramVerifierBytes } from '../security/scram.ts'
+import {
+  isScramVerifier,
+  passwordVerifier,
+  scramVerifierBytes,
+  verifierProblem,
+} from '../security/scram.ts'
 import { aclsPerCommandMax } from '../state/security/commands.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
@@ -124,20 +131,28 @@ export async function deleteAcls(
     await context.broker.fresh()
     const found = [...context.broker.security.acls()].filter(each => matches(filter, each))
     const deleted = found.slice(0, aclsPerCommandMax)
-    return { deleted, more: found.length > deleted.length }
+    return { deleted: forClients(deleted), more: found.length > deleted.length }
   }
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'deleteAcls', ...producer, filter })
-    return resultOf(decision, { required: ['deleted', 'more'] })
+    const result = resultOf(decision, { required: ['deleted', 'more'] })
+    return { ...result, deleted: forClients(result['deleted'] as readonly AclBinding[]) }
   })
 }
 
 export async function listAcls(
   { broker }: GatewayContext,
-  { filter = {} }: Requests['listAcls'],
+  { filter = {}, asStored = false }: Requests['listAcls'],
 ): Promise<Frame> {
   await broker.fresh()
-  return { bindings: [...broker.security.acls()].filter(each => matches(filter, each)) }
+  const bindings = [...broker.security.acls()].filter(each => matches(filter, each))
+  return { bindings: asStored ? bindings : forClients(bindings) }
+}
+
+/** Omits `separate`, which concerns only Kafka's tools, and the duplicates that this leaves. */
+function forClients(bindings: readonly AclBinding[]): readonly AclBinding[] {
+  const plain = bindings.map(({ separate: _separate, ...binding }) => binding)
+  return [...new Map(plain.map(binding => [bindingKey(binding), binding])).values()]
 }
 
 export async function setQuota(
@@ -162,6 +177,90 @@ export async function listQuotas({ broker }: GatewayContext): Promise<Frame> {
   await broker.fresh()
   const quotas = [...broker.security.quotas()].map(([principal, quota]) => ({ principal, quota }))
   return { quotas: quotas.sort((a, b) => (a.principal < b.principal ? -1 : 1)) }
+}
+
+export async function setClientQuota(
+  context: GatewayContext,
+  request: Requests['setClientQuota'],
+  caller: Caller,
+): Promise<Frame> {
+  const { entity, quota } = request
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const command = { entity, ...producer, ...(quota === null ? {} : { quota }) }
+    const decision = await proposeOrThrow(context, { type: 'setClientQuota', ...command })
+    return resultOf(decision, { required: ['entity', 'quota'] })
+  })
+}
+
+export async function listClientQuotas({ broker }: GatewayContext): Promise<Frame> {
+  await broker.fresh()
+  return { quotas: sortedBy(broker.security.clientQuotas(), ({ entity }) => entityKey(entity)) }
+}
+
+export async function setScramCredential(
+  context: GatewayContext,
+  request: Requests['setScramCredential'],
+  caller: Caller,
+): Promise<Frame> {
+  const { mechanism, password } = request
+  const principal = checkPrincipal(request.principal)
+  const verifier = password === null ? undefined : passwordVerifier(mechanism, password)
+  if (verifier !== undefined) {
+    checkScramUser(context, principal, caller)
+    const problem = verifierProblem(mechanism, verifier)
+    if (problem !== undefined) throw invalid('password', problem)
+  }
+  return runOnLane(context, request, caller, noPreparation, async producer => {
+    const command = { principal, mechanism, ...producer, ...(verifier && { verifier }) }
+    const decision = await proposeOrThrow(context, { type: 'setScramCredential', ...command })
+    return resultOf(decision, { matching: { principal, mechanism } })
+  })
+}
+
+/** A password must not give the caller more than it has. @throws AUTHORIZATION_FAILED, INVALID_REQUEST */
+function checkScramUser(
+  { authorizer, broker }: GatewayContext,
+  name: string,
+  { access }: Caller,
+): void {
+  const isScoped = access?.principal.scope !== undefined
+  if (access !== undefined && (isScoped || authorizer.isSuper({ name, superUser: false })))
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      isScoped
+        ? 'a scoped token may not set passwords'
+        : `only a super user may set the password of ${name}`,
+      {
+        principal: access.principal.name,
+        operation: 'alter',
+        resource: 'cluster',
+        name: clusterName,
+      },
+    )
+  if (broker.security.apiKey(name.slice('User:'.length)) !== undefined)
+    throw invalid('principal', `${name} is named after an API key: choose another name`)
+}
+
+/** Salts and keys are omitted, because only the broker needs them. */
+export async function listScramCredentials({ broker }: GatewayContext): Promise<Frame> {
+  await broker.fresh()
+  const all = sortedBy(
+    broker.security.scramCredentials(),
+    each => `${each.principal} ${each.mechanism}`,
+  )
+  return {
+    credentials: all.map(({ principal, mechanism, iterations, createdAt }) => ({
+      principal,
+      mechanism,
+      iterations,
+      createdAt,
+    })),
+  }
+}
+
+function sortedBy<T>(values: Iterable<T>, keyOf: (value: T) => string): readonly T[] {
+  const keyed = [...values].map(value => [keyOf(value), value] as const)
+  return keyed.sort(([a], [b]) => (a < b ? -1 : 1)).map(([, value]) => value)
 }
 
 function checkTokenId(id: string): string {

@@ -22,7 +22,13 @@ import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { resultOf } from './duplicates.ts'
 import { checkPartitions } from './produce.ts'
-import { checkProducerOwner, ownerName, qualifyTransactionalId } from './producer-owner.ts'
+import {
+  checkProducerOwner,
+  idsToInitialize,
+  ownerIn,
+  ownerName,
+  qualifyTransactionalId,
+} from './producer-owner.ts'
 import { acceptedOrThrow, noPreparation, proposeOrThrow, runOnLane } from './propose.ts'
 import type {
   AlterTopicRequest,
@@ -254,11 +260,12 @@ export async function describeTopic(
   })
   const isOwned = topic.config[ownerKey] !== undefined
   const isOperator = access === undefined || access.may('cluster', clusterName, 'describe')
+  const mayReadConfig = access?.may('topic', name, 'describeConfigs') !== false
   return {
     topic: topic.name,
     topicId: topic.id,
-    config: settableConfig(topic.config),
-    ...(!brief && { settings: settingsOf(context, topic.config) }),
+    config: mayReadConfig ? settableConfig(topic.config) : producerConfig(topic.config),
+    ...(!brief && mayReadConfig && { settings: settingsOf(context, topic.config) }),
     ...(topic.config[tableConfigKey] === 'true' && { table: true }),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
     createdAt: topic.createdAt,
@@ -272,6 +279,11 @@ export async function describeTopic(
           bytes: state.bytes,
         })),
   }
+}
+
+/** The part of a topic's settings that the SDK needs in order to produce. */
+function producerConfig({ 'max.message.bytes': limit }: TopicState['config']): Frame {
+  return limit === undefined ? {} : { 'max.message.bytes': limit }
 }
 
 export async function listOffsets(
@@ -297,21 +309,28 @@ export async function listOffsets(
 export async function initProducer(
   context: GatewayContext,
   { producerId, producerEpoch, transactionalId }: InitProducerRequest,
-  { principal }: Caller,
+  caller: Caller,
 ): Promise<Frame> {
+  const { principal } = caller
   if (transactionalId !== undefined) checkMemberId(transactionalId, 'transactionalId')
-  if (producerId !== undefined) await checkProducerOwner(context.broker, { principal }, producerId)
-  const owner = ownerName(principal)
-  const decision = await proposeOrThrow(context, {
-    type: 'initProducer',
-    ...(producerId === undefined ? {} : { producerId }),
-    ...(producerEpoch === undefined ? {} : { producerEpoch }),
-    ...(transactionalId === undefined
-      ? {}
-      : { transactionalId: qualifyTransactionalId(principal, transactionalId) }),
-    ...(owner === undefined ? {} : { owner }),
-  })
-  return { ...decision.result }
+  if (producerId !== undefined) await checkProducerOwner(context.broker, caller, producerId)
+  const init = async (name?: string): Promise<Frame> => {
+    const owner = name === undefined ? ownerName(principal) : ownerIn(name)
+    const decision = await proposeOrThrow(context, {
+      type: 'initProducer',
+      ...(producerId === undefined ? {} : { producerId }),
+      ...(producerEpoch === undefined ? {} : { producerEpoch }),
+      ...(name === undefined ? {} : { transactionalId: name }),
+      ...(owner === undefined ? {} : { owner }),
+    })
+    return { ...decision.result }
+  }
+  if (transactionalId === undefined) return init()
+  const own = qualifyTransactionalId(principal, transactionalId)
+  let identity: Frame = {}
+  for (const name of await idsToInitialize(context, caller, transactionalId, own, producerId))
+    identity = await init(name)
+  return identity
 }
 
 /** An id that no topic has. */

@@ -7,6 +7,8 @@
 import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, unpackFrame } from '../../wire/frames/frame.ts'
 import { bindingKey } from '../security/acl.ts'
+import { entityKey } from '../security/client-quota.ts'
+import { credentialKey } from '../security/scram-credential.ts'
 import type { RestoredBatch, RestoredSecurityEntry } from '../state/restore/commands.ts'
 import type { Chunk } from './archive-reader.ts'
 import { ArchiveReader } from './archive-reader.ts'
@@ -250,13 +252,7 @@ export class ArchiveCheck {
   }
 
   private checkSecurityEntry(entry: RestoredSecurityEntry): void {
-    const name =
-      entry.kind === 'key'
-        ? entry.key.id
-        : entry.kind === 'acl'
-          ? bindingKey(entry.binding)
-          : entry.principal
-    const key = `${entry.kind} ${name}`
+    const key = `${entry.kind} ${securityEntryName(entry)}`
     if (this.securityKeys.has(key)) throw new Error(`${JSON.stringify(key)} appears twice`)
     this.securityKeys.add(key)
     this.totals.rights++
@@ -429,4 +425,12 @@ function numberOf(path: string, { at }: Chunk, frame: Frame, key: string): numbe
   const value = frame[key]
   if (typeof value === 'number' && Number.isSafeInteger(value) && value >= 0) return value
   throw corrupt(path, at, `${key} is not a non-negative integer below 2^53`)
+}
+
+function securityEntryName(entry: RestoredSecurityEntry): string {
+  if (entry.kind === 'key') return entry.key.id
+  if (entry.kind === 'acl') return bindingKey(entry.binding)
+  if (entry.kind === 'quota') return entry.principal
+  if (entry.kind === 'clientQuota') return entityKey(entry.entity)
+  return credentialKey(entry.credential.principal, entry.credential.mechanism)
 }

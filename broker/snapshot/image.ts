@@ -165,8 +165,12 @@ function* securityEntriesOf({
   keys,
   bindings,
   quotas,
+  clientQuotas,
+  credentials,
 }: SecurityCopy): Generator<RestoredSecurityEntry> {
   for (const key of keys) yield { kind: 'key', key }
   for (const binding of bindings) yield { kind: 'acl', binding }
   for (const [principal, quota] of quotas) yield { kind: 'quota', principal, quota }
+  for (const entry of clientQuotas) yield { kind: 'clientQuota', ...entry }
+  for (const credential of credentials) yield { kind: 'scram', credential }
 }

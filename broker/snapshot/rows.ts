@@ -9,10 +9,12 @@ import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
 import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
-import { readBinding } from '../security/check-binding.ts'
+import { readAnyBinding } from '../security/check-binding.ts'
+import { readClientQuota, readEntity } from '../security/client-quota.ts'
 import { checkPrincipal, principalLengthMax } from '../security/principal-name.ts'
 import { type Quota, quotaKinds } from '../security/quota.ts'
-import { isScramVerifier } from '../security/scram.ts'
+import { isScramVerifier, verifierProblem } from '../security/scram.ts'
+import { type ScramCredential, scramMechanisms } from '../security/scram-credential.ts'
 import { memberIdLengthMax, offsetMetadataLengthMax } from '../state/group-limits.ts'
 import { type Assignor, assignors } from '../state/groups/group.ts'
 import type {
@@ -87,7 +89,11 @@ export function producerRow({ id, epoch, transactionalId }: RestoredProducer): u
 }
 
 export function securityRow(entry: RestoredSecurityEntry): unknown {
-  if (entry.kind === 'acl') return { k: 'acl', ...entry.binding }
+  // Releases before 0.7.0 would ignore the host, so such a binding has a kind that they reject.
+  if (entry.kind === 'acl')
+    return { k: entry.binding.host === undefined ? 'acl' : 'hostAcl', ...entry.binding }
+  if (entry.kind === 'clientQuota') return { k: 'clientQuota', e: entry.entity, q: entry.quota }
+  if (entry.kind === 'scram') return { k: 'scram', ...entry.credential }
   if (entry.kind === 'quota') return { k: 'quota', p: entry.principal, q: { ...entry.quota } }
   const { id, principal, hash, scram, description, createdAt, expiresAt } = entry.key
   const row = { k: 'key', i: id, p: principal, h: hash, d: description, c: createdAt, x: expiresAt }
@@ -252,7 +258,15 @@ function producerOf(value: unknown): RestoredProducer {
 function securityEntryOf(value: unknown): RestoredSecurityEntry {
   const row = mapOf(value)
   const { k, i, p, h, d, c, x, q, v } = row
-  if (k === 'acl') return { kind: 'acl', binding: readBinding(row) }
+  if (k === 'acl' || k === 'hostAcl') {
+    const mark = row['separate'] === true ? ({ separate: true } as const) : {}
+    return { kind: 'acl', binding: { ...readAnyBinding(row), ...mark } }
+  }
+  if (k === 'scram') return { kind: 'scram', credential: credentialOf(row) }
+  if (k === 'clientQuota') {
+    const entity = readEntity(mapOf(row['e']))
+    return { kind: 'clientQuota', entity, quota: readClientQuota(entity, mapOf(q)) }
+  }
   const principal = checkPrincipal(text(p, 'a principal', 1000), k === 'quota')
   if (k === 'quota') return { kind: 'quota', principal, quota: quotaOf(mapOf(q)) }
   if (k !== 'key') throw new RowsError('a security entry must be a key, an acl or a quota')
@@ -268,6 +282,20 @@ function securityEntryOf(value: unknown): RestoredSecurityEntry {
   const createdAt = uint(c, 'a time')
   const key = { id, principal, hash: h, ...scram, description, createdAt, ...expires }
   return { kind: 'key', key }
+}
+
+function credentialOf(row: Frame): ScramCredential {
+  const { salt, storedKey, serverKey } = row
+  const mechanism = scramMechanisms.find(each => each === row['mechanism'])
+  const hasBytes =
+    salt instanceof Uint8Array && storedKey instanceof Uint8Array && serverKey instanceof Uint8Array
+  if (mechanism === undefined || !hasBytes)
+    throw new RowsError('a SCRAM credential needs a mechanism, a salt and keys')
+  const verifier = { iterations: uint(row['iterations'], 'iterations'), salt, storedKey, serverKey }
+  const problem = verifierProblem(mechanism, verifier)
+  if (problem !== undefined) throw new RowsError(problem)
+  const principal = checkPrincipal(text(row['principal'], 'a principal', 1000))
+  return { principal, mechanism, createdAt: uint(row['createdAt'], 'a time'), ...verifier }
 }
 
 function quotaOf(row: Frame): Quota {

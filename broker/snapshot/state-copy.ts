@@ -3,7 +3,9 @@
 
 import type { AclBinding } from '../security/acl.ts'
 import type { ApiKey } from '../security/api-key.ts'
+import type { ClientQuotaEntry } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
+import type { ScramCredential } from '../security/scram-credential.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
 import type { RestoredProducer } from '../state/restore/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -60,6 +62,8 @@ export interface SecurityCopy {
   readonly keys: readonly ApiKey[]
   readonly bindings: readonly AclBinding[]
   readonly quotas: readonly (readonly [principal: string, quota: Quota])[]
+  readonly clientQuotas: readonly ClientQuotaEntry[]
+  readonly credentials: readonly ScramCredential[]
 }
 
 export interface StateCopy {
@@ -80,7 +84,7 @@ export interface StateCopy {
   readonly rights: SecurityCopy | undefined
 }
 
-/** With `security`, the copy includes API key hashes, ACLs and quotas. */
+/** With `security`, the copy includes API key hashes, SCRAM users, ACLs and quotas. */
 export function* copyState(machine: StateMachine, security: boolean): Steps<StateCopy> {
   const { applied: position, logTime: time } = machine
   // Each partition ends where a read as of the position would. Such a read treats open transactions as aborted.
@@ -105,6 +109,8 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
         keys: [...registry.apiKeys()],
         bindings: [...registry.acls()],
         quotas: [...registry.quotas()],
+        clientQuotas: [...registry.clientQuotas()],
+        credentials: [...registry.scramCredentials()],
       }
     : undefined
   const { nextProducerId } = machine.producers

@@ -92,6 +92,8 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   createAcls: 54,
   deleteAcls: 55,
   setQuota: 56,
+  setClientQuota: 98,
+  setScramCredential: 99,
   restoreBatches: 60,
   holdSnapshot: 61,
   releaseSnapshot: 62,

@@ -21,6 +21,7 @@ import {
   type RestoredShareGroup,
   snapshotCommandTypes,
 } from './restore/commands.ts'
+import { hasKafka4Security } from './security/required-level.ts'
 import { ackTypes } from './share/commands.ts'
 import { recordLocksMax } from './share/share-partition.ts'
 import { transactionCommandTypes } from './transactions/commands.ts'
@@ -108,6 +109,7 @@ export function levelOf(command: Command): number {
   }
   if (command.type === 'finalizeLevel') return command.level
   if (hasKafkaShareFields(command)) return kafka4Level
+  if (hasKafka4Security(command)) return kafka4Level
   if (hasLeaderEpochs(command)) return integrityLevel
   if (command.type === 'retain' && command.batchesMax !== undefined) return integrityLevel
   if (command.type === 'createToken' && command.scram !== undefined) return kafkaLevel

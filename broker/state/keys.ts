@@ -24,6 +24,8 @@
 //   22 row                           journal of an unfinished commit (commit-journal.ts)
 //   23 topic partition lsn           transactions ended by this entry (transactions/transaction-ends.ts)
 //   24                               progress of the index migration (index-migration.ts)
+//   26 entity                        client quota, by its entity as JSON
+//   27 mechanism principal           SCRAM credential
 //   31 hash                          a group's configs, by a hash of its name
 //   32 to 127, then any key          rows of the application with this prefix (rows/rows.ts)
 //   255 0 n, 255 1                   change log since the last checkpoint, and its head (checkpoints/tracked-store.ts)
@@ -125,6 +127,8 @@ export const shareGroupRanges = (groupId: number, topicId?: number): readonly Ke
 export const apiKeyKey = (id: string): Uint8Array => textKey(14, id)
 export const aclKey = (id: number): Uint8Array => key(15, [], id)
 export const quotaKey = (principal: string): Uint8Array => textKey(16, principal)
+export const clientQuotaKey = (entity: string): Uint8Array => textKey(26, entity)
+export const scramCredentialKey = (name: string): Uint8Array => textKey(27, name)
 
 /** Sorts in log order. */
 export function locationKey(lsn: number, start: number): Uint8Array {

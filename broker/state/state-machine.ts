@@ -457,6 +457,8 @@ export class StateMachine {
       case 'createAcls':
       case 'deleteAcls':
       case 'setQuota':
+      case 'setClientQuota':
+      case 'setScramCredential':
         return toDecision(this.security.apply(command, this.time), context)
       case 'holdSnapshot':
       case 'releaseSnapshot':

@@ -3,7 +3,8 @@
 import { type Command, InvalidArgumentError } from 'commander'
 import type { AclBinding, AclFilter, NewAclBinding } from '../../../client/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
-import { operationsOn } from '../../security/check-binding.ts'
+import { operationsOn } from '../../security/acl.ts'
+import { aclOperations, allOperations } from '../../security/grant.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { collect, examples, type GlobalOptions, globalsOf } from '../base/options.ts'
@@ -13,23 +14,25 @@ import { formatTable } from '../base/table.ts'
 interface RuleOptions {
   readonly allowPrincipal?: readonly string[]
   readonly denyPrincipal?: readonly string[]
-  readonly operation?: readonly AclBinding['operation'][]
+  readonly operation?: readonly AclBinding['operation'][] | undefined
   readonly topic?: readonly string[]
   readonly group?: readonly string[]
+  readonly transactionalId?: readonly string[]
   readonly cluster?: boolean
+  readonly host?: readonly string[]
   readonly pattern?: AclFilter['pattern']
   readonly dryRun?: boolean
   readonly all?: boolean
 }
 
 type AclOptions = RuleOptions & GlobalOptions
-type PrincipalFilter = Pick<AclFilter, 'principal' | 'permission'>
+type PrincipalFilter = Pick<AclFilter, 'principal' | 'permission' | 'host'>
 type ResourceFilter = Pick<AclFilter, 'resource' | 'name' | 'pattern'>
 
 export function addAclCommand(program: Command): void {
   const acl = program.command('acl').description('manage access control lists (ACLs)')
   addRuleOptions(acl.command('create'))
-    .description('allow or deny operations on topics, groups or the cluster')
+    .description('allow or deny operations on topics, groups, transactional ids or the cluster')
     .option('--pattern <kind>', 'how names are matched: literal or prefixed', pattern)
     .option('--dry-run', 'show what would be created')
     .addHelpText(
@@ -39,6 +42,7 @@ export function addAclCommand(program: Command): void {
         "logloom acl create --allow-principal 'User:*' --operation read --topic pub- --pattern prefixed",
         'logloom acl create --deny-principal User:bob --operation read --topic salaries',
         'logloom acl create --allow-principal User:ops --operation alter,describe --cluster',
+        'logloom acl create --allow-principal User:etl --operation write --transactional-id etl --host 10.0.0.0/8',
       ),
     )
     .action((o: RuleOptions, command: Command) => create({ ...o, ...globalsOf(command) }))
@@ -79,12 +83,14 @@ function addRuleOptions(command: Command): Command {
     .option('--deny-principal <name>', 'principal to deny; overrides allow; repeatable', collect)
     .option(
       '--operation <list>',
-      'read, write, create, delete, alter, describe, or all',
+      'read, write, create, delete, alter, describe, describeConfigs, alterConfigs, or all',
       operations,
     )
     .option('--topic <name>', "topic name, or '*' for all; repeatable", collect)
     .option('--group <name>', "group name, or '*' for all; repeatable", collect)
+    .option('--transactional-id <id>', "transactional id, or '*' for all; repeatable", collect)
     .option('--cluster', 'the cluster resource')
+    .option('--host <address>', "client's IP address or CIDR range, or '*'; repeatable", collect)
 }
 
 function create(o: AclOptions): Promise<void> {
@@ -102,7 +108,7 @@ function create(o: AclOptions): Promise<void> {
 }
 
 function list(o: AclOptions): Promise<void> {
-  const filters = filtersOf(o)
+  const filters = selectorsOf(o)
   return withBroker(o.url, async client => {
     const bindings = await collectDistinct(filters, filter => client.admin().listAcls({ filter }))
     return writeResult(o.format, { bindings }, tableOf(bindings))
@@ -110,8 +116,8 @@ function list(o: AclOptions): Promise<void> {
 }
 
 function remove(o: AclOptions): Promise<void> {
-  const filters = filtersOf(o)
-  const isEverything = filters.some(filter => Object.keys(filter).length === 0)
+  const filters = selectorsOf(o)
+  const isEverything = filtersOf(o).some(filter => Object.keys(filter).length === 0)
   if (isEverything && o.all !== true) throw new UsageError('acl delete: specify a filter or --all')
   if (!isEverything && o.all === true)
     throw new UsageError('acl delete: --all cannot be combined with filters')
@@ -126,7 +132,12 @@ function remove(o: AclOptions): Promise<void> {
   })
 }
 
-/** Every combination of principal, resource and operation. */
+/** For listing and deleting, `all` also selects the operations that it includes. */
+function selectorsOf(o: RuleOptions): readonly AclFilter[] {
+  return filtersOf(o.operation === aclOperations ? { ...o, operation: undefined } : o)
+}
+
+/** Every combination of principal, host, resource and operation. */
 function filtersOf(o: RuleOptions): readonly AclFilter[] {
   const principals: PrincipalFilter[] = [
     ...(o.allowPrincipal ?? []).map(principal => ({ principal, permission: 'allow' as const })),
@@ -136,18 +147,22 @@ function filtersOf(o: RuleOptions): readonly AclFilter[] {
   const resources: ResourceFilter[] = [
     ...(o.topic ?? []).map(name => ({ resource: 'topic' as const, name, ...kind })),
     ...(o.group ?? []).map(name => ({ resource: 'group' as const, name, ...kind })),
+    ...(o.transactionalId ?? []).map(name => ({
+      resource: 'transactionalId' as const,
+      name,
+      ...kind,
+    })),
     ...(o.cluster === true ? [{ resource: 'cluster' as const }] : []),
   ]
   const operationFilters = (o.operation ?? []).map(operation => ({ operation }))
   // `all` expands to the operations that apply to the resource: a group, for example, has no write operation.
-  const isAll = operationNames.every(name => o.operation?.includes(name))
+  const isAll = aclOperations.every(name => o.operation?.includes(name))
   const applies = (on: AclFilter['resource'], { operation }: AclFilter): boolean =>
-    !isAll ||
-    on === undefined ||
-    operation === undefined ||
-    (operationsOn as Record<string, readonly string[]>)[on]?.includes(operation) === true
+    !isAll || on === undefined || operation === undefined || operationsOn[on].includes(operation)
   const any = [o.pattern === undefined || resources.length > 0 ? {} : kind]
-  return orAny(principals).flatMap(a =>
+  const hosts = orAny((o.host ?? []).map(host => ({ host })))
+  const clients = orAny(principals).flatMap(each => hosts.map(host => ({ ...each, ...host })))
+  return clients.flatMap(a =>
     (resources.length > 0 ? resources : any).flatMap(b =>
       orAny(operationFilters)
         .filter(c => applies('resource' in b ? b.resource : undefined, c))
@@ -168,11 +183,12 @@ function bindingOf({
   operation,
   name,
   pattern: kind,
+  host = '*',
 }: AclFilter): NewAclBinding {
   if (principal === undefined || permission === undefined)
     throw new UsageError('acl create: specify --allow-principal or --deny-principal')
   if (resource === undefined)
-    throw new UsageError('acl create: specify --topic, --group or --cluster')
+    throw new UsageError('acl create: specify --topic, --group, --transactional-id or --cluster')
   if (operation === undefined) throw new UsageError('acl create: --operation is required')
   return {
     principal,
@@ -181,6 +197,7 @@ function bindingOf({
     operation,
     ...(name === undefined ? {} : { name }),
     pattern: kind === 'prefixed' ? 'prefixed' : 'literal',
+    ...(host === '*' ? {} : { host }),
   }
 }
 
@@ -194,30 +211,30 @@ async function collectDistinct(
   return [...found.values()]
 }
 
+/** The host is shown only if a binding has one. */
 function tableOf(bindings: readonly NewAclBinding[]): string {
-  const rows = bindings.map(
-    ({ principal, permission = 'allow', resource, pattern: kind = 'literal', name, operation }) => [
-      principal,
-      permission,
-      operation,
-      resource,
-      kind,
-      name ?? 'logloom',
-    ],
-  )
+  const hasHosts = bindings.some(({ host }) => host !== undefined)
+  const rows = bindings.map(binding => [
+    binding.principal,
+    binding.permission ?? 'allow',
+    binding.operation,
+    binding.resource,
+    binding.pattern ?? 'literal',
+    binding.name ?? 'logloom',
+    ...(hasHosts ? [binding.host ?? '*'] : []),
+  ])
   const headers = ['PRINCIPAL', 'PERMISSION', 'OPERATION', 'RESOURCE', 'PATTERN', 'NAME']
-  return formatTable(headers, rows)
+  return formatTable(hasHosts ? [...headers, 'HOST'] : headers, rows)
 }
 
-const operationNames = ['read', 'write', 'create', 'delete', 'alter', 'describe'] as const
-
 function operations(text: string): readonly AclBinding['operation'][] {
-  if (text.trim() === 'all') return operationNames
+  if (text.trim() === 'all') return aclOperations
   return text.split(',').map(each => {
-    const found = operationNames.find(name => name === each.trim().toLowerCase())
-    if (found === undefined)
-      throw new InvalidArgumentError(`Use one or more of ${operationNames.join(', ')}, or all.`)
-    return found
+    const found = allOperations.find(name => name.toLowerCase() === each.trim().toLowerCase())
+    if (found !== undefined) return found
+    throw new InvalidArgumentError(
+      `Use one or more of ${aclOperations.join(', ')}, describeConfigs, alterConfigs, or all.`,
+    )
   })
 }
 

@@ -1,7 +1,9 @@
-// `logloom quota …`: manages per-principal quotas.
+// `logloom quota …`: manages the quotas of principals and of Kafka client ids.
 
 import { type Command, InvalidArgumentError } from 'commander'
-import type { Quota } from '../../../client/index.ts'
+import type { ClientQuotaListing, Quota, QuotaEntity } from '../../../client/index.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { byteRateKinds, clientQuotaKinds, entityKey } from '../../security/client-quota.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { examples, type GlobalOptions, globalsOf, size } from '../base/options.ts'
@@ -11,6 +13,13 @@ import { formatTable } from '../base/table.ts'
 type Kind = keyof Quota
 /** `none` removes the limit. */
 type Limits = Partial<Record<Kind, number | 'none'>>
+
+interface EntityOptions {
+  readonly clientId?: string
+}
+
+const clientIdHelp =
+  "a Kafka client.id, or '*' for the default; its byte rates never lift the principal's"
 
 const limitOptions: readonly (readonly [kind: Kind, flag: string, help: string])[] = [
   ['producerByteRate', '--producer-byte-rate <bytes>', 'bytes produced per second: 1048576, 1MiB'],
@@ -27,7 +36,8 @@ export function addQuotaCommand(program: Command): void {
   const set = quota
     .command('set')
     .description("set a principal's limits; omitted ones are unchanged, `none` removes one")
-    .argument('<principal>', "User:NAME, or 'User:*' for the default quota")
+    .argument('[principal]', "User:NAME, or 'User:*' for the default quota")
+    .option('--client-id <id>', clientIdHelp)
   for (const [, flag, help] of limitOptions)
     set.option(flag, help, flag.endsWith('<bytes>') ? bytes : amount)
   set
@@ -37,10 +47,13 @@ export function addQuotaCommand(program: Command): void {
         'logloom quota set User:alice --producer-byte-rate 1MiB --connections 10',
         "logloom quota set 'User:*' --request-rate 500",
         'logloom quota set User:alice --connections none',
+        'logloom quota set --client-id backfill --consumer-byte-rate 10MiB',
       ),
     )
-    .action((principal: string, o: Limits, command: Command) =>
-      change(principal, o, globalsOf(command)),
+    .action((principal: string | undefined, o: Limits & EntityOptions, command: Command) =>
+      principal !== undefined && o.clientId === undefined
+        ? change(principal, o, globalsOf(command))
+        : changeClient(entityOf(principal, o), o, globalsOf(command)),
     )
   quota
     .command('list')
@@ -50,9 +63,14 @@ export function addQuotaCommand(program: Command): void {
   quota
     .command('delete')
     .description("remove a principal's quota, so that the default (User:*) applies")
-    .argument('<principal>')
+    .argument('[principal]')
+    .option('--client-id <id>', "remove the quota of a Kafka client.id instead, or of '*'")
     .addHelpText('after', examples('logloom quota delete User:alice'))
-    .action((principal: string, _, command: Command) => remove(principal, globalsOf(command)))
+    .action((principal: string | undefined, o: EntityOptions, command: Command) =>
+      principal !== undefined && o.clientId === undefined
+        ? remove(principal, globalsOf(command))
+        : removeClient(entityOf(principal, o), globalsOf(command)),
+    )
 }
 
 function change(principal: string, limits: Limits, { url, format }: GlobalOptions): Promise<void> {
@@ -75,7 +93,17 @@ function change(principal: string, limits: Limits, { url, format }: GlobalOption
 function list({ url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
     const quotas = await client.admin().listQuotas()
-    return writeResult(format, { quotas }, tableOf(quotas))
+    const clientQuotas = await client
+      .admin()
+      .listClientQuotas()
+      .catch((error: unknown) => {
+        // Brokers before 0.7.0 have none.
+        if (error instanceof LogloomError && error.code === 'UNKNOWN_OP') return []
+        throw error
+      })
+    if (clientQuotas.length === 0) return writeResult(format, { quotas }, tableOf(quotas))
+    const text = `${tableOf(quotas)}\n${clientTableOf(clientQuotas)}`
+    return writeResult(format, { quotas, clientQuotas }, text)
   })
 }
 
@@ -84,6 +112,66 @@ function remove(principal: string, { url, format }: GlobalOptions): Promise<void
     const removed = await client.admin().setQuota(principal, null)
     return writeResult(format, removed, `removed the quota of ${principal}\n`)
   })
+}
+
+/** @throws UsageError */
+function entityOf(principal: string | undefined, { clientId }: EntityOptions): QuotaEntity {
+  if (clientId === undefined)
+    throw new UsageError('quota: specify a principal, --client-id or both')
+  return {
+    ...(principal === undefined ? {} : { principal }),
+    clientId: clientId === '*' ? null : clientId,
+  }
+}
+
+function changeClient(
+  entity: QuotaEntity,
+  limits: Limits,
+  { url, format }: GlobalOptions,
+): Promise<void> {
+  const given = limitOptions.filter(([kind]) => limits[kind] !== undefined)
+  if (given.length === 0 || given.some(([kind]) => !kind.endsWith('ByteRate')))
+    throw new UsageError(
+      'quota set: a client id has only --producer-byte-rate and --consumer-byte-rate',
+    )
+  return withBroker(url, async client => {
+    const all = await client.admin().listClientQuotas()
+    const after = { ...all.find(each => entityKey(each.entity) === entityKey(entity))?.quota }
+    for (const kind of byteRateKinds) {
+      const value = limits[kind]
+      if (value === 'none') delete after[kind]
+      else if (value !== undefined) after[kind] = value
+    }
+    const quota = Object.keys(after).length === 0 ? null : after
+    await client.admin().setClientQuota(entity, quota)
+    return writeResult(format, { entity, quota }, clientTableOf([{ entity, quota: after }]))
+  })
+}
+
+function removeClient(entity: QuotaEntity, { url, format }: GlobalOptions): Promise<void> {
+  return withBroker(url, async client => {
+    await client.admin().setClientQuota(entity, null)
+    return writeResult(format, { entity, quota: null }, 'removed the client quota\n')
+  })
+}
+
+function clientTableOf(quotas: readonly ClientQuotaListing[]): string {
+  const nameOf = (name: string | null | undefined): string | null =>
+    name === null ? '*' : (name ?? null)
+  const rows = quotas.map(({ entity, quota }) => [
+    nameOf(entity.principal),
+    nameOf(entity.clientId),
+    nameOf(entity.ip),
+    ...byteRateKinds.map(kind => quota[kind] ?? null),
+    clientQuotaKinds
+      .slice(byteRateKinds.length)
+      .flatMap(kind => (quota[kind] === undefined ? [] : `${kind}=${quota[kind]}`))
+      .join(' ') || null,
+  ])
+  return formatTable(
+    ['PRINCIPAL', 'CLIENT ID', 'IP', 'PRODUCE B/S', 'CONSUME B/S', 'NO EFFECT'],
+    rows,
+  )
 }
 
 function tableOf(quotas: readonly { readonly principal: string; readonly quota: Quota }[]): string {

@@ -32,9 +32,9 @@ export class HttpCaller implements Caller {
   ) {
     this.context = context
     this.principal = principal
-    this.access = context.authorizer.accessOf(principal)
     this.name = `http ${headers['user-agent'] ?? ''}`.trim().slice(0, clientNameLengthMax)
     this.address = socket.remoteAddress ?? ''
+    this.access = context.authorizer.accessOf(principal, this.address)
     this.output = responseBudgetOf(context.load.budget)
     this.response = response
     this.requests = requests

@@ -13,7 +13,9 @@ import {
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { readBinding, readFilter } from '../../security/check-binding.ts'
+import { readClientQuota, readEntity } from '../../security/client-quota.ts'
 import { type Quota, quotaKinds } from '../../security/quota.ts'
+import { scramMechanisms } from '../../security/scram-credential.ts'
 import type {
   CreateTokenRequest,
   CreateTopicRequest,
@@ -144,6 +146,25 @@ export function setQuota(frame: Frame): Requests['setQuota'] {
     quota: frame.quota === null ? null : quotaOf(frame),
     producer: producerOf(frame),
   }
+}
+
+export function setClientQuota(frame: Frame): Requests['setClientQuota'] {
+  const entity = readEntity(map(frame, 'entity'))
+  const quota = frame.quota === null ? null : readClientQuota(entity, map(frame, 'quota'))
+  return { entity, quota, producer: producerOf(frame) }
+}
+
+export function setScramCredential(frame: Frame): Requests['setScramCredential'] {
+  const mechanism = scramMechanisms.find(each => each === frame['mechanism'])
+  if (mechanism === undefined)
+    throw invalid(frame, `field mechanism: use ${scramMechanisms.join(' or ')}`, 'mechanism')
+  const fields = frame['password'] === null ? null : { ...map(frame, 'password'), op: frame.op }
+  const password = fields && {
+    iterations: uint(fields, 'iterations'),
+    salt: bin(fields, 'salt'),
+    saltedPassword: bin(fields, 'saltedPassword'),
+  }
+  return { principal: str(frame, 'principal'), mechanism, password, producer: producerOf(frame) }
 }
 
 /** @throws INVALID_REQUEST for an empty quota or an unknown limit, so that a typo cannot remove a limit */

@@ -79,6 +79,10 @@ export const parsers: Parsers = {
   listAcls: administration.listAcls,
   setQuota: administration.setQuota,
   listQuotas: noFields,
+  setClientQuota: administration.setClientQuota,
+  listClientQuotas: noFields,
+  setScramCredential: administration.setScramCredential,
+  listScramCredentials: noFields,
   health: noFields,
   ping: noFields,
 }

@@ -5,12 +5,14 @@ import {
   deleteAcls as deleteApi,
   describeAcls as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
-import type { AclBinding } from '../../security/acl.ts'
-import { bindingsOf, foldBindings, matchesFilter } from '../acls.ts'
-import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
+import type { AclBinding, AclFilter } from '../../security/acl.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
+import { bindingsOf, type FoldedAcl, foldBindings, type KafkaAcl, matchesFilter } from '../acls.ts'
+import { defineHandler, type RequestContext } from '../api-handler.ts'
+import { securityErrorFields } from '../security-errors.ts'
 
-async function allAcls(ctx: RequestContext): Promise<ReturnType<typeof foldBindings>> {
-  const { bindings } = await ctx.run('listAcls', {})
+async function allAcls(ctx: RequestContext): Promise<readonly FoldedAcl[]> {
+  const { bindings } = await ctx.run('listAcls', { asStored: true })
   return foldBindings(bindings as readonly AclBinding[])
 }
 
@@ -19,19 +21,16 @@ export const describeAcls = defineHandler({
   versions: [1, 3],
   async handle(ctx, filter) {
     try {
-      const found = (await allAcls(ctx))
-        .map(([acl]) => acl)
-        .filter(acl => matchesFilter(filter, acl))
-      const keyOf = (acl: (typeof found)[number]): string =>
-        JSON.stringify([acl.resourceType, acl.patternType, acl.resourceName])
-      const keys = [...new Set(found.map(keyOf))]
-      const resources = keys.map(key => {
-        const acls = found.filter(acl => keyOf(acl) === key)
-        return { ...(acls[0] as (typeof found)[number]), acls }
-      })
-      return { errorCode: 0, resources }
+      const resources = new Map<string, KafkaAcl & { readonly acls: KafkaAcl[] }>()
+      for (const [acl] of await allAcls(ctx)) {
+        if (!matchesFilter(filter, acl)) continue
+        const key = `${acl.resourceType} ${acl.patternType} ${acl.resourceName}`
+        if (resources.get(key)?.acls.push(acl) === undefined)
+          resources.set(key, { ...acl, acls: [acl] })
+      }
+      return { errorCode: 0, resources: [...resources.values()] }
     } catch (error) {
-      return errorFields(ctx, error)
+      return securityErrorFields(ctx, error)
     }
   },
   errorResponse: (_, errorCode) => ({ errorCode }),
@@ -44,10 +43,12 @@ export const createAcls = defineHandler({
     const results = []
     for (const acl of acls)
       try {
-        await ctx.run('createAcls', { bindings: bindingsOf(acl) })
+        await ctx.run('createAcls', {
+          bindings: bindingsOf(acl, ctx.context.broker.levels.has(kafka4Level)),
+        })
         results.push({ errorCode: 0 })
       } catch (error) {
-        results.push(errorFields(ctx, error))
+        results.push(securityErrorFields(ctx, error))
       }
     return { results }
   },
@@ -63,12 +64,18 @@ export const deleteAcls = defineHandler({
       try {
         const found = (await allAcls(ctx)).filter(([acl]) => matchesFilter(filter, acl))
         for (const [, bindings] of found)
-          for (const binding of bindings) await ctx.run('deleteAcls', { filter: binding })
+          for (const binding of bindings)
+            await ctx.run('deleteAcls', { filter: exactFilter(ctx, binding) })
         results.push({ errorCode: 0, acls: found.map(([acl]) => acl) })
       } catch (error) {
-        results.push(errorFields(ctx, error))
+        results.push(securityErrorFields(ctx, error))
       }
     return { results }
   },
   errorResponse: ({ filters }, errorCode) => ({ results: filters.map(() => ({ errorCode })) }),
 })
+
+/** Selects a binding, but not one that differs only in `separate`. */
+function exactFilter({ context }: RequestContext, binding: AclBinding): AclFilter {
+  return context.broker.levels.has(kafka4Level) ? { separate: false, ...binding } : binding
+}

@@ -33,6 +33,7 @@ export const addPartitionsToTxn = defineHandler({
   versions: [0, 3],
   category: 'admin',
   async handle(ctx, request) {
+    const producer = producerOf(ctx, request)
     const requested = request.topics.flatMap(({ name, partitions }) =>
       partitions.map(index => ({ name, index })),
     )
@@ -44,7 +45,7 @@ export const addPartitionsToTxn = defineHandler({
     try {
       await proposeOrThrow(ctx.context, {
         type: 'addToTransaction',
-        ...producerOf(ctx, request),
+        ...producer,
         partitions: resolved.map(({ index, topicId }) => [topicId, index] as const),
         groups: [],
       })
@@ -64,11 +65,12 @@ export const addOffsetsToTxn = defineHandler({
   category: 'admin',
   async handle(ctx, request) {
     const { groupId } = request
+    const producer = producerOf(ctx, request)
     try {
       ctx.caller.access?.require('group', groupId, 'read')
       await proposeOrThrow(ctx.context, {
         type: 'addToTransaction',
-        ...producerOf(ctx, request),
+        ...producer,
         partitions: [],
         groups: [groupId],
       })

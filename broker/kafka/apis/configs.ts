@@ -90,7 +90,7 @@ async function configsOf(
 ): Promise<readonly DescribedConfig[]> {
   const { caller, context } = ctx
   if (resourceType === resourceTypes.topic) {
-    caller.access?.require('topic', name, 'describe')
+    caller.access?.require('topic', name, 'describeConfigs')
     await ctx.topics.fresh()
     return describeTopicConfigs(context.settings, (await ctx.topics.find(name)).config)
   }
@@ -98,7 +98,7 @@ async function configsOf(
   if (withoutConfigs.has(resourceType)) return []
   if (resourceType !== resourceTypes.broker)
     throw new ApiError(kafkaError.invalidRequest, `unknown resource type ${resourceType}`)
-  caller.access?.requireCluster('describe')
+  caller.access?.requireCluster('describeConfigs')
   // An empty name selects the cluster-wide dynamic defaults, of which there are none.
   if (name === '') return []
   const isKnownBroker = ctx.metadata
@@ -198,7 +198,7 @@ async function alterResource(
         kafkaError.invalidRequest,
         readOnlyReasons[resourceType] ?? `unknown resource type ${resourceType}`,
       )
-    ctx.caller.access?.require('topic', topic, 'alter')
+    ctx.caller.access?.require('topic', topic, 'alterConfigs')
     const { config: before } = await ctx.topics.find(topic)
     const { config, unset } = computeChanges(before)
     if (Object.keys(config).length + unset.length > 0)

@@ -1,5 +1,5 @@
-// ListTransactions, DescribeTransactions, DescribeProducers (KIP-664). Principals see their own transactional ids; the
-// describe permission on the cluster lists all of them.
+// ListTransactions, DescribeTransactions, DescribeProducers (KIP-664). Principals see their own transactional ids, and the
+// shared ones that they may describe. The describe permission on the cluster lists all of them.
 
 import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
@@ -9,12 +9,14 @@ import {
   listTransactions as listApi,
   describeProducers as producersApi,
 } from '../../../wire/kafka/messages/transactions.ts'
+import { everyone } from '../../security/acl.ts'
 import { clusterName } from '../../security/grant.ts'
 import {
   clientTransactionalId,
   kafkaTransactionalId,
   ownerIn,
   ownerName,
+  sharedTransactionalId,
 } from '../../service/producer-owner.ts'
 import { checkPattern, matchesPattern } from '../../state/groups/pattern.ts'
 import {
@@ -85,10 +87,16 @@ export const describeTransactions = defineHandler({
 })
 
 function describe(
-  { caller, context: { broker } }: RequestContext,
+  { caller, context }: RequestContext,
   transactionalId: string,
 ): DescribedTransaction {
-  const producer = broker.producerNamed(kafkaTransactionalId(caller.principal, transactionalId))
+  const { broker } = context
+  if (caller.access?.mayDescribe('transactionalId', transactionalId) === false)
+    return { errorCode: kafkaError.transactionalIdAuthorizationFailed, transactionalId }
+  const shared = sharedTransactionalId(context, caller.principal, transactionalId)
+  const producer =
+    (shared === undefined ? undefined : broker.producerNamed(shared)) ??
+    broker.producerNamed(kafkaTransactionalId(caller.principal, transactionalId))
   const found = producer === undefined ? undefined : broker.transactions.get(producer.id)
   if (producer === undefined || found === undefined)
     return { errorCode: kafkaError.transactionalIdNotFound, transactionalId }
@@ -155,8 +163,11 @@ async function producersOf(
 }
 
 function isVisible({ caller: { access, principal } }: RequestContext, name: string): boolean {
-  const isOperator = access === undefined || access.may('cluster', clusterName, 'describe')
-  return isOperator || ownerIn(name) === ownerName(principal)
+  if (access === undefined || access.may('cluster', clusterName, 'describe')) return true
+  const id = clientTransactionalId(name)
+  const owner = ownerIn(name)
+  const isShared = owner === everyone && principal.scope === undefined && access.isGoverned(id)
+  return (isShared || owner === ownerName(principal)) && access.mayDescribe('transactionalId', id)
 }
 
 function isValidPattern(pattern: string): boolean {

@@ -22,7 +22,7 @@ export async function describeGroupConfigs(
   { caller, context: { broker, settings } }: RequestContext,
   group: string,
 ): Promise<readonly DescribedConfig[]> {
-  caller.access?.require('group', group, 'describe')
+  caller.access?.require('group', group, 'describeConfigs')
   if (group === '') invalidRequest('the group name is empty')
   await broker.fresh()
   const config = broker.groupConfigs.get(group) ?? {}
@@ -52,7 +52,7 @@ export async function alterGroupConfigs(
 ): Promise<void> {
   const { caller, context } = ctx
   const { broker, settings } = context
-  caller.access?.require('group', group, 'alter')
+  caller.access?.require('group', group, 'alterConfigs')
   if (group === '') invalidRequest('the group name is empty')
   await broker.fresh()
   const before = broker.groupConfigs.get(group) ?? {}

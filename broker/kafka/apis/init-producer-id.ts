@@ -3,7 +3,7 @@
 
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import { initProducerId as api } from '../../../wire/kafka/messages/transactions.ts'
-import { kafkaTransactionalId, ownerName } from '../../service/producer-owner.ts'
+import { idsToInitialize, kafkaTransactionalId, ownerIn } from '../../service/producer-owner.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { initProducer } from '../../service/topic-admin.ts'
 import { defineHandler, type RequestContext } from '../api-handler.ts'
@@ -18,6 +18,8 @@ export const initProducerId = defineHandler({
   category: 'admin',
   async handle(ctx, request) {
     const { producerEpoch, producerId, transactionalId } = request
+    if (transactionalId !== null)
+      ctx.caller.access?.require('transactionalId', transactionalId, 'write')
     try {
       if (producerId < 0 !== producerEpoch < 0)
         throw new ApiError(kafkaError.invalidRequest, 'producer id and epoch must be set together')
@@ -43,7 +45,7 @@ async function initTransactions(
   request: Request,
   id: string,
 ): Promise<Readonly<Record<string, unknown>>> {
-  const { principal } = ctx.caller
+  const { caller, context } = ctx
   const { transactionMaxTimeoutMs: max } = ctx.context.settings
   const { transactionTimeoutMs: timeoutMs } = request
   if (id === '') throw new ApiError(kafkaError.invalidRequest, 'the transactional id is empty')
@@ -52,17 +54,32 @@ async function initTransactions(
       kafkaError.invalidTransactionTimeout,
       `invalid transaction timeout of ${timeoutMs} ms: use 1 to ${max} (transactionMaxTimeoutMs)`,
     )
-  const owner = ownerName(principal)
-  const decision = await proposeOrThrow(ctx.context, {
-    type: 'initTransactions',
-    transactionalId: kafkaTransactionalId(principal, id),
-    timeoutMs,
-    ...identityOf(request),
-    ...(owner === undefined ? {} : { owner }),
-  })
-  return decision.result ?? {}
+  const identity = identityOf(request)
+  const own = kafkaTransactionalId(caller.principal, id)
+  let result = {}
+  for (const transactionalId of await idsToInitialize(
+    context,
+    caller,
+    id,
+    own,
+    identity.producerId,
+  )) {
+    const owner = ownerIn(transactionalId)
+    const decision = await proposeOrThrow(context, {
+      type: 'initTransactions',
+      transactionalId,
+      timeoutMs,
+      ...identity,
+      ...(owner === undefined ? {} : { owner }),
+    })
+    result = decision.result ?? {}
+  }
+  return result
 }
 
-function identityOf({ producerEpoch, producerId }: Request) {
+function identityOf({
+  producerEpoch,
+  producerId,
+}: Request): Partial<Pick<Request, 'producerId' | 'producerEpoch'>> {
   return producerId < 0 ? {} : { producerId, producerEpoch }
 }

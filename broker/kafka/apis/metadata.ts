@@ -157,9 +157,14 @@ const noCoordinator = (errorCode: number): CoordinatorResult => ({
   port: -1,
 })
 
-/** Validates the key type and checks the describe permission on a group. @returns an error code, or 0 */
+/** Validates the key type and checks the describe permission. @returns an error code, or 0 */
 function checkKey({ caller }: RequestContext, keyType: number, name: string): number {
   if (keyType !== 0 && keyType !== transactionKey) return kafkaError.invalidRequest
+  if (
+    keyType === transactionKey &&
+    caller.access?.may('transactionalId', name, 'describe') === false
+  )
+    return kafkaError.transactionalIdAuthorizationFailed
   const isDenied = keyType === 0 && caller.access?.may('group', name, 'describe') === false
   return isDenied ? kafkaError.groupAuthorizationFailed : 0
 }

@@ -13,12 +13,12 @@ export const txnOffsetCommit = defineHandler({
   api,
   versions: [0, 5],
   category: 'group',
-  handle: (ctx, request) =>
-    handleCommit(ctx, request, {
+  handle(ctx, request) {
+    const producer = producerOf(ctx, request)
+    return handleCommit(ctx, request, {
       isAnonymous: request.memberId === '' && request.generationOrEpoch < 0,
       propose: async commit => {
         const joins = ctx.version >= implicitAddSince
-        const producer = producerOf(ctx, request)
         await proposeOrThrow(ctx.context, {
           type: 'addOffsetsToTransaction',
           ...producer,
@@ -27,6 +27,7 @@ export const txnOffsetCommit = defineHandler({
         })
       },
       codeOf: error => transactionCodeOf(ctx, error, false),
-    }),
+    })
+  },
   errorResponse: (request, errorCode) => commitErrorResponse(request, errorCode),
 })

@@ -3,7 +3,9 @@
 
 import type { AclBinding } from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'
+import type { ClientQuotaEntry } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
+import type { ScramCredential } from '../../security/scram-credential.ts'
 import type { SummarizedBatch, WholeBatch } from '../batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 
@@ -69,11 +71,13 @@ export interface RestoredProducer {
   readonly transactionalId: string
 }
 
-/** An API key (only its hash), an ACL binding or a quota. */
+/** An API key (only its hash), a SCRAM credential, an ACL binding or a quota. */
 export type RestoredSecurityEntry =
   | { readonly kind: 'key'; readonly key: ApiKey }
   | { readonly kind: 'acl'; readonly binding: AclBinding }
   | { readonly kind: 'quota'; readonly principal: string; readonly quota: Quota }
+  | ({ readonly kind: 'clientQuota' } & ClientQuotaEntry)
+  | { readonly kind: 'scram'; readonly credential: ScramCredential }
 
 export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
   /** Suspends retention and compaction for `ms` from now, but at most until `maxMs` after the hold began. */

@@ -1,7 +1,9 @@
-// Commands for API keys, ACLs and quotas. No command contains a secret: API keys appear only as a hash.
+// Commands for API keys, SCRAM users, ACLs and quotas. No command contains an API key or a password.
 
 import type { AclBinding, AclFilter } from '../../security/acl.ts'
+import type { ClientQuota, QuotaEntity } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
+import type { ScramMechanism, ScramVerifier } from '../../security/scram-credential.ts'
 import type { ProducerIdentity } from '../producer-identity.ts'
 
 export type SecurityCommand =
@@ -40,6 +42,21 @@ export type SecurityCommand =
       readonly producer?: ProducerIdentity
       readonly principal: string
       readonly quota?: Quota
+    }
+  /** Replaces the entity's quota; without `quota`, removes it. */
+  | {
+      readonly type: 'setClientQuota'
+      readonly producer?: ProducerIdentity
+      readonly entity: QuotaEntity
+      readonly quota?: ClientQuota
+    }
+  /** Sets a user's password for one mechanism; without `verifier`, deletes it. */
+  | {
+      readonly type: 'setScramCredential'
+      readonly producer?: ProducerIdentity
+      readonly principal: string
+      readonly mechanism: ScramMechanism
+      readonly verifier?: ScramVerifier
     }
 
 /** Bindings created or deleted per command. The decision lists them and is stored for retries. */

@@ -1,13 +1,16 @@
-// Restores a snapshot's API keys, ACLs and quotas. Existing entries are never changed.
+// Restores a snapshot's API keys, SCRAM users, ACLs and quotas. Existing entries are never changed.
 
 import { bindingKey } from '../../security/acl.ts'
 import { quotaKinds } from '../../security/quota.ts'
 import type { RestoredSecurityEntry } from '../restore/commands.ts'
+import { clientQuotaStrings, credentialStrings } from './hashed-strings.ts'
 import {
   aclBindingsMax,
   apiKeysMax,
+  clientQuotasMax,
   quotasMax,
   type SecurityRegistry,
+  scramCredentialsMax,
 } from './security-registry.ts'
 
 /** Skips entries that would exceed a limit. @returns the strings to mix into the state hash */
@@ -30,6 +33,20 @@ export function restoreSecurityEntry(
     if (registry.hasAcl(binding) || registry.aclCount >= aclBindingsMax) return []
     registry.addAcl(binding)
     return [bindingKey(binding)]
+  }
+  if (entry.kind === 'scram') {
+    const { credential } = entry
+    const { principal, mechanism } = credential
+    const exists = registry.scramCredential(principal, mechanism) !== undefined
+    if (exists || registry.scramCredentialCount >= scramCredentialsMax) return []
+    registry.setScramCredential(principal, mechanism, credential)
+    return credentialStrings(principal, mechanism, credential)
+  }
+  if (entry.kind === 'clientQuota') {
+    const exists = registry.clientQuota(entry.entity) !== undefined
+    if (exists || registry.clientQuotaCount >= clientQuotasMax) return []
+    registry.setClientQuota(entry.entity, entry.quota)
+    return clientQuotaStrings(entry.entity, entry.quota)
   }
   const { principal, quota } = entry
   if (registry.ownQuota(principal) !== undefined || registry.quotaCount >= quotasMax) return []

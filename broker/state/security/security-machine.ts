@@ -1,19 +1,22 @@
-// Applies API key, ACL and quota commands. Deterministic; uses log time.
+// Applies API key, SCRAM user, ACL and quota commands. Deterministic; uses log time.
 //
 // Each kind has a limit, and each command is atomic. The decision says what was created or deleted, so that a retry
 // with a producer identity gets the same response.
 
-import type { AclBinding } from '../../security/acl.ts'
+import { type AclBinding, bindingKey, isLegacyBinding } from '../../security/acl.ts'
 import { type ApiKey, expiredKeyGraceMs } from '../../security/api-key.ts'
 import { quotaKinds } from '../../security/quota.ts'
 import { done, limitReached, type Outcome, rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import { aclsPerCommandMax, type SecurityCommand } from './commands.ts'
+import { clientQuotaStrings, credentialStrings } from './hashed-strings.ts'
 import {
   aclBindingsMax,
   apiKeysMax,
+  clientQuotasMax,
   quotasMax,
   type SecurityRegistry,
+  scramCredentialsMax,
 } from './security-registry.ts'
 
 type Of<T extends SecurityCommand['type']> = SecurityCommand & { readonly type: T }
@@ -40,6 +43,10 @@ export class SecurityMachine {
         return this.createAcls(command)
       case 'deleteAcls':
         return this.deleteAcls(command)
+      case 'setClientQuota':
+        return this.setClientQuota(command)
+      case 'setScramCredential':
+        return this.setScramCredential(command, time)
       case 'setQuota':
         break
     }
@@ -135,16 +142,39 @@ export class SecurityMachine {
     return { ok: true, result: { principal, quota: quota ?? null } }
   }
 
-  private hashBinding({
-    principal,
-    permission,
-    resource,
-    pattern,
-    name,
-    operation,
-  }: AclBinding): void {
+  private setClientQuota({ entity, quota }: Of<'setClientQuota'>): Outcome {
+    const { registry } = this
+    const isNew = quota !== undefined && registry.clientQuota(entity) === undefined
+    if (isNew && registry.clientQuotaCount >= clientQuotasMax)
+      return limitReached('client quotas', clientQuotasMax, 'clientQuotasMax')
+    registry.setClientQuota(entity, quota)
+    for (const text of clientQuotaStrings(entity, quota)) this.hash.string(text)
+    return { ok: true, result: { entity, quota: quota ?? null } }
+  }
+
+  private setScramCredential(command: Of<'setScramCredential'>, time: number): Outcome {
+    const { principal, mechanism, verifier } = command
+    const { registry } = this
+    const before = registry.scramCredential(principal, mechanism)
+    if (before === undefined && verifier === undefined)
+      return rejected('UNKNOWN_TOKEN', `${principal} has no ${mechanism} credential`, { principal })
+    if (before === undefined && registry.scramCredentialCount >= scramCredentialsMax)
+      return limitReached('SCRAM credentials', scramCredentialsMax, 'scramCredentialsMax')
+    const createdAt = before?.createdAt ?? time
+    registry.setScramCredential(
+      principal,
+      mechanism,
+      verifier && { ...verifier, principal, mechanism, createdAt },
+    )
+    for (const text of credentialStrings(principal, mechanism, verifier)) this.hash.string(text)
+    return { ok: true, result: { principal, mechanism } }
+  }
+
+  private hashBinding(binding: AclBinding): void {
+    const { principal, permission, resource, pattern, name, operation } = binding
     for (const text of [principal, permission, resource, pattern, name, operation])
       this.hash.string(text)
+    if (!isLegacyBinding(binding)) this.hash.string(bindingKey(binding))
   }
 }
 

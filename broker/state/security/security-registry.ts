@@ -1,12 +1,30 @@
-// API keys, ACL bindings and quotas, in memory, with a row each in the state store. Authorization reads them here and
-// is notified of changes.
+// API keys, SCRAM users, ACL bindings and quotas, in memory, with a row each in the state store. Authorization reads
+// them here and is notified of changes.
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { AclBinding, AclFilter } from '../../security/acl.ts'
 import { bindingKey, everyone, matches } from '../../security/acl.ts'
 import type { ApiKey } from '../../security/api-key.ts'
+import {
+  type ClientQuota,
+  type ClientQuotaEntry,
+  entityKey,
+  type QuotaEntity,
+} from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
-import { aclKey, apiKeyKey, prefixRange, quotaKey } from '../keys.ts'
+import {
+  credentialKey,
+  type ScramCredential,
+  type ScramMechanism,
+} from '../../security/scram-credential.ts'
+import {
+  aclKey,
+  apiKeyKey,
+  clientQuotaKey,
+  prefixRange,
+  quotaKey,
+  scramCredentialKey,
+} from '../keys.ts'
 import type { StateStore, StoreOp } from '../store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 
@@ -14,6 +32,8 @@ export const apiKeysMax = 100_000
 export const aclBindingsMax = 10_000
 /** Principals with a quota of their own. */
 export const quotasMax = 10_000
+export const clientQuotasMax = 10_000
+export const scramCredentialsMax = 10_000
 
 /** A read-only view. */
 export interface SecurityView {
@@ -29,6 +49,12 @@ export interface SecurityView {
   quota(principal: string): Quota | undefined
   /** The quotas as configured, without defaults applied. */
   quotas(): Iterable<readonly [principal: string, quota: Quota]>
+  ownQuota(principal: string): Quota | undefined
+  readonly clientQuotaCount: number
+  clientQuota(entity: QuotaEntity): ClientQuota | undefined
+  clientQuotas(): Iterable<ClientQuotaEntry>
+  scramCredential(principal: string, mechanism: ScramMechanism): ScramCredential | undefined
+  scramCredentials(): Iterable<ScramCredential>
   /** Calls `fn` once after each group of changes takes effect. Returns a function that removes the listener. */
   onChange(fn: () => void): () => void
 }
@@ -46,6 +72,8 @@ export class SecurityRegistry implements SecurityView {
   private readonly keys = new Map<string, ApiKey>()
   private readonly bindings = new Map<string, StoredAcl>()
   private readonly quotaOf = new Map<string, Quota>()
+  private readonly clientQuotaOf = new Map<string, ClientQuotaEntry>()
+  private readonly credentials = new Map<string, ScramCredential>()
   private readonly listeners = new Set<() => void>()
   private changes: StoreOp[] = []
   private notifiedVersion = 0
@@ -67,6 +95,14 @@ export class SecurityRegistry implements SecurityView {
       const row = unpackTrusted(value)
       this.quotaOf.set(row.p as string, row.q as Quota)
     }
+    for (const [, value] of this.store.range(prefixRange(26))) {
+      const entry = unpackTrusted(value) as unknown as ClientQuotaEntry
+      this.clientQuotaOf.set(entityKey(entry.entity), entry)
+    }
+    for (const [, value] of this.store.range(prefixRange(27))) {
+      const credential = copyCredential(unpackTrusted(value) as unknown as ScramCredential)
+      this.credentials.set(credentialKey(credential.principal, credential.mechanism), credential)
+    }
   }
 
   get apiKeyCount(): number {
@@ -79,6 +115,14 @@ export class SecurityRegistry implements SecurityView {
 
   get quotaCount(): number {
     return this.quotaOf.size
+  }
+
+  get clientQuotaCount(): number {
+    return this.clientQuotaOf.size
+  }
+
+  get scramCredentialCount(): number {
+    return this.credentials.size
   }
 
   /** Whether there are changes that listeners have not been notified of. */
@@ -112,6 +156,22 @@ export class SecurityRegistry implements SecurityView {
     return this.quotaOf
   }
 
+  clientQuota(entity: QuotaEntity): ClientQuota | undefined {
+    return this.clientQuotaOf.get(entityKey(entity))?.quota
+  }
+
+  clientQuotas(): Iterable<ClientQuotaEntry> {
+    return this.clientQuotaOf.values()
+  }
+
+  scramCredential(principal: string, mechanism: ScramMechanism): ScramCredential | undefined {
+    return this.credentials.get(credentialKey(principal, mechanism))
+  }
+
+  scramCredentials(): Iterable<ScramCredential> {
+    return this.credentials.values()
+  }
+
   onChange(fn: () => void): () => void {
     this.listeners.add(fn)
     return () => {
@@ -142,8 +202,8 @@ export class SecurityRegistry implements SecurityView {
 
   addAcl(binding: AclBinding): void {
     const id = this.nextAclId++
-    const { principal, permission, resource, pattern, name, operation } = binding
-    const row = { id, principal, permission, resource, pattern, name, operation }
+    const { principal, permission, resource, pattern, name, operation, ...optional } = binding
+    const row = { id, principal, permission, resource, pattern, name, operation, ...optional }
     this.bindings.set(bindingKey(binding), { id, binding })
     this.aclVersion++
     this.changed({ type: 'put', key: aclKey(id), value: packFrame(row) })
@@ -174,15 +234,55 @@ export class SecurityRegistry implements SecurityView {
     }
   }
 
+  setClientQuota(entity: QuotaEntity, quota: ClientQuota | undefined): void {
+    const name = entityKey(entity)
+    this.setRow(this.clientQuotaOf, name, clientQuotaKey(name), quota && { entity, quota })
+  }
+
+  setScramCredential(
+    principal: string,
+    mechanism: ScramMechanism,
+    credential: ScramCredential | undefined,
+  ): void {
+    const name = credentialKey(principal, mechanism)
+    this.setRow(
+      this.credentials,
+      name,
+      scramCredentialKey(name),
+      credential && copyCredential(credential),
+    )
+  }
+
   takeChanges(ops: StoreOp[]): void {
     for (const change of this.changes) ops.push(change)
     this.changes = []
+  }
+
+  private setRow<T extends object>(
+    rows: Map<string, T>,
+    name: string,
+    key: Uint8Array,
+    row: T | undefined,
+  ): void {
+    if (row === undefined) {
+      if (rows.delete(name)) this.changed({ type: 'delete', key })
+    } else {
+      rows.set(name, row)
+      this.changed({ type: 'put', key, value: packFrame(Object.fromEntries(Object.entries(row))) })
+    }
   }
 
   private changed(op: StoreOp): void {
     this.version++
     this.changes.push(op)
   }
+}
+
+/** Copies the bytes, which are views of a log entry or of the store's page. */
+function copyCredential(credential: ScramCredential): ScramCredential {
+  const { principal, mechanism, createdAt, iterations, salt, storedKey, serverKey } = credential
+  const keys = { storedKey: Uint8Array.from(storedKey), serverKey: Uint8Array.from(serverKey) }
+  return { principal, mechanism, createdAt, iterations, salt: Uint8Array.from(salt), ...keys }
 }
 
 function encodeApiKey(key: ApiKey) {

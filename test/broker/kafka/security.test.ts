@@ -218,15 +218,4 @@ describe('Kafka ACLs', () => {
     })
     expect(left[0]?.acls.map(({ principal }) => principal)).toEqual(['User:bob'])
   })
-
-  it('are rejected if the Logloom equivalent would be broader', async () => {
-    for (const narrower of [
-      { ...acl, host: '10.0.0.1' },
-      { ...acl, operation: AclOperationTypes.ALTER_CONFIGS },
-      { ...acl, resourceType: AclResourceTypes.TRANSACTIONAL_ID },
-    ])
-      await expect(
-        withAdmin(listener.kafka(), admin => admin.createAcls({ acl: [narrower] })),
-      ).rejects.toThrow()
-  })
 })

@@ -357,6 +357,19 @@ export const rows: readonly Row[] = [
   },
   { op: 'listQuotas', needs: cluster('describe'), fields: nothing },
   {
+    op: 'setClientQuota',
+    needs: cluster('alter'),
+    fields: () => ({ entity: { clientId: 'made' }, quota: { producerByteRate: 9 } }),
+  },
+  { op: 'listClientQuotas', needs: cluster('describe'), fields: nothing },
+  {
+    op: 'setScramCredential',
+    needs: cluster('alter'),
+    fields: () => ({ principal: 'User:made', mechanism: 'SCRAM-SHA-256', password: null }),
+    may: ['UNKNOWN_TOKEN'],
+  },
+  { op: 'listScramCredentials', needs: cluster('describe'), fields: nothing },
+  {
     op: 'authenticate',
     needs: none,
     fields: n => ({ auth: { token: n.key } }),

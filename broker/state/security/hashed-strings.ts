@@ -1,0 +1,26 @@
+// What a client quota and a SCRAM credential contribute to the state hash, whether they are set or restored.
+
+import {
+  type ClientQuota,
+  clientQuotaKinds,
+  entityKey,
+  type QuotaEntity,
+} from '../../security/client-quota.ts'
+import type { ScramVerifier } from '../../security/scram-credential.ts'
+
+export function clientQuotaStrings(
+  entity: QuotaEntity,
+  quota: ClientQuota | undefined,
+): readonly string[] {
+  return [entityKey(entity), ...clientQuotaKinds.map(kind => String(quota?.[kind] ?? -1))]
+}
+
+export function credentialStrings(
+  principal: string,
+  mechanism: string,
+  verifier: ScramVerifier | undefined,
+): readonly string[] {
+  if (verifier === undefined) return [principal, mechanism]
+  const { iterations, salt, storedKey, serverKey } = verifier
+  return [principal, mechanism, String(iterations), salt.join(), storedKey.join(), serverKey.join()]
+}
