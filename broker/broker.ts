@@ -551,6 +551,14 @@ export class Broker {
     return undefined
   }
 
+  /** The size of the batch at an offset, or 0. A read returns it whole, whatever its own limit. */
+  batchBytesAt(topicId: number, partition: number, offset: number): number {
+    const { topics } = this.machine
+    const state = topics.partition(topicId, partition)
+    if (state === undefined || offset >= state.next) return 0
+    return topics.floor(state, offset)?.length ?? 0
+  }
+
   /** See {@link Reader.past}. */
   past(topicId: number, partition: number, position: number): PastRange {
     return this.reader.past(topicId, partition, position)

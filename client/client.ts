@@ -84,7 +84,7 @@ export class Client {
       leases: new Leases(connection),
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
-    this.#deadLetters = new DeadLetters(this.#readers, mode => {
+    this.#deadLetters = new DeadLetters(this.#readers, this.#metadata, mode => {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
         { lingerMs: 0, compressionType },

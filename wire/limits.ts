@@ -27,3 +27,6 @@ export const wireLimits = {
   /** Interval between the broker's WebSocket pings. A peer that has not responded by the next ping is disconnected. */
   pingIntervalMs: 20_000,
 } as const
+
+/** The operations whose frames may exceed `frameBytesMax`, up to the `writeFrameBytesMax` in the `hello` response. */
+export const largeFrameOps: ReadonlySet<unknown> = new Set(['produce', 'publish', 'restoreBatches'])

@@ -202,6 +202,11 @@ const cleaner = {
     limit: 'several passes',
   }),
   logCleanerTailBytes: bytes(mib, 'newest data per partition that is not compacted', { min: 0 }),
+  logEraseIntervalMs: ms(
+    -1,
+    'how often to rewrite the log, so that deleted records leave the storage; -1: never',
+    { min: -1 },
+  ),
 } as const satisfies Record<string, Setting>
 
 const tiering = {
@@ -278,7 +283,7 @@ const requests = {
   ),
   topicBatchBytesMax: bytes(
     wireLimits.topicBatchBytesMax,
-    "cap on a topic's `max.message.bytes`; if you set `batchBytesMax`, it defaults to that",
+    "cap on a topic's `max.message.bytes`; if `batchBytesMax` or `frameBytesMax` is set, the default follows it",
     { limit: '`MESSAGE_TOO_LARGE`' },
   ),
   recordsPerPublishMax: count(1000, 'records per `publish`', { limit: '`LIMIT_EXCEEDED`' }),

@@ -54,8 +54,8 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
     const inFile = parseSettingValue(`logloom.json: ${name}`, file[name] ?? [], settingsTable[name])
     resolved[name] = [...given, ...(inFile as string[]).filter(item => !given.includes(item))]
   }
-  if (isExplicit('batchBytesMax', sources) && !isExplicit('topicBatchBytesMax', sources))
-    resolved.topicBatchBytesMax = resolved.batchBytesMax
+  if (!isExplicit('topicBatchBytesMax', sources))
+    resolved.topicBatchBytesMax = defaultTopicBatchBytesMax(resolved as Settings, sources)
   if (resolved.storage !== '') applyStorageDefaults(resolved, name => isExplicit(name, sources))
   else if (resolved.node !== '') applyClusterDefaults(resolved, sources)
   if (resolved.readOnly === true && resolved.storage === '')
@@ -73,6 +73,7 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   resolved.logLevel = logLevelOf(String(resolved.logLevel))
   const settings = resolved as Settings
   checkLimits(settings)
+  checkErasure(settings)
   checkSecurity(settings)
   checkRegistryUrl(settings.schemaRegistryUrl)
   return settings
@@ -111,14 +112,28 @@ function isExplicit(name: SettingName, { flags, env, file }: SettingSources): bo
 /** Space that a frame needs in addition to the largest batch. */
 const frameOverheadBytes = 1024
 
+/** Limits that the operator has set also apply to topics with a higher `max.message.bytes`. */
+function defaultTopicBatchBytesMax(settings: Settings, sources: SettingSources): number {
+  const { backlogBytesMax, batchBytesMax, frameBytesMax, topicBatchBytesMax } = settings
+  if (isExplicit('batchBytesMax', sources)) return batchBytesMax
+  const frameBytes = isExplicit('frameBytesMax', sources) ? frameBytesMax : Number.POSITIVE_INFINITY
+  return Math.min(topicBatchBytesMax, Math.min(frameBytes, backlogBytesMax) - frameOverheadBytes)
+}
+
+/** The size limit of a WebSocket message that writes records. */
+export function writeFrameBytesMax({ frameBytesMax, topicBatchBytesMax }: Settings): number {
+  return Math.max(frameBytesMax, topicBatchBytesMax + frameOverheadBytes)
+}
+
 /** Rejects contradictory limits, which would otherwise cause confusing errors at run time. @throws INVALID_CONFIG */
 function checkLimits(settings: Settings): void {
   const ordered = [
     ['batchBytesMax', 'frameBytesMax', frameOverheadBytes],
-    ['batchBytesMax', 'topicBatchBytesMax', 0],
     ['outputBytesHigh', 'outputBytesMax', 0],
     ['fetchBytesMax', 'outputBytesMax', frameOverheadBytes],
     ['batchBytesMax', 'backlogBytesMax', frameOverheadBytes],
+    ['batchBytesMax', 'topicBatchBytesMax', 0],
+    ['topicBatchBytesMax', 'backlogBytesMax', frameOverheadBytes],
     ...(settings.memoryBudgetBytes === 0
       ? []
       : ([['fetchBytesMax', 'memoryBudgetBytes', frameOverheadBytes]] as const)),
@@ -130,6 +145,19 @@ function checkLimits(settings: Settings): void {
         small,
         `raise ${large} to at least ${settings[small] + gap}, or lower ${small}`,
       )
+}
+
+/** @throws INVALID_CONFIG */
+function checkErasure({ logEraseIntervalMs: ms, tierTo }: Settings): void {
+  const key = 'logEraseIntervalMs'
+  if (ms >= 0 && ms < 1000)
+    throw invalidConfig(`${key}=${ms} is too short`, key, 'use a duration such as 7d, or -1')
+  if (ms >= 0 && tierTo !== '')
+    throw invalidConfig(
+      `${key} cannot be combined with tierTo`,
+      key,
+      'remove one of them: each rewrite would copy all tiered records back to the primary storage',
+    )
 }
 
 /** Rejects incomplete security settings, and combinations that are less safe than they look. @throws INVALID_CONFIG */

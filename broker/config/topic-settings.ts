@@ -146,7 +146,7 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     'long',
     '604800000',
     1,
-    'The age after which the newest records of a partition can be compacted too.',
+    'If set, the age after which the newest records of a partition can be compacted too.',
   ),
   'unclean.leader.election.enable': ignored('boolean', 'false'),
 }
@@ -194,6 +194,8 @@ function whyNoEffect(
   if (doc === undefined) return instead ?? 'it is stored only for Kafka clients'
   if (policy !== undefined && !(config['cleanup.policy'] ?? 'delete').includes(policy))
     return `cleanup.policy does not include ${policy}`
+  if (name.startsWith('segment.') && config[name] === undefined)
+    return 'it applies only if it is set'
   // Earlier versions stored some settings without checking their range.
   if (min !== undefined && Number(config[name]) < min) return `the minimum is ${min}`
   const isAppendTime = config['message.timestamp.type'] === 'LogAppendTime'

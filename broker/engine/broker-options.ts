@@ -42,6 +42,7 @@ export interface BrokerSettings {
   readonly logCleanerDedupeBufferSize: number
   /** The most recent bytes of each partition, which are never compacted. */
   readonly logCleanerTailBytes: number
+  readonly logEraseIntervalMs: number
   /** Loglet spec of the tiered storage for old segments; empty disables tiering. */
   readonly tierTo: string
   /** The bucket of a broker without a volume; empty if the data directory is durable. */
@@ -78,6 +79,7 @@ export const defaultBrokerSettings: BrokerSettings = {
   logCleanerBackoffMs: 15_000,
   logCleanerDedupeBufferSize: 128 << 20,
   logCleanerTailBytes: 1 << 20,
+  logEraseIntervalMs: -1,
   tierTo: '',
   storage: '',
   tierAfterMs: 86_400_000,

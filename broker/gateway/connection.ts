@@ -11,7 +11,9 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
+import { largeFrameOps } from '../../wire/limits.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
+import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
 import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
@@ -32,6 +34,7 @@ import { credit } from './subscribe.ts'
 export const closeCode = {
   goingAway: 1001,
   policy: 1008,
+  tooLarge: 1009,
   tryLater: 1013,
   expired: 3005,
   slow: 3008,
@@ -225,6 +228,7 @@ export class Connection
     const pipeline = new RequestPipeline(context, session, account, this.inbound.onWriteShed)
     this.authenticated = { session, pipeline }
     context.load.connectionLimiter.onHandshake(this.socket)
+    this.socket.raiseMessageLimit?.(writeFrameBytesMax(context.settings))
     this.handshake.end()
     this.send({ id, ...helloReply(context, principal) })
     this.inbound.unsuspend(waiting)
@@ -250,7 +254,10 @@ export class Connection
       )
       return
     }
-    if (frame.op === 'credit') this.credit(frame, authenticated)
+    const { frameBytesMax } = this.context.settings
+    if (bytes.length > frameBytesMax && !largeFrameOps.has(frame.op))
+      this.close(closeCode.tooLarge, `more than ${frameBytesMax} bytes (frameBytesMax)`)
+    else if (frame.op === 'credit') this.credit(frame, authenticated)
     else this.request(frame, bytes.length, authenticated)
   }
 
@@ -345,8 +352,12 @@ export class Connection
 
   /** Called after each input chunk is parsed. Defers the next chunk if the time slice is used up. */
   private afterChunk(bytes: number): void {
-    if (this.peer.isRejected || this.closed) this.peer.discardInput(bytes)
-    else if (isSliceOver()) this.inbound.defer()
+    if (this.peer.isRejected || this.closed) {
+      this.peer.discardInput(bytes)
+      return
+    }
+    if (this.isAuthenticated) this.inbound.checkPartialMessage()
+    if (isSliceOver()) this.inbound.defer()
   }
 
   /** Called when the send buffer drains, to resume pushes and reading. */

@@ -6,6 +6,7 @@ import { optArray, optMap, optStr, str, uint } from '../../wire/frames/fields.ts
 import type { Frame } from '../../wire/frames/frame.ts'
 import { type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
 
@@ -65,7 +66,9 @@ export function helloReply(context: GatewayContext, principal: Principal): Frame
     ...(brokers.length > 0 ? { brokers } : {}),
     limits: {
       frameBytesMax,
+      writeFrameBytesMax: writeFrameBytesMax(settings),
       batchBytesMax,
+      topicBatchBytesMax: settings.topicBatchBytesMax,
       recordsPerPublishMax,
       requestsInFlightMax,
       bytesInFlightMax,

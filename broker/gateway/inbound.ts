@@ -2,10 +2,12 @@
 // slice when the event loop is busy.
 //
 // Reading pauses while too many requests or bytes are in flight, the principal is throttled, the send buffer is full,
-// messages are deferred, or authentication is pending.
+// messages are deferred, a large message waits for memory, or authentication is pending.
 
 import type { ServerSocket } from '../../wire/transport/server.ts'
+import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
+import { LargeRequestPermit } from '../load/large-request-permit.ts'
 import {
   currentSlice,
   deferRequest,
@@ -48,6 +50,9 @@ export class InboundFlow {
   /** The end of the current throttle. */
   private mutedUntil: number | undefined
   private cancelMute: (() => void) | undefined
+  /** Held while a message above `frameBytesMax` is being received. */
+  private permit: LargeRequestPermit | undefined
+  private isWaitingForPermit = false
   private sheds = 0
   private shedsSince = 0
 
@@ -69,8 +74,23 @@ export class InboundFlow {
     return this.requests
   }
 
+  /** Call after each input chunk. A browser sends a message in fragments, so its size is not known in advance. */
+  checkPartialMessage(): void {
+    const { load, settings } = this.context
+    if (this.permit !== undefined || this.socket.partialBytes <= settings.frameBytesMax) return
+    this.permit = new LargeRequestPermit(load.largeRequests, writeFrameBytesMax(settings))
+    this.isWaitingForPermit = true
+    this.pause()
+    void this.permit.granted.then(() => {
+      this.isWaitingForPermit = false
+      this.resumeIfPossible()
+    })
+  }
+
   receive(bytes: Uint8Array): void {
     if (this.handler.closed) return
+    this.permit?.release()
+    this.permit = undefined
     if (this.deferred === undefined) {
       const isBusy = mustYield()
       const isLowPriority = isBusy && isJoinRequest(bytes)
@@ -211,6 +231,7 @@ export class InboundFlow {
       this.mutedUntil !== undefined ||
       this.deferred !== undefined ||
       this.isSuspended ||
+      this.isWaitingForPermit ||
       output.isFull
     )
       return
@@ -225,6 +246,7 @@ export class InboundFlow {
 
   end(): void {
     this.cancelMute?.()
+    this.permit?.release()
     if (this.paused) this.context.stats.pausedConnections--
   }
 }

@@ -1,8 +1,10 @@
 // The send buffer of a connection and its memory accounting (docs/configuration.md).
 //
 // Guarantees: everything sent in one event loop iteration goes out in one write. Large responses reserve capacity
-// first, in FIFO order, so that together they use at most half of `outputBytesMax`. The bytes are not interpreted.
+// first, in FIFO order, so that together they use at most half of `outputBytesMax`. A read returns at least one batch,
+// so a few oversized frames do not count against that limit. The bytes are not interpreted.
 
+import { wireLimits } from '../../wire/limits.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
@@ -13,6 +15,11 @@ interface Waiter {
   readonly bytes: number
   readonly resolve: () => void
 }
+
+/** Reads that were started together may all return a large batch. */
+const oversizedBytesMax = 8 * wireLimits.topicBatchBytesMax
+/** A socket reports no progress within a write, so a client gets `slowConsumerMs` for this much of an oversized frame. */
+const oversizedStepBytes = 2 << 20
 
 export class Output implements ResponseBudget {
   private readonly socket: ServerSocket
@@ -26,6 +33,8 @@ export class Output implements ResponseBudget {
   /** Since when the buffer has been above `outputBytesHigh` without the client reading. */
   private fullSince: number | undefined
   private fullBytes = 0
+  /** An upper bound on the buffered bytes of oversized frames. */
+  private oversizedBytes = 0
   private reservedBytes = 0
   private waiters: Waiter[] | undefined
 
@@ -59,9 +68,15 @@ export class Output implements ResponseBudget {
       this.socket.cork()
       setImmediate(() => this.flush())
     }
+    const { batchBytesMax, outputBytesMax } = this.settings
+    const before = this.socket.bufferedAmount
     this.socket.sendChunks(chunks)
     this.recount()
-    return this.socket.bufferedAmount <= this.settings.outputBytesMax
+    const bytes = this.countedBytes - before
+    const oversized =
+      Math.min(this.oversizedBytes, before) + (bytes > 2 * batchBytesMax ? bytes : 0)
+    this.oversizedBytes = Math.min(oversized, oversizedBytesMax)
+    return this.countedBytes <= outputBytesMax + this.oversizedBytes
   }
 
   /** Flushes everything written in this event loop iteration. */
@@ -118,7 +133,9 @@ export class Output implements ResponseBudget {
     // A client that reads, however slowly, is not stalled.
     if (bufferedAmount < this.fullBytes) this.fullSince = now
     this.fullBytes = bufferedAmount
-    return now - this.fullSince >= this.settings.slowConsumerMs
+    const { fetchBytesMax, slowConsumerMs } = this.settings
+    const excess = Math.min(this.oversizedBytes, bufferedAmount) - fetchBytesMax
+    return now - this.fullSince >= slowConsumerMs * (1 + Math.max(0, excess) / oversizedStepBytes)
   }
 
   /** Ends the output and wakes pending reservations, whose owners then see the closed connection. */

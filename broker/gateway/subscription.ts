@@ -6,7 +6,7 @@ import { type Frame, packField } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
-import type { ReadFormat } from '../service/items.ts'
+import { forTopic, type ReadFormat } from '../service/items.ts'
 import type { ReplayReader } from '../service/replay/replay-reader.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
@@ -150,7 +150,7 @@ export class Subscription implements PushSource {
         maxBytes,
         until: this.until,
         asOf: this.asOf,
-        format: this.format,
+        format: forTopic(this.context, topicState, this.format),
         reader: this.reader,
       })
       const read =
@@ -211,7 +211,8 @@ export class Subscription implements PushSource {
   /** Estimates the size of a read, which returns at least one batch however large it is. */
   private expectedBytes({ bytes }: PartitionState, maxBytes: number): number {
     const batch = this.batchBytes === 0 ? this.context.settings.batchBytesMax : 2 * this.batchBytes
-    return Math.min(bytes, Math.max(maxBytes, batch))
+    const first = this.context.broker.batchBytesAt(this.topic.id, this.partition, this.next)
+    return Math.min(bytes, Math.max(maxBytes, batch, first))
   }
 
   /**

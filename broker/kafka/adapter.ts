@@ -12,12 +12,11 @@ import { GroupCoordinator } from './groups/coordinator.ts'
 import { concurrentElementsMax } from './large-request.ts'
 import { type SharedState } from './request-queue.ts'
 import { ShareSessions } from './share/sessions.ts'
-import { KafkaSocket, largeRequestsBytesMax } from './socket.ts'
+import { KafkaSocket } from './socket.ts'
 
 export class KafkaAdapter implements ProtocolAdapter {
   private readonly context: GatewayContext
   private readonly shared: SharedState
-  private readonly receiveMemory: WeightedSemaphore
 
   constructor(context: GatewayContext) {
     this.context = context
@@ -29,14 +28,15 @@ export class KafkaAdapter implements ProtocolAdapter {
       groups: new GroupCoordinator(context),
       elementSemaphore: new WeightedSemaphore(concurrentElementsMax),
     }
-    this.receiveMemory = new WeightedSemaphore(
-      Math.min(largeRequestsBytesMax, context.load.budget.hardBytes / 2),
-    )
   }
 
   accept(socket: Socket, onDisconnect: (connection: ClientConnection) => void): ClientConnection {
-    const { context, receiveMemory, shared } = this
-    const messages = new KafkaSocket(socket, context.settings.socketRequestMaxBytes, receiveMemory)
+    const { context, shared } = this
+    const messages = new KafkaSocket(
+      socket,
+      context.settings.socketRequestMaxBytes,
+      context.load.largeRequests,
+    )
     return new KafkaConnection(context, shared, messages, onDisconnect)
   }
 

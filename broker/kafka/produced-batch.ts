@@ -8,6 +8,7 @@ import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import {
   at,
   attribute,
+  declaredTimestamps,
   i64,
   kafkaCodecs,
   kafkaHeaderBytes,
@@ -17,12 +18,11 @@ import {
 import { VarintReader } from '../../wire/kafka/kafka-records.ts'
 import { setMaxTimestamp, walkStored, wrapInPlace } from '../batches/stored-batch.ts'
 import { withoutStack } from '../load/without-stack.ts'
+import { type TimestampRange, timestampError } from '../service/record-limits.ts'
 import { ApiError, kafkaError } from './errors.ts'
 
 /** Smaller batches are copied, because a view would retain the socket's whole read buffer. */
 const copyBelowBytes = 16 << 10
-/** How far a timestamp may be ahead of the broker's clock: Kafka's default for `message.timestamp.after.max.ms`. */
-const timestampAfterMsMax = 3_600_000
 
 /**
  * The declared max timestamp of a compressed batch is verified if it is earlier than this (September 2001). Some
@@ -32,10 +32,12 @@ const trustedFromMs = 1e12
 
 export interface ValidationOptions {
   readonly bytesMax: number
+  readonly tooLarge: (bytes: number) => LogloomError
   /** Records get the broker's time (message.timestamp.type=LogAppendTime). */
   readonly isAppendTime: boolean
-  /** Wall clock, ms. */
-  readonly now: number
+  readonly timestamps: TimestampRange
+  /** The topic sets a timestamp limit, so the header of a compressed batch is not trusted. */
+  readonly hasTimestampLimit: boolean
   /** The topic is compacted. */
   readonly needsKeys: boolean
   /** The remaining quota of record errors in the response, shared by all batches of a request. */
@@ -66,13 +68,13 @@ export interface ProducedBatch {
 /**
  * `records` is a view of the request. The fields before it must already have been parsed, because their last bytes are
  * overwritten. Synchronous unless the records have to be decoded.
- * @throws INVALID_RECORD, BATCH_CORRUPT, MESSAGE_TOO_LARGE, InvalidRecordsError
+ * @throws INVALID_RECORD, BATCH_CORRUPT, ApiError, InvalidRecordsError
  */
 export function validateProduced(
   records: Uint8Array | null,
   options: ValidationOptions,
 ): ProducedBatch | Promise<ProducedBatch> {
-  const { bytesMax, isAppendTime, needsKeys, now } = options
+  const { bytesMax, isAppendTime, needsKeys, timestamps } = options
   if (records === null || records.length < kafkaHeaderBytes)
     invalid(`${records?.length ?? 0} bytes are too few for a batch`)
   const view = viewOf(records)
@@ -82,12 +84,10 @@ export function validateProduced(
   const length = view.getInt32(at.length) + 12
   if (length < records.length) invalid('more than one batch for a partition')
   const actual = records.length + wrapperBytes
-  if (actual > bytesMax)
-    throw new LogloomError(
-      'MESSAGE_TOO_LARGE',
-      `the batch has ${actual} bytes, the limit is ${bytesMax} (max.message.bytes)`,
-      { limit: bytesMax, actual },
-    )
+  if (actual > bytesMax) {
+    const { hint, message } = options.tooLarge(actual)
+    throw new ApiError(kafkaError.messageTooLarge, `${message}: ${hint}`)
+  }
   if (length > records.length)
     invalid(`a batch of ${length} bytes is truncated to ${records.length}`)
   if (view.getUint32(at.crc) !== crc32c(records.subarray(at.attributes)))
@@ -110,34 +110,49 @@ export function validateProduced(
   const declared = { base: i64(view, at.baseTimestamp), max: i64(view, at.maxTimestamp) }
   let batch = wrapForLog(records)
   // Timestamp lookups rely on this field, which some producers leave at -1.
-  const max = isAppendTime ? now : delta === undefined ? declared.max : declared.base + delta
+  const max = isAppendTime
+    ? timestamps.now
+    : delta === undefined
+      ? declared.max
+      : declared.base + delta
   if (isAppendTime || max !== declared.max) batch = setMaxTimestamp(batch, max)
   const header = readKafkaHeader(batch)
   const isSuspect =
     delta === undefined && !isAppendTime && (max < trustedFromMs || max < declared.base)
-  const mustDecode = needsKeys || isSuspect || header.maxTimestamp > now + timestampAfterMsMax
+  const mayBeOutOfRange =
+    timestamps.min > 0 ||
+    header.maxTimestamp > timestamps.max ||
+    (delta === undefined && options.hasTimestampLimit && timestamps.max < Number.MAX_SAFE_INTEGER)
+  const mustDecode = needsKeys || isSuspect || mayBeOutOfRange
   return mustDecode ? checkRecords(batch, options) : { batch, header }
 }
 
 /** Validates each record and corrects the batch's max timestamp. @throws InvalidRecordsError, BATCH_CORRUPT */
 async function checkRecords(
   unchecked: Uint8Array,
-  { needsKeys, now, recordErrors }: ValidationOptions,
+  { needsKeys, recordErrors, timestamps }: ValidationOptions,
 ): Promise<ProducedBatch> {
   const errors: RecordError[] = []
   let code: number = kafkaError.invalidRecord
   let invalidCount = 0
   let max = 0
+  // As in Kafka, a record without a timestamp (-1, which is read as 0) is always accepted.
+  const mayBeUnset = declaredTimestamps(unchecked).base < 0
   await walkStored(unchecked, {
     from: 0,
     recordBytesMax: Number.MAX_SAFE_INTEGER,
     visit: ({ key, offsetDelta: batchIndex, timestamp }) => {
       max = Math.max(max, timestamp)
       const lacksKey = needsKeys && key === null
-      if (!lacksKey && timestamp <= now + timestampAfterMsMax) return true
+      const isUnset = mayBeUnset && timestamp === 0
+      const message = lacksKey
+        ? keyMissing
+        : isUnset
+          ? undefined
+          : timestampError(timestamp, timestamps)
+      if (message === undefined) return true
       if (!lacksKey) code = kafkaError.invalidTimestamp
-      if (invalidCount++ === 0 || recordErrors.remaining-- > 0)
-        errors.push({ batchIndex, message: lacksKey ? keyMissing : tooFarAhead(timestamp, now) })
+      if (invalidCount++ === 0 || recordErrors.remaining-- > 0) errors.push({ batchIndex, message })
       return true
     },
   })
@@ -156,10 +171,6 @@ async function checkRecords(
 }
 
 const keyMissing = 'a compacted topic (cleanup.policy=compact) needs a key'
-
-function tooFarAhead(timestamp: number, now: number): string {
-  return `timestamp ${timestamp} is more than an hour ahead of the broker's time ${now}`
-}
 
 /** Attributes, timestamp, offset, key, value and headers take at least one byte each. */
 const recordBytesMin = 6

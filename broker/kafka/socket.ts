@@ -7,11 +7,6 @@ import type { ServerSocket } from '../../wire/transport/server.ts'
 
 /** Larger requests must first reserve memory for their declared length. */
 const largeRequestBytes = 2 << 20
-/**
- * Total size of the large requests being received on all connections, also capped at half of the memory budget. Further
- * large requests pause their connections.
- */
-export const largeRequestsBytesMax = 128 << 20
 /** Requests framed between time slice checks. */
 const requestsPerCheck = 256
 /** Size of the length field. */

@@ -1,6 +1,7 @@
 // The limits shared by all connections: memory, write admission, principal quotas and new sockets (docs/operations.md,
 // "Under load").
 
+import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { Settings } from '../config/settings.ts'
 import { Accounts, type QuotaSource } from './accounts.ts'
 import { Admission, loadTickMs } from './admission.ts'
@@ -10,9 +11,13 @@ import { MemoryBudget } from './memory-budget.ts'
 import { SubscriptionLimiter } from './subscription-limiter.ts'
 
 const sweepMs = 1000
+/** Total size of the large requests being received on all connections, also capped at half of the memory budget. */
+const largeRequestsBytesMax = 128 << 20
 
 export class LoadControl {
   readonly budget: MemoryBudget
+  /** The memory for receiving large requests. Further ones pause their connections. */
+  readonly largeRequests: WeightedSemaphore
   readonly subscriptions: SubscriptionLimiter
   readonly admission: Admission
   readonly accounts: Accounts
@@ -27,6 +32,9 @@ export class LoadControl {
     rejected: Map<string, number>,
   ) {
     this.budget = new MemoryBudget(settings.memoryBudgetBytes)
+    this.largeRequests = new WeightedSemaphore(
+      Math.min(largeRequestsBytesMax, this.budget.hardBytes / 2),
+    )
     this.subscriptions = new SubscriptionLimiter(this.budget.hardBytes)
     this.admission = new Admission({
       budget: this.budget,

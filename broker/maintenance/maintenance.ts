@@ -73,6 +73,8 @@ export class Maintenance {
       tailBytes: settings.logCleanerTailBytes,
       isJobLeader: canClean,
       whileDurable: work => logOperations.whileDurable(work),
+      eraseIntervalMs: settings.logEraseIntervalMs,
+      trim: before => trimmer.trim(before, false),
       trimDeadPrefix: () => trimmer.trimDeadPrefix(),
       reporter: jobs.reporterOf('cleaning'),
     })

@@ -10,7 +10,7 @@ import type { TopicState } from '../state/topics.ts'
 import { asOfPosition } from './as-of.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
-import { countRecords, formatItems, RecordBudget, readFormat } from './items.ts'
+import { countRecords, formatItems, forTopic, RecordBudget, readFormat } from './items.ts'
 import type { FetchRequest } from './requests.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
@@ -38,7 +38,7 @@ export async function fetch(
   const topic = await existingTopic(context, request.topic)
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
-  const format = readFormat(request, caller.kafkaCodecs)
+  const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
   const maxBytes = Math.min(request.maxBytes ?? maxBytesDefault, settings.fetchBytesMax)
   const minBytes = Math.min(request.minBytes ?? 1, maxBytes)
   const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
@@ -47,7 +47,8 @@ export async function fetch(
   // A client that does not wait for new records still expects a full response.
   const readDeadline = maxWaitMs === 0 ? deadline + maxWaitMsDefault : deadline
   for (;;) {
-    const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
+    const firstBytes = broker.batchBytesAt(topic.id, partition, from)
+    const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
     if (reservation !== undefined) await reservation
     caller.access?.require('topic', topic.name, 'read')
     if (broker.topicById(topic.id) === undefined)

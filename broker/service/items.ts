@@ -9,6 +9,9 @@ import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kaf
 import { walkStored } from '../batches/stored-batch.ts'
 import type { PastResult } from '../engine/past-read.ts'
 import type { GapItem, ReadResult } from '../engine/reader.ts'
+import type { TopicState } from '../state/topics.ts'
+import type { GatewayContext } from './context.ts'
+import { messageBytesMax } from './record-limits.ts'
 import type { FormatOptions } from './requests.ts'
 
 export interface ReadFormat {
@@ -18,6 +21,8 @@ export interface ReadFormat {
   readonly codecs: ReadonlySet<string>
   /** Kafka batches with these codecs are returned as stored. Others are converted. */
   readonly kafkaCodecs: readonly KafkaCodec[]
+  /** The topic's batch size limit, which raises the size limit of a decoded record. */
+  readonly messageBytesMax?: number
 }
 
 /** `announced` are the codecs of the Kafka batches that the client reads; see {@link Caller.kafkaCodecs}. */
@@ -36,6 +41,16 @@ export function readFormat(
   }
 }
 
+/** The format for reading this topic. */
+export function forTopic(
+  context: GatewayContext,
+  topic: TopicState | undefined,
+  format: ReadFormat,
+): ReadFormat {
+  if (!format.records || topic === undefined) return format
+  return { ...format, messageBytesMax: messageBytesMax(context, topic) }
+}
+
 const allCodecs = ['none', 'gzip', 'zstd'] as const satisfies readonly Codec[]
 
 export interface FormattedItems {
@@ -49,7 +64,7 @@ const recordElementsMax = 8000
 const elementsPerRecord = 6
 /** Soft limit on the keys, values and headers in a frame, because a small batch may decompress to a large size. */
 const recordBytesMax = 1 << 20
-/** Largest single record that this format can return. */
+/** Largest single record that this format can return, unless the topic allows more or it is stored uncompressed. */
 const singleRecordBytesMax = 4 << 20
 /** Codecs that this broker can decompress. */
 const brokerCodecs: ReadonlySet<string> = new Set(supportedCodecs)
@@ -65,7 +80,7 @@ export function formatItems(
   format: ReadFormat,
   budget?: RecordBudget,
 ): FormattedItems | Promise<FormattedItems> {
-  if (format.records) return recordItems(result, from, budget)
+  if (format.records) return recordItems(result, from, format, budget)
   const items: Frame[] = []
   for (const item of result.items) {
     if (item.kind === 'gap') {
@@ -85,6 +100,7 @@ export function formatItems(
 async function recordItems(
   result: PastResult,
   from: number,
+  format: ReadFormat,
   budget?: RecordBudget,
 ): Promise<FormattedItems> {
   const frame = new RecordFrame(budget)
@@ -107,14 +123,15 @@ async function recordItems(
         frame.addGap({ gap: 'compacted', offset: next, next: offset })
       next = offset + 1
     }
+    const limit = Math.max(singleRecordBytesMax, format.messageBytesMax ?? 0, item.batch.length)
     try {
       await walkStored(item.batch, {
         from: from - item.offset,
-        recordBytesMax: singleRecordBytesMax,
+        recordBytesMax: limit,
         visit: (record, bytes) => {
           const offset = item.offset + record.offsetDelta
           skipTo(offset)
-          return frame.tryAdd(offset, record, bytes)
+          return frame.tryAdd(offset, record, bytes, limit)
         },
       })
       if (frame.stoppedAt === undefined) skipTo(item.offset + item.span)
@@ -226,7 +243,7 @@ class RecordFrame {
   }
 
   /** @returns false if the walk should stop */
-  tryAdd(offset: number, record: BatchRecord, recordBytes: number): boolean {
+  tryAdd(offset: number, record: BatchRecord, recordBytes: number, limit: number): boolean {
     const { timestamp, key, value, headers } = record
     const { budget } = this
     if (offset >= budget.until) {
@@ -242,12 +259,12 @@ class RecordFrame {
       budget.isFull = true
       return false
     }
-    if (recordBytes > singleRecordBytesMax) {
+    if (recordBytes > limit) {
       this.error = new LogloomError(
         'MESSAGE_TOO_LARGE',
         `the record at offset ${offset} has ${recordBytes} bytes, but format "records" allows ` +
-          `${singleRecordBytesMax}: read it with format "batches"`,
-        { limit: singleRecordBytesMax, actual: recordBytes, offset },
+          `${limit}: read it with format "batches"`,
+        { limit, actual: recordBytes, offset },
       )
       return false
     }

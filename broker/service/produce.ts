@@ -1,6 +1,6 @@
 // `produce`: the fast write path (protocol.md 4). It checks header, CRC and limits without decoding or copying.
 
-import { type BatchHeader, checkBatch, findKeyless } from '../../wire/batches/batch.ts'
+import { type BatchHeader, findKeyless } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
@@ -11,8 +11,8 @@ import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
+import { checkBatchFor, checkTimestamps } from './record-limits.ts'
 import type { ProduceRequest } from './requests.ts'
-import { messageBytesMax } from './topic-config.ts'
 import { hooksOf, prepareBatch } from './topic-hooks.ts'
 
 export function produce(
@@ -36,7 +36,7 @@ async function produceTo(
 ): Promise<Frame> {
   if (topic.partitions[partition] === undefined)
     await context.topics.findPartition(topic, partition)
-  const header = checkBatch(batch, { bytesMax: messageBytesMax(context, topic) })
+  const header = checkBatchFor(context, topic, batch)
   const { producerId } = header
   const slot =
     producerId === 0 ? undefined : caller.enterLane(`${producerId}/${topic.id}/${partition}`)
@@ -44,6 +44,8 @@ async function produceTo(
     const hooks = hooksOf(context, topic)
     const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck
+    const timestampCheck = checkTimestamps(topic, header, batch)
+    if (timestampCheck !== undefined) await timestampCheck
     const ownerCheck =
       producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)
     if (ownerCheck !== undefined) await ownerCheck

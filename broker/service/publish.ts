@@ -2,7 +2,7 @@
 // and all batches go into a single command.
 
 import { mapSliced, yieldIfNeeded } from '../../wire/async/time-slice.ts'
-import { checkBatch, readBatchHeader } from '../../wire/batches/batch.ts'
+import { readBatchHeader } from '../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
 import { partitionForKey } from '../../wire/batches/partitioner.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -25,10 +25,17 @@ import { type LaneSlot, noLane } from './lanes.ts'
 import { checkKeys, checkPartitions, keyMissing, sealedAndRetried } from './produce.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
+import {
+  batchTooLarge,
+  checkBatchFor,
+  checkTimestamps,
+  messageBytesMax,
+  requireTimestamp,
+  timestampRange,
+} from './record-limits.ts'
 import type { ProduceRequest, PublishedRecord, PublishRequest } from './requests.ts'
 import { shareAckOf } from './share.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
-import { messageBytesMax } from './topic-config.ts'
 import type { Creator } from './topic-directory.ts'
 import { hooksOf, prepareOwned } from './topic-hooks.ts'
 
@@ -210,6 +217,8 @@ async function prepareRecords(
     const topic = topics.get(record.topic) as TopicState
     const hasKey = (record.key ?? null) !== null
     if (!hasKey && cleanupPolicy(topic).compact) throw keyMissing(topic.name, i)
+    if (record.timestamp !== undefined)
+      requireTimestamp(topic, i, record.timestamp, timestampRange(topic, now))
     const partition = choosePartition(topic, record, round)
     context.topics.partition(topic, partition)
     if (hasKey && record.partition === undefined) maps.set(topic.id, topic.partitions.length)
@@ -222,7 +231,12 @@ async function prepareRecords(
       // A record whose timestamp is too old for its batch starts a new one.
       at = pending.length
       const builder = new BatchBuilder({ bytesMax: messageBytesMax(context, topic), now })
-      builder.tryAppend(record)
+      try {
+        builder.tryAppend(record)
+      } catch (error) {
+        if (!(error instanceof LogloomError && error.code === 'MESSAGE_TOO_LARGE')) throw error
+        throw batchTooLarge(context, topic, Number(error.details['actual']))
+      }
       pending.push({ topic, partition, builder })
       pendingIndex.set(name, at)
     }
@@ -252,8 +266,9 @@ async function prepareBatches(
         topic.id,
         checkPartitions(context, partitionCount),
       ])
-    const header = checkBatch(batch, { bytesMax: messageBytesMax(context, topic) })
+    const header = checkBatchFor(context, topic, batch)
     if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
+    await checkTimestamps(topic, header, batch)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }

@@ -13,7 +13,7 @@ import { topicPartitionKey } from '../state/share/share-group.ts'
 import type { Acquired } from '../state/share/share-partition.ts'
 import type { Call } from './caller.ts'
 import type { GatewayContext } from './context.ts'
-import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from './items.ts'
+import { batchBytesOf, formatItems, forTopic, type ReadFormat, RecordBudget } from './items.ts'
 
 /** The size limit of one read of a run. */
 const readBytesMax = 1 << 20
@@ -87,13 +87,15 @@ export async function deliver(
 
 /** The batches that contain the runs (each once), or the records themselves. Deleted records become gaps. */
 async function itemsOf(
-  { broker, converter, stats }: GatewayContext,
+  context: GatewayContext,
   reply: Reply,
   topicId: number,
   partition: number,
   runs: readonly Acquired[],
 ): Promise<{ readonly items: readonly Frame[]; readonly acquired: readonly Acquired[] }> {
-  const { call, format, undelivered, budget } = reply
+  const { broker, converter, stats } = context
+  const { call, undelivered, budget } = reply
+  const format = forTopic(context, broker.topicById(topicId), reply.format)
   const items: Frame[] = []
   const acquired: Acquired[] = []
   const traffic = stats.topic(broker.topicById(topicId)?.name ?? '')

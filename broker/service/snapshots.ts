@@ -22,6 +22,7 @@ import { isHidden, type TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { checkPartitions } from './produce.ts'
 import { acceptedOrThrow, proposeOrThrow } from './propose.ts'
+import { topicBatchBytesMax } from './record-limits.ts'
 import type {
   Requests,
   RestoreBatchesRequest,
@@ -140,7 +141,7 @@ export async function restoreBatches(
   const known = context.broker.restoredTopics(restore).get(index)
   const hooks = known && hooksOf(context, known)
   // An application may have stored its batches decompressed, and applies its own limit.
-  const bytesMax = hooks === undefined ? context.settings.batchBytesMax : request.items.length
+  const bytesMax = hooks === undefined ? topicBatchBytesMax(context) : request.items.length
   const items = parseOrReject(() => parseItems(request.items, bytesMax))
   const last = items.at(-1)
   if (last === undefined) throw invalid('items', 'is empty')

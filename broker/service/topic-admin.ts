@@ -84,6 +84,8 @@ export async function createTopic(
       matching: { topic },
       required: ['topicId', 'partitions', 'created'],
     })
+    // A broker that has just started would otherwise wait for its first retention check.
+    if ('max.compaction.lag.ms' in config) broker.enforceRetention()
     return { ...result, ...(result.created === true && configWarnings(context, config)) }
   })
 }

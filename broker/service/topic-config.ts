@@ -14,6 +14,7 @@ import {
 import { kafka4Level } from '../state/feature-level.ts'
 import type { TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
+import { messageBytesMax } from './record-limits.ts'
 import type { Configuration } from './requests.ts'
 import { ownerKey } from './topic-quota.ts'
 
@@ -106,19 +107,6 @@ export function checkCompactionLags(change: Config, config: Config = change): vo
     { key },
     { hint: 'lower the first or raise the second' },
   )
-}
-
-/** The largest batch that a topic accepts. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
-export function messageBytesMax(
-  { broker, settings }: GatewayContext,
-  { config }: Pick<TopicState, 'config'>,
-): number {
-  const topicLimit = config['max.message.bytes']
-  if (topicLimit === undefined) return settings.batchBytesMax
-  const limit = broker.levels.has(kafka4Level)
-    ? settings.topicBatchBytesMax
-    : settings.batchBytesMax
-  return Math.min(Number(topicLimit), limit)
 }
 
 /** The `settings` of `describeTopic`: those in effect, and the topic's own that have no effect. */

@@ -35,6 +35,17 @@ export function minCompactionLagMs(topic: TopicState): number {
   return numberOf(topic, 'min.compaction.lag.ms', 0)
 }
 
+/** Records older than this are compacted, whatever the dirty ratio. */
+export function maxCompactionLagMs(topic: TopicState): number {
+  return limitOf(topic, 'max.compaction.lag.ms', 1) ?? Number.POSITIVE_INFINITY
+}
+
+/** A limit that the topic sets. Earlier versions stored values below `min`, which are ignored. */
+export function limitOf(topic: TopicState, key: string, min: number): number | undefined {
+  const value = numberOf(topic, key, Number.NaN)
+  return value >= min ? value : undefined
+}
+
 /** A number from the topic's configuration, or the default. */
 export function numberOf({ config }: TopicState, key: string, fallback: number): number {
   const value = config[key]

@@ -18,7 +18,11 @@ import { checkPush, partitionCount, uintOf } from './validate-response.ts'
 /** The limits that the broker announced in its `hello` response. */
 export interface BrokerLimits {
   readonly frameBytesMax: number
+  /** The size limit of requests that write records. */
+  readonly writeFrameBytesMax: number
+  /** The default of a topic's `max.message.bytes`, and its maximum. */
   readonly batchBytesMax: number
+  readonly topicBatchBytesMax: number
   readonly producerInFlightMax: number
   /** Maximum credit of a subscription. */
   readonly creditBytesMax: number
@@ -82,13 +86,18 @@ export class Link {
       const value = limits[key]
       return typeof value === 'number' && value > 0 ? value : fallback
     }
+    const frameBytesMax = limit('frameBytesMax', wireLimits.frameBytesMax)
+    const batchBytesMax = limit('batchBytesMax', wireLimits.batchBytesMax)
     this.limits = {
-      frameBytesMax: limit('frameBytesMax', wireLimits.frameBytesMax),
-      batchBytesMax: limit('batchBytesMax', wireLimits.batchBytesMax),
+      frameBytesMax,
+      writeFrameBytesMax: limit('writeFrameBytesMax', frameBytesMax),
+      batchBytesMax,
+      topicBatchBytesMax: limit('topicBatchBytesMax', batchBytesMax),
       producerInFlightMax: Math.min(limit('producerInFlightMax', laneDepthMax), laneDepthMax),
       creditBytesMax: limit('creditBytesMax', Number.MAX_SAFE_INTEGER),
     }
-    channel.frameBytesMax = this.limits.frameBytesMax
+    channel.frameBytesMax = frameBytesMax
+    channel.writeFrameBytesMax = this.limits.writeFrameBytesMax
   }
 
   /** Subscribes. `sink` gets every push of the subscription, possibly before this promise resolves. */

@@ -3,7 +3,7 @@
 // Concurrent lookups of a topic share one request. For producers, a missing topic is auto-created if the broker allows
 // it; otherwise they get UNKNOWN_TOPIC. An entry is dropped when an error shows that it is stale.
 
-import type { Frame, LogloomError } from '../../wire/index.ts'
+import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
 import type { PartitionEpoch } from './epochs.ts'
@@ -25,9 +25,19 @@ export class MetadataCache {
     return this.#counts.get(topic)
   }
 
-  /** The topic's maximum batch size in bytes, or infinity if unknown. */
+  /** The topic's last known maximum batch size in bytes. */
   batchBytesMax(topic: string): number {
-    return this.#bytesMax.get(topic) ?? Number.POSITIVE_INFINITY
+    return Math.min(this.#bytesMax.get(topic) ?? this.defaultBatchBytesMax, this.anyBatchBytesMax)
+  }
+
+  get defaultBatchBytesMax(): number {
+    return this.#connection.link?.limits.batchBytesMax ?? wireLimits.batchBytesMax
+  }
+
+  /** The largest batch that the broker accepts for any topic. */
+  get anyBatchBytesMax(): number {
+    // Between two links the limit is unknown, and the next broker enforces its own.
+    return this.#connection.link?.limits.topicBatchBytesMax ?? wireLimits.topicBatchBytesMax
   }
 
   /** Returns the partition count, fetching it or auto-creating the topic if needed. @throws UNKNOWN_TOPIC, TIMEOUT */
@@ -46,6 +56,22 @@ export class MetadataCache {
         // The caller that started the shared request may have had a shorter timeout.
         if (!isTransient(error) || leftMs <= 0) throw error
       }
+    }
+  }
+
+  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is a higher one. */
+  async createLike(topic: string, like: string): Promise<void> {
+    if (this.#counts.has(topic)) return
+    try {
+      this.#store(topic, await this.#connection.call('describeTopic', { topic, brief: true }))
+    } catch (error) {
+      // The write that follows reports other errors.
+      if (!isMissingTopic(error) || error.details['autoCreate'] !== true) return
+      const source = await this.#connection.call('describeTopic', { topic: like, brief: true })
+      const bytesMax = Math.min(messageBytesOf(source), this.anyBatchBytesMax)
+      if (!(bytesMax > this.batchBytesMax(topic))) return
+      const config = { 'max.message.bytes': String(bytesMax) }
+      await this.#connection.call('createTopic', { topic, config, ifNotExists: true })
     }
   }
 
@@ -87,8 +113,7 @@ export class MetadataCache {
   #store(topic: string, response: Frame): number {
     const partitions = partitionCount(response)
     this.#counts.set(topic, partitions)
-    const config = response['config'] as { readonly [key: string]: unknown } | null | undefined
-    this.#setBytesMax(topic, config?.['max.message.bytes'])
+    this.#setBytesMax(topic, messageBytesOf(response))
     return partitions
   }
 
@@ -105,4 +130,10 @@ export class MetadataCache {
       return this.#connection.call('createTopic', { topic, ifNotExists: true }, o)
     }
   }
+}
+
+/** The `max.message.bytes` in a `describeTopic` response, or NaN. */
+function messageBytesOf(response: Frame): number {
+  const config = response['config'] as { readonly [key: string]: unknown } | null | undefined
+  return Number(config?.['max.message.bytes'] ?? Number.NaN)
 }

@@ -4,11 +4,12 @@
 // The key, value and headers are the original bytes, regardless of how they were decoded. A record is dead-lettered
 // before it counts as processed, so none is lost, but a crash in between can write it twice. The added headers are
 // dropped if they would make the record too large for the topic. If it still does not fit, it is compressed, as its
-// producer may have done.
+// producer may have done. An auto-created dead-letter topic gets a higher `max.message.bytes` from the record's topic.
 
 import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
 import { invalidRequest, isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
+import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
 import type { Readers } from '../reader/read-topics.ts'
@@ -35,10 +36,12 @@ export type SendMode = (typeof sendModes)[number]
 
 export class DeadLetters {
   readonly #readers: Readers
+  readonly #metadata: MetadataCache
   readonly #producer: (mode: SendMode) => Producer
 
-  constructor(readers: Readers, producer: (mode: SendMode) => Producer) {
+  constructor(readers: Readers, metadata: MetadataCache, producer: (mode: SendMode) => Producer) {
     this.#readers = readers
+    this.#metadata = metadata
     this.#producer = producer
   }
 
@@ -68,6 +71,7 @@ export class DeadLetters {
   async send(to: string, record: RawRecord, failure: FailureInfo, ack?: Frame): Promise<void> {
     const { key, value, headers } = record
     checkDeadLetterTopic(to, [record.topic])
+    await this.#metadata.createLike(to, record.topic)
     for (const mode of sendModes) {
       const producer = this.#producer(mode)
       // The tracing headers are dropped last.

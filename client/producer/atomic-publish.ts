@@ -11,7 +11,6 @@ import {
   encodeBatch,
   LogloomError,
   type RecordInput,
-  wireLimits,
 } from '../../wire/index.ts'
 import { isTooLarge, notSentError } from '../base/failures.ts'
 import type { Lsn, Offset, TopicPartition } from '../base/positions.ts'
@@ -185,7 +184,7 @@ async function loadPartitions(
 /** Groups the records into batches by partition, and returns each record's batch and index. */
 function group(context: PublishContext, entries: readonly PublishEntry[]) {
   const now = context.connection.clock.wallMs()
-  const brokerBytesMax = context.connection.link?.limits.batchBytesMax ?? wireLimits.batchBytesMax
+  const brokerBytesMax = context.metadata.anyBatchBytesMax
   const groups: Group[] = []
   const found = new Map<string, number>()
   const keyless = new Map<string, number>()
@@ -201,7 +200,7 @@ function group(context: PublishContext, entries: readonly PublishEntry[]) {
     partition ??= route.choose(record, partitions)
     const key = `${topic}-${partition}`
     let at = found.get(key)
-    const bytesMax = Math.min(brokerBytesMax, context.metadata.batchBytesMax(topic))
+    const bytesMax = context.metadata.batchBytesMax(topic)
     const open = at === undefined ? undefined : groups[at]?.builder
     if (at === undefined || (open?.bytes ?? 0) >= bytesMax || open?.tryAppend(record) !== true) {
       // Start a new batch for a partition's first record, at the topic's size limit, or when the record is older than
@@ -242,11 +241,11 @@ function builderFor(
 }
 
 function checkSize(connection: Connection, bytes: number): void {
-  const limit = connection.link?.limits.frameBytesMax
+  const limit = connection.link?.limits.writeFrameBytesMax
   if (limit === undefined || bytes + frameOverheadBytes <= limit) return
   throw new LogloomError(
     'MESSAGE_TOO_LARGE',
-    `an atomic batch of ${bytes} bytes exceeds the request size limit of ${limit} bytes (frameBytesMax)`,
+    `an atomic batch of ${bytes} bytes exceeds the request size limit of ${limit} bytes (writeFrameBytesMax)`,
     { limit, actual: bytes },
   )
 }

@@ -17,7 +17,7 @@ export interface PartitionLaneOwner {
   readonly codec: Codec
   readonly buffers: BufferPool
   /** The largest batch that may be sent, in bytes. */
-  batchBytesMax(): number
+  batchBytesMax(topic: string): number
   /**
    * The topic's last known batch size limit in bytes. It is advisory: the limit may have changed, and the broker
    * applies it after compression.
@@ -152,7 +152,7 @@ export class PartitionLane {
     conditions: BatchConditions,
     batchSize = this.#batchSize,
   ): OutgoingBatch {
-    const bytesMax = this.#owner.batchBytesMax()
+    const bytesMax = this.#owner.batchBytesMax(this.route.topic)
     try {
       return this.#fill(record, Math.min(batchSize, bytesMax), conditions)
     } catch (error) {
@@ -190,7 +190,7 @@ export class PartitionLane {
     // Split in half if the limit is unknown or would not help. Putting all records in one batch again would loop
     // forever.
     const countMax = limit < batch.builtBytes ? records.length - 1 : Math.ceil(records.length / 2)
-    const bytesMax = limit > 0 ? limit : this.#owner.batchBytesMax()
+    const bytesMax = limit > 0 ? limit : this.#owner.batchBytesMax(this.route.topic)
     const parts: OutgoingBatch[] = []
     const slots = records.map((record): BatchSlot => {
       let part = parts.at(-1)

@@ -12,7 +12,6 @@ import {
   LogloomError,
   type RecordInput,
   readBatchHeader,
-  wireLimits,
 } from '../../wire/index.ts'
 import { checkOptions } from '../base/check-options.ts'
 import {
@@ -623,16 +622,19 @@ export class Producer {
   }
 
   #laneOwner(): PartitionLaneOwner {
-    const { batchSize, codec, deliveryTimeoutMs, maxRequestSize } = this.#settings
+    const { acks, batchSize, codec, deliveryTimeoutMs, maxRequestSize } = this.#settings
     const { clock } = this.#connection
     return {
       batchSize,
       codec,
       buffers: new BufferPool(),
-      batchBytesMax: () =>
+      // Without acks, the broker's rejection would go unnoticed.
+      batchBytesMax: topic =>
         Math.min(
           maxRequestSize,
-          this.#connection.link?.limits.batchBytesMax ?? wireLimits.batchBytesMax,
+          acks === 0
+            ? Math.max(this.#metadata.batchBytesMax(topic), this.#metadata.defaultBatchBytesMax)
+            : this.#metadata.anyBatchBytesMax,
         ),
       topicBytesMax: topic => this.#metadata.batchBytesMax(topic),
       deadlineMs: () => clock.nowMs() + deliveryTimeoutMs,

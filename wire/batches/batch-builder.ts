@@ -8,6 +8,7 @@ import { crc32 } from '../bytes/crc32.ts'
 import { setU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { LogloomError } from '../errors.ts'
+import { wireLimits } from '../limits.ts'
 
 /** Strings are stored as UTF-8. Use the array form to repeat a header name. */
 export type HeadersInput =
@@ -109,9 +110,11 @@ export class BatchBuilder {
       const actual = this.at - start + bodyStart
       this.at = start
       if (this.records > 0) return false
+      const name =
+        bytesMax === wireLimits.topicBatchBytesMax ? 'topicBatchBytesMax' : 'batchBytesMax'
       throw new LogloomError(
         'MESSAGE_TOO_LARGE',
-        `the record takes ${actual} bytes in a batch, the limit is ${bytesMax} (batchBytesMax)`,
+        `the record takes ${actual} bytes in a batch, the limit is ${bytesMax} (${name})`,
         { limit: bytesMax, actual },
       )
     }

@@ -9,7 +9,7 @@ import { onAbort } from '../async/on-abort.ts'
 import { LogloomError, type WireError } from '../errors.ts'
 import { type Frame, packFrame, packFrameZeroCopy, unpackFrame } from '../frames/frame.ts'
 import { checkFrame } from '../frames/guard.ts'
-import { wireLimits } from '../limits.ts'
+import { largeFrameOps, wireLimits } from '../limits.ts'
 import type { FrameSocket } from './socket.ts'
 
 export interface RequestOptions {
@@ -53,6 +53,8 @@ export class RequestChannel {
   received = 0
   /** The peer's request size limit, if known. It is enforced locally, because the peer would close the connection. */
   frameBytesMax: number | undefined
+  /** The same for `largeFrameOps`, if it is higher. */
+  writeFrameBytesMax: number | undefined
   private readonly socket: FrameSocket
   private readonly onPush: (frame: Frame, messageBytes: number) => void
   private readonly onThrottle: (throttleMs: number, isMuted: boolean) => void
@@ -105,7 +107,9 @@ export class RequestChannel {
       const id = this.nextId++
       // Pack first, because this throws if a frame cannot carry the fields.
       const chunks = this.pack(Object.assign({}, fields, { op, id }), zeroCopyField)
-      if (this.frameBytesMax !== undefined) checkRequestLimits(op, chunks, this.frameBytesMax)
+      const bytesMax =
+        (largeFrameOps.has(op) ? this.writeFrameBytesMax : undefined) ?? this.frameBytesMax
+      if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)
       const deadline =
         timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeoutMs
       const pending: PendingRequest = { resolve, reject, deadline, op }

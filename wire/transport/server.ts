@@ -29,6 +29,8 @@ export interface ServerSocket extends FrameSocket {
   watchBytes(listener: (bytes: number) => void): void
   /** From now on, only a close frame is parsed; everything else is just counted. */
   discardInput(): void
+  /** Raises the size limit of this connection's messages, once the peer is trusted. */
+  raiseMessageLimit?(bytesMax: number): void
   readonly remoteAddress: string
   readonly remotePort: number
   /** Bytes received of an incomplete message. */
@@ -121,8 +123,10 @@ export interface Peer {
   readonly remotePort?: number | undefined
 }
 
-/** The ws receiver's buffered state: complete fragments, and bytes of the next one. */
+/** Private fields of the ws receiver, which tests check: its limits, complete fragments, and bytes of the next one. */
 interface Receiver {
+  _maxPayload: number
+  _maxBufferedChunks: number
   readonly _messageLength?: number
   readonly _bufferedBytes?: number
 }
@@ -168,9 +172,19 @@ export class WsStreamSocket implements ServerSocket {
     return this.ws.bufferedAmount
   }
 
+  private get receiver(): Receiver | null | undefined {
+    return (this.ws as unknown as { _receiver?: Receiver | null })._receiver
+  }
+
+  raiseMessageLimit(bytesMax: number): void {
+    const { receiver } = this
+    if (!receiver || bytesMax <= receiver._maxPayload) return
+    receiver._maxBufferedChunks *= Math.ceil(bytesMax / receiver._maxPayload)
+    receiver._maxPayload = bytesMax
+  }
+
   get partialBytes(): number {
-    // These are private fields of ws; a test checks that they still exist.
-    const { _receiver: receiver } = this.ws as unknown as { _receiver?: Receiver | null }
+    const { receiver } = this
     return (receiver?._bufferedBytes ?? 0) + (receiver?._messageLength ?? 0)
   }
 

@@ -4,6 +4,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Account } from '../../load/account.ts'
+import { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import {
   type GeneralOperation,
@@ -122,6 +123,15 @@ export class HttpRequest {
     return Buffer.alloc(0)
   }
 
+  /** Waits for the memory to receive up to `bytesMax` at once, and holds it until it is released or the response ends. */
+  async reserveLarge(bytesMax: number): Promise<LargeRequestPermit> {
+    const permit = new LargeRequestPermit(this.context.load.largeRequests, bytesMax)
+    if (this.response.closed) permit.release()
+    else this.response.once('close', permit.release)
+    await permit.granted
+    return permit
+  }
+
   /**
    * Reads the whole body. A client that takes longer than `messageTimeoutMs` is disconnected, as on a WebSocket.
    * @throws MESSAGE_TOO_LARGE, and the errors of {@link readChunk}
@@ -148,6 +158,8 @@ export class HttpRequest {
             { limit: bytesMax },
             { hint },
           )
+        if (size <= frameBytesMax && size + chunk.length > frameBytesMax)
+          await this.reserveLarge(bytesMax)
         chunks.push(chunk)
         budget.add('partial', chunk.length)
         size += chunk.length

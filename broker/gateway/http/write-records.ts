@@ -4,13 +4,15 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
+import type { LargeRequestPermit } from '../../load/large-request-permit.ts'
 import type { IdempotentPublisher } from '../../service/idempotent-publisher.ts'
+import { messageBytesMax } from '../../service/record-limits.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
 import type { PublishedRecord, PublishRequest } from '../../service/requests.ts'
 import { parseBoolParam, parseQuery } from '../query.ts'
 import { endEarly, errorBody, invalid } from './http-error.ts'
 import { parseRecord, parseRecords } from './json-body.ts'
-import type { HttpRequest } from './request.ts'
+import type { BodyLimit, HttpRequest } from './request.ts'
 
 /** A part must fit in one log entry. */
 const partBytesMax = 512 << 10
@@ -33,9 +35,9 @@ export async function writeRecords(
         'an Idempotency-Key applies to one atomic request',
         'leave out atomic=false, or send smaller requests, each with its own key',
       )
-    return new PartWriter(http, topic).run()
+    return new PartWriter(http, topic, await bodyLimitOf(http, topic)).run()
   }
-  const body = await http.body()
+  const body = await http.body(await bodyLimitOf(http, topic))
   const { recordsPerPublishMax } = http.context.settings
   const records = await parseRecords(decodeText(body, 'the body'), topic, recordsPerPublishMax)
   if (key === undefined) {
@@ -57,20 +59,43 @@ export async function writeRecords(
   http.json(200, JSON.stringify(toResponseBody(reply)), headers)
 }
 
+/** The size limit of a body or a line. JSON escapes and base64 make a record larger than it is in a batch. */
+async function bodyLimitOf(
+  { caller, context, message }: HttpRequest,
+  name: string,
+): Promise<BodyLimit> {
+  const { batchBytesMax, frameBytesMax } = context.settings
+  // Another broker may have just created or altered the topic.
+  if (Number(message.headers['content-length']) > frameBytesMax) await context.broker.fresh()
+  const topic = context.broker.topicByName(name)
+  const mayWrite = topic !== undefined && caller.access?.may('topic', name, 'write') !== false
+  const bytes = mayWrite ? messageBytesMax(context, topic) : 0
+  const hint =
+    "send smaller requests, or NDJSON with ?atomic=false; for a larger record, raise the topic's max.message.bytes"
+  return bytes > batchBytesMax && 2 * bytes > frameBytesMax
+    ? { name: 'twice max.message.bytes', bytesMax: 2 * bytes, hint }
+    : { name: 'frameBytesMax', bytesMax: frameBytesMax, hint }
+}
+
 /** Writes an NDJSON body in parts. The body is read only between writes, which applies backpressure. */
 class PartWriter {
   private readonly http: HttpRequest
   private readonly topic: string
+  private readonly limit: BodyLimit
   /** The incomplete last line. */
-  private partialLine: Buffer = Buffer.alloc(0)
+  private partialLine: Uint8Array[] = []
+  private partialBytes = 0
+  /** Held while a line above `frameBytesMax` is being received. */
+  private permit: LargeRequestPermit | undefined
   /** Number of lines parsed. */
   private lines = 0
   private part: PublishedRecord[] = []
   private bytes = 0
   private lingerDeadline = Number.POSITIVE_INFINITY
 
-  constructor(http: HttpRequest, topic: string) {
+  constructor(http: HttpRequest, topic: string, limit: BodyLimit) {
     this.http = http
+    this.limit = limit
     this.topic = topic
   }
 
@@ -116,28 +141,46 @@ class PartWriter {
       if (chunk.length > 0) deadline = performance.now() + messageTimeoutMs
     }
     await this.split(text.end())
-    if (this.partialLine.length > 0) await this.addLine(this.partialLine)
+    if (this.partialBytes > 0) await this.endLine()
     await this.flush()
   }
 
   private async split(chunk: Uint8Array): Promise<void> {
     if (chunk.length === 0) return
-    const { load, settings } = this.http.context
-    let data = Buffer.concat([this.partialLine, chunk])
-    load.budget.add('partial', chunk.length)
+    const { budget } = this.http.context.load
+    budget.add('partial', chunk.length)
     try {
-      for (let end = data.indexOf(10, this.partialLine.length); end >= 0; end = data.indexOf(10)) {
-        await this.addLine(data.subarray(0, end))
-        data = data.subarray(end + 1)
+      let from = 0
+      for (let end = chunk.indexOf(10); end >= 0; end = chunk.indexOf(10, from)) {
+        await this.extendLine(chunk.subarray(from, end))
+        await this.endLine()
+        from = end + 1
       }
+      await this.extendLine(chunk.subarray(from))
     } finally {
-      load.budget.add('partial', -chunk.length)
+      budget.add('partial', -chunk.length)
     }
-    if (data.length > settings.frameBytesMax)
-      throw invalid(
-        `line ${this.lines + 1} has more than ${settings.frameBytesMax} bytes (frameBytesMax)`,
-      )
-    this.partialLine = data
+  }
+
+  private async extendLine(bytes: Uint8Array): Promise<void> {
+    const { bytesMax, name } = this.limit
+    this.partialLine.push(bytes)
+    this.partialBytes += bytes.length
+    if (this.partialBytes > bytesMax)
+      throw invalid(`line ${this.lines + 1} has more than ${bytesMax} bytes (${name})`)
+    if (this.partialBytes > this.http.context.settings.frameBytesMax)
+      this.permit ??= await this.http.reserveLarge(bytesMax)
+  }
+
+  private async endLine(): Promise<void> {
+    const line = Buffer.concat(this.partialLine.splice(0))
+    this.partialBytes = 0
+    await this.addLine(line)
+    if (this.permit === undefined) return
+    await this.flush()
+    this.http.response.off('close', this.permit.release)
+    this.permit.release()
+    this.permit = undefined
   }
 
   private async addLine(line: Uint8Array): Promise<void> {

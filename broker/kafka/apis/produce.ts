@@ -7,7 +7,12 @@ import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-sl
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { rejectionError } from '../../service/propose.ts'
-import { messageBytesMax } from '../../service/topic-config.ts'
+import {
+  batchTooLarge,
+  hasTimestampLimit,
+  messageBytesMax,
+  timestampRange,
+} from '../../service/record-limits.ts'
 import { hooksOf, prepareBatch, type TopicServiceHooks } from '../../service/topic-hooks.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topic-policy.ts'
@@ -149,6 +154,9 @@ async function validateAfterCatchUp(
   }
 }
 
+/** Kafka's default for `message.timestamp.after.max.ms`. */
+const timestampAfterMsDefault = 3_600_000
+
 /** Validates a batch for a partition that exists. */
 function validate(
   ctx: RequestContext,
@@ -179,7 +187,15 @@ function validate(
     return check === undefined ? valid : check.then(() => valid)
   }
   try {
-    const read = validateProduced(records, { bytesMax, isAppendTime, now, needsKeys, recordErrors })
+    const read = validateProduced(records, {
+      bytesMax,
+      tooLarge: actual => batchTooLarge(ctx.context, topic, actual),
+      isAppendTime,
+      timestamps: timestampRange(topic, now, timestampAfterMsDefault),
+      hasTimestampLimit: hasTimestampLimit(topic),
+      needsKeys,
+      recordErrors,
+    })
     const valid = read instanceof Promise ? read.then(accept) : accept(read)
     if (!(valid instanceof Promise)) return valid
     return valid.catch(error => failureResult(ctx, index, error, start))

@@ -137,14 +137,21 @@ export class FetchReader {
     limits: FetchLimits,
     isCachedOnly: boolean,
   ): Promise<ReadPlan> {
-    const { broker } = this.context
+    const { broker, load } = this.context
     const wanted = this.held.size === 0 ? all : all.filter(({ state }) => !this.held.has(state))
     const plan = await runSliced(broker.plannedReads.plan(wanted, { ...limits, isCachedOnly }))
     if (plan.extents.length === 0) return plan
     plan.reads.forEach((read, i) => {
       if (read.isLoading) this.held.set((wanted[i] as WantedRead).state, read)
     })
-    for (const chunk of broker.plannedReads.load(plan)) {
+    const chunks = [...broker.plannedReads.load(plan)]
+    // The fetch has reserved `maxBytes`, but its first batch may be larger.
+    const excess = (plan.extents[0]?.length ?? 0) - limits.maxBytes
+    if (excess > 0) {
+      load.budget.add('ahead', excess)
+      void Promise.all(chunks).then(() => load.budget.add('ahead', -excess))
+    }
+    for (const chunk of chunks) {
       this.chunksInFlight++
       void chunk.then(() => {
         this.chunksInFlight--

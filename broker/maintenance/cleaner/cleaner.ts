@@ -3,14 +3,17 @@
 // Two concurrent cleaners would still be safe, because apply validates each relocation.
 
 import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { LiveBatches } from '../../engine/live-batches.ts'
 import type { JobReporter } from '../../host/background-jobs.ts'
+import type { PartitionState, TopicState } from '../../state/topics.ts'
 import { AbortedBatches } from './aborted-batches.ts'
 import { Compaction, type CompactionOptions } from './compaction.ts'
+import { type ErasureOptions, eraseOldSegments } from './erasure.ts'
 import { Relocation } from './relocation.ts'
 
-export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'> {
+export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'>, ErasureOptions {
   readonly liveBatches: LiveBatches
   /** Maximum interval between checks for data to trim or relocate. */
   readonly intervalMs: number
@@ -39,6 +42,8 @@ const retriableErrorsMax = 30
 const checkpointsPerTrim = 4
 /** A trim is always worthwhile once it frees this fraction of the log. */
 const trimFractionMax = 1 / 4
+/** Small partitions are compacted concurrently, because they mostly wait for their commands to be applied. */
+const small = { bytes: 256 << 10, records: 4096, concurrency: 32 }
 
 export class Cleaner {
   readonly stats: CleaningStats = {
@@ -120,21 +125,34 @@ export class Cleaner {
   }
 
   private async check(signal: AbortSignal): Promise<void> {
-    const { clock, compactionIntervalMs, isJobLeader } = this.options
+    const { clock, compactionIntervalMs } = this.options
     await this.reclaim(signal)
     if (this.relocation.isDue) await this.relocation.run(signal)
-    if (clock.now() - this.compactedAt < compactionIntervalMs) return
-    this.compactedAt = clock.now()
-    await this.aborted.run(signal)
+    if (clock.now() - this.compactedAt >= compactionIntervalMs) {
+      this.compactedAt = clock.now()
+      await this.aborted.run(signal)
+      await this.compact(signal)
+    }
+    await eraseOldSegments(this.options, this.relocation, signal)
+  }
+
+  private async compact(signal: AbortSignal): Promise<void> {
+    type Target = readonly [TopicState, PartitionState]
     let corruption: LogloomError | undefined
-    for (const [topic, partition] of this.compaction.due()) {
-      if (!isJobLeader()) return
+    const run = async ([topic, partition]: Target): Promise<void> => {
+      if (!this.options.isJobLeader()) return
       await this.compaction.run(topic, partition, signal).catch((error: unknown) => {
         // A corrupt partition must not block the others.
         if (!(error instanceof LogloomError && error.code === 'LOG_LOST')) throw error
         corruption ??= error
       })
     }
+    const due = await this.compaction.due(signal)
+    const isSmall = ([, { bytes, records }]: Target): boolean =>
+      bytes <= small.bytes && records <= small.records
+    const large = due.filter(target => !isSmall(target))
+    await forEachConcurrentDrained(due.filter(isSmall), small.concurrency, run)
+    for (const target of large) await run(target)
     if (corruption !== undefined) throw corruption
   }
 

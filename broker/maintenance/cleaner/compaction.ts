@@ -8,10 +8,12 @@
 //
 // A pass removes expired tombstones, and records whose key has a newer record in the dirty section. A tombstone is
 // removed only after a complete earlier pass has removed the records that it deletes, so deleted keys cannot reappear.
+// The tail has only batches younger than `segment.ms`, and none once a dirty batch exceeds `max.compaction.lag.ms`.
 // These decisions use the proposer's log time; apply checks only the batch locations.
 
-import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { wireLimits } from '../../../wire/limits.ts'
 import { retainRecords } from '../../batches/retain-records.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { isAborted } from '../../engine/aborted.ts'
@@ -23,6 +25,8 @@ import type { StateMachine } from '../../state/state-machine.ts'
 import {
   cleanupPolicy,
   deleteRetentionMs,
+  limitOf,
+  maxCompactionLagMs,
   minCleanableDirtyRatio,
   minCompactionLagMs,
 } from '../../state/topic-policy.ts'
@@ -42,7 +46,7 @@ export interface CompactionOptions extends MoverOptions {
   readonly isTiered: (lsn: number) => boolean
   /** Memory limit for the key map. */
   readonly keyBytesMax: number
-  /** The most recent bytes of each partition, which are never compacted. */
+  /** The most recent bytes of each partition, which are compacted only when they reach an age limit. */
   readonly tailBytes: number
   readonly onPass: (removedRecords: number) => void
 }
@@ -61,6 +65,8 @@ interface Run {
   readonly partition: PartitionState
   /** End of the compactable range. */
   readonly end: number
+  /** Start of the key map, if it also covers the clean section. */
+  readonly mapFrom: number | undefined
   readonly keys: KeyMap
   readonly batchKeys: BatchKeys
   readonly slicer: TimeSlicer
@@ -72,6 +78,8 @@ const readBytesMax = 1 << 20
 const readBatchesMax = 256
 /** Index entries checked per time slice. */
 const entriesPerSlice = 500
+/** The scan cost of a partition that may need a store read; see `scanLimits`. */
+const partitionScanCost = 100
 
 export class Compaction {
   private readonly options: CompactionOptions
@@ -80,43 +88,63 @@ export class Compaction {
     this.options = options
   }
 
-  /** Partitions that are worth compacting, the dirtiest first. */
-  due(): readonly (readonly [TopicState, PartitionState])[] {
+  /** Partitions that are worth compacting: those beyond their maximum lag, then the dirtiest. */
+  async due(signal: AbortSignal): Promise<readonly (readonly [TopicState, PartitionState])[]> {
     const found: {
-      readonly ratio: number
+      readonly priority: number
       readonly target: readonly [TopicState, PartitionState]
     }[] = []
     const { restores, topics } = this.options.machine
     // During a snapshot, apply would reject the replacements.
     if (restores.holds.isActive(this.time)) return []
+    const slicer = new TimeSlicer(this.options.clock, scanLimits)
     for (const topic of topics.byName.values()) {
       if (!cleanupPolicy(topic).compact) continue
       for (const partition of topic.partitions) {
-        const { bytes, compaction } = partition
-        const ratio = bytes === 0 ? 0 : (bytes - compaction.bytes) / bytes
-        const isDirty =
-          bytes - compaction.bytes > this.options.tailBytes &&
-          ratio >= minCleanableDirtyRatio(topic)
-        const isDue = isDirty && this.hasCompactableBatch(topic, partition)
-        // Removing tombstones alone does not justify reading tiered data. The next compaction removes them.
-        const hasExpiredTombstones =
-          compaction.tombstones > 0 && this.canSweep(topic, partition) && !this.isTiered(partition)
-        if (isDue || hasExpiredTombstones) found.push({ ratio, target: [topic, partition] })
+        const priority = this.priorityOf(topic, partition)
+        if (priority !== undefined) found.push({ priority, target: [topic, partition] })
+        if (slicer.step(partition.bytes === 0 ? 1 : partitionScanCost)) await slicer.next(signal)
       }
     }
-    return found.sort((a, b) => b.ratio - a.ratio).map(({ target }) => target)
+    return found.sort((a, b) => b.priority - a.priority).map(({ target }) => target)
+  }
+
+  /** The dirty ratio, plus 1 beyond the maximum lag. Undefined if the partition is not due. */
+  private priorityOf(topic: TopicState, partition: PartitionState): number | undefined {
+    const { bytes, compaction, next } = partition
+    const dirtyBytes = bytes - compaction.bytes
+    const ratio = bytes === 0 ? 0 : dirtyBytes / bytes
+    const tail = this.tailOf(topic)
+    const hasAgeLimit = Number.isFinite(tail.ms) && compaction.to < next
+    const first =
+      hasAgeLimit || dirtyBytes > tail.bytes ? this.firstCompactable(topic, partition) : undefined
+    if (first !== undefined && first.timestamp + maxCompactionLagMs(topic) <= this.time)
+      return 1 + ratio
+    if (first !== undefined && ratio >= minCleanableDirtyRatio(topic)) return ratio
+    // Removing tombstones alone does not justify reading tiered data. The next compaction removes them.
+    return this.hasExpiredTombstones(topic, partition) && !this.isTiered(partition)
+      ? ratio
+      : undefined
   }
 
   /** Compacts a partition, in several passes if its keys do not fit in the key map. */
   async run(topic: TopicState, partition: PartitionState, signal: AbortSignal): Promise<void> {
-    const slicer = new TimeSlicer(this.options.clock)
+    const { clock, keyBytesMax } = this.options
+    const slicer = new TimeSlicer(clock)
     const { end, records } = await this.compactableRange(topic, partition, slicer, signal)
-    const keys = new KeyMap(Math.min(this.options.keyBytesMax, bytesForKeys(records)))
+    // A batch that an earlier pass could not read may still have values that the expired tombstones delete.
+    const mapsAll =
+      this.hasExpiredTombstones(topic, partition) &&
+      bytesForKeys(partition.records) <= keyBytesMax &&
+      end - partition.start <= offsetsPerMap
+    const mapFrom = mapsAll ? partition.start : undefined
+    const keyBytes = bytesForKeys(mapsAll ? partition.records : records)
+    const keys = new KeyMap(Math.min(keyBytesMax, keyBytes))
     const batchKeys = new BatchKeys(new KeyHash())
-    const run: Run = { topic, partition, end, keys, batchKeys, slicer, signal }
+    const run: Run = { topic, partition, end, mapFrom, keys, batchKeys, slicer, signal }
     do {
       const { to } = partition.compaction
-      for (const _ of keys.clear(to)) if (slicer.isOver) await slicer.next(signal)
+      for (const _ of keys.clear(mapStartOf(run))) if (slicer.isOver) await slicer.next(signal)
       if (!(await this.pass(run))) return
       if (partition.compaction.to === to) return
     } while (partition.compaction.to < end)
@@ -127,10 +155,10 @@ export class Compaction {
     const { batchKeys, partition, topic } = run
     const { isJobLeader, machine, propose, onPass } = this.options
     const from = partition.compaction.to
-    const to = await this.buildKeyMap(run)
     const swept = this.canSweep(topic, partition)
+    const to = await this.buildKeyMap(run)
     // Tombstones below this offset are removed.
-    const sweepBelow = swept ? partition.compaction.horizon : 0
+    let sweepBelow = swept ? partition.compaction.horizon : 0
     const group = new MoveGroup<Move>()
     const flush = (): Promise<boolean> => flushMoves(this.options, group)
     let bytes = 0
@@ -146,6 +174,8 @@ export class Compaction {
         continue
       }
       if (batch === undefined || !(await tryLoadKeys(batchKeys, batch, entry))) {
+        // If it becomes readable again, its values need the tombstones that follow.
+        sweepBelow = 0
         bytes += entry.length
         continue
       }
@@ -157,9 +187,15 @@ export class Compaction {
       }
       isAnnounced ||= await this.announce(partition, to)
       if (!isAnnounced) return false
-      removed += batchKeys.count - kept.records
       const compacted =
         kept.records === 0 ? new Uint8Array() : await retainRecords(batch, kept.deltas)
+      // gzip may compress much worse than the producer's codec.
+      if (compacted.length > Math.max(batch.length, wireLimits.topicBatchBytesMax)) {
+        sweepBelow = 0
+        bytes += entry.length
+        continue
+      }
+      removed += batchKeys.count - kept.records
       bytes += compacted.length
       if (group.add(moveOf(partition, entry, compacted), compacted.length) && !(await flush()))
         return false
@@ -192,10 +228,11 @@ export class Compaction {
   private async buildKeyMap(run: Run): Promise<number> {
     const { end, keys, batchKeys, partition, signal, slicer } = run
     const { to } = partition.compaction
+    const from = mapStartOf(run)
     let reached = to
-    for await (const { entry, batch, isAborted } of this.batches(run, to, end)) {
+    for await (const { entry, batch, isAborted } of this.batches(run, from, end)) {
       const batchEnd = entry.base + entry.span
-      if (batchEnd - to > offsetsPerMap && reached > to) return reached
+      if (batchEnd - from > offsetsPerMap && reached > to) return reached
       const isKept = batch !== undefined && isAborted !== true
       if (isKept && (await tryLoadKeys(batchKeys, batch, entry))) {
         if (!keys.fits(batchKeys.count)) {
@@ -209,8 +246,9 @@ export class Compaction {
           )
         }
         for (let i = 0; i < batchKeys.count; i++) {
-          if (batchKeys.hasKey(i))
-            keys.set(batchKeys.hashes, i * hashWords, entry.base + batchKeys.offsetDelta(i))
+          const offset = entry.base + batchKeys.offsetDelta(i)
+          if (batchKeys.hasKey(i) && offset >= from)
+            keys.set(batchKeys.hashes, i * hashWords, offset)
           if (slicer.step()) await slicer.next(signal)
         }
       }
@@ -221,7 +259,7 @@ export class Compaction {
 
   /** Selects the latest record of each key in the loaded batch. Drops expired tombstones and keyless records. */
   private async recordsToKeep(
-    { keys, batchKeys, signal, slicer }: Run,
+    { keys, batchKeys, partition, signal, slicer }: Run,
     entry: IndexEntry,
     sweepBelow: number,
   ) {
@@ -229,9 +267,11 @@ export class Compaction {
     let tombstones = 0
     for (let i = 0; i < batchKeys.count; i++) {
       if (slicer.step()) await slicer.next(signal)
-      if (!batchKeys.hasKey(i)) continue
       const delta = batchKeys.offsetDelta(i)
       const offset = entry.base + delta
+      // The last record marks the end of the partition. If it is a tombstone, it stays until another record follows.
+      if (offset === partition.next - 1) deltas.add(delta)
+      if (offset === partition.next - 1 || !batchKeys.hasKey(i)) continue
       const isTombstone = batchKeys.isTombstone(i)
       if (isTombstone && offset < sweepBelow) continue
       if (keys.get(batchKeys.hashes, i * hashWords) > offset) continue
@@ -303,16 +343,26 @@ export class Compaction {
     }
   }
 
-  private hasCompactableBatch(topic: TopicState, partition: PartitionState): boolean {
+  /** The first dirty batch, if it may be compacted. */
+  private firstCompactable(topic: TopicState, partition: PartitionState): IndexEntry | undefined {
     const { topics } = this.options.machine
     for (const entry of topics.entriesFrom(partition, partition.compaction.to))
-      return this.compactablePredicate(topic, partition)(entry)
-    return false
+      return this.compactablePredicate(topic, partition)(entry) ? entry : undefined
+    return undefined
+  }
+
+  /** The limits on the size and age of the tail, which corresponds to Kafka's active segment. */
+  private tailOf(topic: TopicState): { readonly bytes: number; readonly ms: number } {
+    const segment = (key: string): number => limitOf(topic, key, 1) ?? Number.POSITIVE_INFINITY
+    return {
+      bytes: Math.min(this.options.tailBytes, segment('segment.bytes')),
+      ms: Math.min(maxCompactionLagMs(topic), segment('segment.ms')),
+    }
   }
 
   /**
-   * Returns a predicate, to be called on dirty entries in order, for whether an entry may be compacted. The tail bytes
-   * and records within the minimum compaction lag may not.
+   * Returns a predicate, to be called on dirty entries in order, for whether an entry may be compacted. The tail, which
+   * includes the last batch, and records within the minimum compaction lag may not.
    */
   private compactablePredicate(
     topic: TopicState,
@@ -321,15 +371,23 @@ export class Compaction {
     const { bytes, compaction } = partition
     // Records above the last stable offset may still be aborted.
     const end = lastStableOffset(partition)
-    const { tailBytes } = this.options
+    const tail = this.tailOf(topic)
     const lagMs = minCompactionLagMs(topic)
     const { time } = this
     let left = bytes - compaction.bytes
+    const maxLagMs = maxCompactionLagMs(topic)
+    let isOverdue: boolean | undefined
     return ({ base, length, timestamp }) => {
       left -= length
-      // Keep the last batch, because its records mark the end of the partition.
-      return left >= tailBytes && left > 0 && timestamp + lagMs <= time && base < end
+      // An overdue pass takes all dirty batches, so that the next one is not due before the lag has passed again.
+      isOverdue ??= timestamp + maxLagMs <= time
+      const isTail = (left < tail.bytes || left <= 0) && timestamp + tail.ms > time
+      return (isOverdue || !isTail) && timestamp + lagMs <= time && base < end
     }
+  }
+
+  private hasExpiredTombstones(topic: TopicState, partition: PartitionState): boolean {
+    return partition.compaction.tombstones > 0 && this.canSweep(topic, partition)
   }
 
   /** Whether the partition's oldest batches are in tiered storage. */
@@ -348,6 +406,10 @@ export class Compaction {
   private get time(): number {
     return this.options.now()
   }
+}
+
+function mapStartOf({ mapFrom, partition }: Run): number {
+  return Math.min(mapFrom ?? Number.POSITIVE_INFINITY, partition.compaction.to)
 }
 
 /** Whether the topic still exists and is still compacted. */

@@ -109,6 +109,22 @@ export class Relocation {
       this.resumeAtBytes = meter.total + Math.max(slackBytes, this.logBytes / 2)
   }
 
+  /** Relocates all live batches below `before`, and trims on the way. @returns whether none is left */
+  async evacuate(before: number, signal: AbortSignal): Promise<boolean> {
+    const { isJobLeader, liveBatches, log, machine, slackBytes, trimDeadPrefix } = this.options
+    if (before > machine.locationsCompleteBelow) return false
+    const chunk = new MoveGroup<LiveBatch>(chunkLimits)
+    for await (const location of liveBatches.below(before, signal)) {
+      if (!isJobLeader()) return false
+      if (!chunk.add(location, location.entry.length)) continue
+      await this.move(chunk.take(), signal)
+      const free = machine.meter.below(location.lsn) - machine.meter.below(log.trimPoint)
+      if (free >= Math.max(slackBytes / 2, this.logBytes * trimFraction)) await trimDeadPrefix()
+    }
+    await this.move(chunk.take(), signal)
+    return (await liveBatches.lowest(signal)) >= before
+  }
+
   /** Relocates the live batches in `[from, to)`. */
   async relocateRange(from: number, to: number, signal: AbortSignal): Promise<void> {
     const { isJobLeader, liveBatches } = this.options

@@ -39,6 +39,8 @@ describe('hello', () => {
       'recordsPerPublishMax',
       'requestsInFlightMax',
       'subscriptionsMax',
+      'topicBatchBytesMax',
+      'writeFrameBytesMax',
     ])
     await other.close()
   })

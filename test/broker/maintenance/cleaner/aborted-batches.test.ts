@@ -84,7 +84,7 @@ class World {
       isTiered: () => false,
       onPass: () => {},
     })
-    for (const [topic, partition] of compaction.due())
+    for (const [topic, partition] of await compaction.due(signal))
       await compaction.run(topic, partition, signal)
   }
 

@@ -56,7 +56,8 @@ function compactionOf(
 }
 
 async function compact(fed: ManualMachine, compaction = compactionOf(fed)): Promise<void> {
-  for (const [topic, partition] of compaction.due()) await compaction.run(topic, partition, signal)
+  for (const [topic, partition] of await compaction.due(signal))
+    await compaction.run(topic, partition, signal)
 }
 
 function readerOf(fed: ManualMachine): Reader {
@@ -369,23 +370,21 @@ describe('compaction', () => {
     })
     const lagging = fed.createTopic({ ...compacted, 'min.compaction.lag.ms': '500' })
     const plain = fed.createTopic()
-    const due = (tailBytes = 0): readonly number[] =>
-      compactionOf(fed, { tailBytes })
-        .due()
-        .map(([{ id }]) => id)
+    const due = async (tailBytes = 0): Promise<readonly number[]> =>
+      (await compactionOf(fed, { tailBytes }).due(signal)).map(([{ id }]) => id)
     for (const id of [half, lagging, plain])
       for (let i = 0; i < 4; i++) fed.produce(id, [{ key: `k${i}`, value: 'v' }])
-    expect(due()).toEqual([half])
-    expect(due(1 << 20)).toEqual([])
+    expect(await due()).toEqual([half])
+    expect(await due(1 << 20)).toEqual([])
     await compact(fed)
-    expect(due()).toEqual([])
+    expect(await due()).toEqual([])
     // Two of five batches are dirty; then five of eight.
     fed.produce(half, [{ key: 'k', value: 'v' }])
-    expect(due()).toEqual([])
+    expect(await due()).toEqual([])
     for (let i = 0; i < 3; i++) fed.produce(half, [{ key: 'k', value: 'v' }])
-    expect(due()).toEqual([half])
+    expect(await due()).toEqual([half])
     fed.stamp = 600
-    expect([...due()].sort((a, b) => a - b)).toEqual([half, lagging])
+    expect([...(await due())].sort((a, b) => a - b)).toEqual([half, lagging])
   })
 
   it('removes no tombstones after an incomplete pass', async () => {

@@ -1,0 +1,29 @@
+// Bounds the time that deleted records stay on storage (`logEraseIntervalMs`). The log is trimmed only from the front
+// and freed in whole files, so a segment that reaches this age is sealed, emptied by relocation and deleted.
+//
+// The age comes from the chain, so a new job leader continues where the previous one stopped.
+
+import type { Segment } from '../../../loglets/chain.ts'
+import type { MoverOptions } from './mover.ts'
+import type { Relocation } from './relocation.ts'
+
+export interface ErasureOptions extends Pick<MoverOptions, 'log' | 'now'> {
+  /** The age at which a segment is deleted; -1 for never. */
+  readonly eraseIntervalMs: number
+  /** Trims the log below the position, whatever the checkpoints cost. @throws TRIM_BLOCKED */
+  readonly trim: (before: number) => Promise<unknown>
+}
+
+/** Takes the next step toward deleting the segments that are due. */
+export async function eraseOldSegments(
+  { eraseIntervalMs, log, now, trim }: ErasureOptions,
+  relocation: Relocation,
+  signal: AbortSignal,
+): Promise<void> {
+  if (eraseIntervalMs < 0) return
+  const isDue = ({ createdAt = 0 }: Segment): boolean => createdAt + eraseIntervalMs <= now()
+  const last = log.chain.segments.findLast(isDue)
+  if (last === undefined) return
+  if (last.end === undefined) await log.reconfigure(last.index, last.spec, 'erasure')
+  else if (await relocation.evacuate(last.end, signal)) await trim(last.end)
+}

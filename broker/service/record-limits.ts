@@ -1,0 +1,123 @@
+// A topic's limits on batch size and record timestamps, for all protocols.
+
+import { type BatchHeader, checkBatch, walkBatch } from '../../wire/batches/batch.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { kafka4Level } from '../state/feature-level.ts'
+import { limitOf } from '../state/topic-policy.ts'
+import type { TopicState } from '../state/topics.ts'
+import type { GatewayContext } from './context.ts'
+
+type Configured = Pick<TopicState, 'config'>
+
+/** The largest batch of any topic. Nodes below `kafka4Level` cannot serve batches above `batchBytesMax`. */
+export function topicBatchBytesMax({ broker, settings }: GatewayContext): number {
+  return broker.levels.has(kafka4Level) ? settings.topicBatchBytesMax : settings.batchBytesMax
+}
+
+/** The largest batch that a topic accepts. */
+export function messageBytesMax(context: GatewayContext, { config }: Configured): number {
+  const limit = config['max.message.bytes']
+  if (limit === undefined) return context.settings.batchBytesMax
+  return Math.min(Number(limit), topicBatchBytesMax(context))
+}
+
+/** The error for a batch of `actual` bytes, which names the limit in effect and how to raise it. */
+export function batchTooLarge(
+  context: GatewayContext,
+  topic: TopicState,
+  actual: number,
+): LogloomError {
+  const limit = messageBytesMax(context, topic)
+  const ceiling = context.settings.topicBatchBytesMax
+  const isGated = Number(topic.config['max.message.bytes']) > limit && limit < ceiling
+  const [name, hint] = isGated
+    ? ['batchBytesMax', 'finish the upgrade of all nodes, after which max.message.bytes applies']
+    : limit < ceiling
+      ? ['max.message.bytes', `raise max.message.bytes of topic ${topic.name}, up to ${ceiling}`]
+      : ['topicBatchBytesMax', 'compress the records, or split them']
+  const message = `the batch has ${actual} bytes, the limit is ${limit} (${name})`
+  return new LogloomError('MESSAGE_TOO_LARGE', message, { limit, actual }, { hint })
+}
+
+/** {@link checkBatch} with the topic's size limit. */
+export function checkBatchFor(
+  context: GatewayContext,
+  topic: TopicState,
+  batch: Uint8Array,
+): BatchHeader {
+  const bytesMax = messageBytesMax(context, topic)
+  if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
+  return checkBatch(batch, { bytesMax })
+}
+
+/** The timestamps `[min, max]` that a topic accepts at the broker's time `now`. */
+export interface TimestampRange {
+  readonly now: number
+  readonly min: number
+  readonly max: number
+}
+
+const afterKey = 'message.timestamp.after.max.ms'
+const beforeKey = 'message.timestamp.before.max.ms'
+
+/** `afterMsDefault` applies if the topic sets no limit. */
+export function timestampRange(
+  topic: TopicState,
+  now: number,
+  afterMsDefault = Number.POSITIVE_INFINITY,
+): TimestampRange {
+  if (topic.config['message.timestamp.type'] === 'LogAppendTime')
+    return { now, min: 0, max: Number.POSITIVE_INFINITY }
+  const min = Math.max(0, now - (limitOf(topic, beforeKey, 0) ?? now))
+  return { now, min, max: now + (limitOf(topic, afterKey, 0) ?? afterMsDefault) }
+}
+
+export function hasTimestampLimit({ config }: Configured): boolean {
+  return config[afterKey] !== undefined || config[beforeKey] !== undefined
+}
+
+/** @returns why the timestamp is rejected, or undefined if it is in the range */
+export function timestampError(
+  timestamp: number,
+  { now, min, max }: TimestampRange,
+): string | undefined {
+  if (timestamp >= min && timestamp <= max) return undefined
+  const [ms, side, key] =
+    timestamp > max ? [max - now, 'ahead of', afterKey] : [now - min, 'behind', beforeKey]
+  return `timestamp ${timestamp} is more than ${ms} ms ${side} the broker's time ${now} (${key})`
+}
+
+/**
+ * Checks a native batch against the limits that the topic sets. It is decoded only if the bounds in its header are out
+ * of range. @throws INVALID_RECORD
+ */
+export function checkTimestamps(
+  topic: TopicState,
+  header: BatchHeader,
+  batch: Uint8Array,
+): Promise<void> | undefined {
+  if (!hasTimestampLimit(topic)) return undefined
+  const range = timestampRange(topic, Date.now())
+  if (header.baseTimestamp >= range.min && header.maxTimestamp <= range.max) return undefined
+  return walkBatch(batch, {
+    from: 0,
+    recordBytesMax: 0,
+    visit: ({ offsetDelta, timestamp }) => {
+      requireTimestamp(topic, offsetDelta, timestamp, range)
+      return true
+    },
+  })
+}
+
+/** @throws INVALID_RECORD */
+export function requireTimestamp(
+  { name: topic }: TopicState,
+  index: number,
+  timestamp: number,
+  range: TimestampRange,
+): void {
+  const error = timestampError(timestamp, range)
+  if (error === undefined) return
+  const hint = `correct the timestamp or the producer's clock, or raise the limit of topic ${topic}`
+  throw new LogloomError('INVALID_RECORD', `record ${index}: ${error}`, { topic, index }, { hint })
+}
