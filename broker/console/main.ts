@@ -89,19 +89,23 @@ async function start(): Promise<void> {
   const stats = new Stats(client.admin())
   void watchStatus(client, stats)
   await stats.ready
-  if (isSignedIn())
-    fill(
-      account,
-      stats.health?.caller?.principal,
-      h('button', { type: 'button', onclick: signOut }, 'Sign out'),
-    )
   addEventListener('hashchange', () => {
     show(client, stats)
     // Start a new view at its top.
     scrollTo(0, 0)
     main.focus({ preventScroll: true })
   })
-  show(client, stats)
+  // Views are built for the user's permissions, so they are rebuilt when those change.
+  let shownFor: string | undefined
+  stats.watch(() => {
+    const { authentication, caller, readOnly } = stats.health ?? {}
+    const access = JSON.stringify([authentication, caller, readOnly])
+    if (access === shownFor) return
+    shownFor = access
+    const button = h('button', { type: 'button', onclick: signOut }, 'Sign out')
+    if (isSignedIn()) fill(account, caller?.principal, button)
+    show(client, stats)
+  })
 }
 
 // Following this link would replace the fragment, which selects the view.

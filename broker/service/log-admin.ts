@@ -126,6 +126,7 @@ export function health(
   )
   return {
     ...healthFor(context, access),
+    authentication: context.authenticator.required ? 'required' : 'none',
     ...(context.broker.isReadOnly && { readOnly: true }),
     ...(context.authenticator.required && {
       caller: { principal: principal.name, clusterOperations },

@@ -100,6 +100,8 @@ export interface BrokerHealth {
   readonly problems: readonly string[]
   /** Requires the describe permission on the cluster. Older brokers omit it. */
   readonly logDirs?: readonly LogDirStatus[]
+  /** With `none`, ACLs are not enforced. Absent before broker 0.7.0. */
+  readonly authentication?: 'required' | 'none'
   /** Set if the broker rejects all writes. */
   readonly readOnly?: true
   /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */

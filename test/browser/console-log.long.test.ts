@@ -99,18 +99,12 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     await open(broker.url)
     await page.getByLabel('Token').fill(token)
     await page.getByRole('button', { name: 'Sign in' }).click()
-    await page
-      .getByRole('alert')
-      .getByText(/AUTHORIZATION_FAILED.*describe/)
-      .waitFor()
+    await page.getByText('User:ops needs the describe permission on the cluster').waitFor()
     await admin.createAcls([{ principal: 'User:ops', resource: 'cluster', operation: 'describe' }])
     await page.getByRole('row', { name: /memory.*broker memory/ }).waitFor()
     expect(await page.getByRole('alert').count()).toBe(0)
-    await chooseSwitch('file')
-    await page
-      .getByRole('alert')
-      .getByText(/AUTHORIZATION_FAILED.*alter/)
-      .waitFor()
+    const button = page.getByRole('button', { name: 'Switch…', disabled: true })
+    expect(await button.getAttribute('title')).toContain('alter permission')
   })
 
   it('switches the log of a broker that keeps no history, as during a rolling upgrade', async () => {

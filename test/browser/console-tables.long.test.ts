@@ -52,6 +52,7 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
   it('creates a table, adds a row with a TTL only once, and links to the changelog', async () => {
     const { page } = browser
     await open('tables')
+    await button('New table…').click()
     await page.getByLabel('Name').fill('offers')
     await button('Create').click()
     await page.getByRole('link', { name: 'offers' }).click()
@@ -118,6 +119,7 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
     await table.put('k', 'last')
     await button('Delete').click()
     await alert('CONFLICT')
+    await button('Cancel').click()
     await page.getByRole('cell', { name: 'last' }).waitFor()
     await button('Delete k').click()
     await button('Delete').click()

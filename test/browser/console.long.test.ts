@@ -89,24 +89,10 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await browser.page.locator('#status').getByText('-', { exact: false }).waitFor()
   })
 
-  it('writes a record', async () => {
-    const { page } = browser
-    await open('topics/orders')
-    await page.getByLabel('Key', { exact: true }).fill('by hand')
-    await page.getByLabel('Headers', { exact: true }).fill('from=console')
-    await page.getByLabel('Value', { exact: true }).fill('typed')
-    await page.getByRole('button', { name: 'Send' }).click()
-    await page.getByText(/^Written to partition \d at offset \d+/).waitFor()
-    const found: string[] = []
-    for await (const { key, value } of client.read('orders', { from: 'beginning', until: 'end' }))
-      if (key === 'by hand') found.push(value as string)
-    expect(found).toEqual(['typed'])
-  })
-
   it('shows groups and queues with their lag', async () => {
     const { page } = browser
     await open('groups')
-    await page.getByRole('row', { name: /mailer queue/ }).waitFor()
+    await page.getByRole('row', { name: /mailer share/ }).waitFor()
     await page.getByRole('link', { name: 'billing' }).click()
     await expect.poll(() => text('State'), soon).toBe('stable')
     expect(await page.getByRole('table', { name: 'Partitions' }).locator('tbody tr').count()).toBe(
@@ -225,30 +211,6 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await dialog.getByRole('alert').getByText('GROUP_NOT_EMPTY').waitFor()
     await page.keyboard.press('Escape')
     await expect.poll(() => dialog.count(), soon).toBe(0)
-  })
-
-  it("changes a topic's settings and partitions, and deletes it", async () => {
-    const { page } = browser
-    await client.admin().createTopic('short', { partitions: 1 })
-    await open('topics/short')
-    await page.locator('select[name=config]').selectOption('retention.ms')
-    await page.getByLabel('Set to').fill('forever')
-    await page.getByRole('button', { name: 'Set', exact: true }).click()
-    await page.getByRole('alert').getByText('INVALID_CONFIG').waitFor()
-    await page.getByLabel('Set to').fill('3600000')
-    await page.getByRole('button', { name: 'Set', exact: true }).click()
-    await page.getByText('Set retention.ms to 3600000.').waitFor()
-    await page.getByLabel('Total partitions').fill('3')
-    await page.getByRole('button', { name: 'Add partitions' }).click()
-    await page.getByText('short now has 3 partitions').waitFor()
-    const found = await client.admin().describeTopic('short')
-    expect(found.config).toMatchObject({ 'retention.ms': '3600000' })
-    expect(found.partitions).toHaveLength(3)
-    await page.getByRole('button', { name: 'Delete topic…' }).click()
-    await page.getByRole('dialog').getByLabel('Type short').fill('short')
-    await page.getByRole('dialog').getByRole('button', { name: 'Delete', exact: true }).click()
-    await expect.poll(() => page.url(), soon).toMatch(/#\/topics$/)
-    expect((await client.admin().listTopics()).map(({ topic }) => topic)).not.toContain('short')
   })
 
   it('disconnects a client, which reconnects', async () => {

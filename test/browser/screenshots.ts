@@ -2,16 +2,17 @@
 // records, lagging groups, a queue and log switches.
 //
 // Usage, after `npm run build:all`: node dist/test/browser/screenshots.js [DIRECTORY]   (default: screenshots)
+// docs/console-topic.png is topic-desktop-light.png.
 
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs'
-import { tmpdir } from 'node:os'
+import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
-import { startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
 import { type Browser, openBrowser } from './chromium.ts'
+import { ConsolePage } from './console-page.ts'
+import { produceFlights } from './flights.ts'
 
 const folder = process.argv[2] ?? 'screenshots'
 /** Long enough for the plots to have data. */
@@ -33,15 +34,14 @@ try {
 }
 
 async function viewsAndDialogs({ page }: Browser): Promise<void> {
-  const data = mkdtempSync(join(tmpdir(), 'logloom-screenshots-'))
-  cleanUps.push(() => rmSync(data, { recursive: true, force: true }))
-  const broker = await startBroker({ data, port: 0, loglet: 'file' })
+  const broker = await SecureBroker.start({ loglet: 'file' })
   cleanUps.push(() => broker.close())
-  const client = await connect(broker.url, { clientId: 'shop' })
+  const client = await connect(broker.url, { clientId: 'shop', token: broker.adminToken })
   cleanUps.push(() => client.close({ timeoutMs: 0 }))
   await fill(client)
-  const home = `${broker.url.replace('ws:', 'http:')}/console/`
-  await page.goto(`${home}#/log`)
+  await addSecurity(client)
+  const ui = new ConsolePage(page)
+  await ui.open(broker.url, 'log', broker.adminToken)
   await sleep(warmUpMs / 3)
   await client.admin().switchLog('file,sync=1000ms')
   await sleep(warmUpMs / 3)
@@ -51,7 +51,7 @@ async function viewsAndDialogs({ page }: Browser): Promise<void> {
     for (const colorScheme of schemes) {
       await page.setViewportSize(viewport)
       await page.emulateMedia({ colorScheme })
-      await pictures(page, home, name => shot(page, `${name}-${size}-${colorScheme}`))
+      await pictures(ui, name => shot(page, `${name}-${size}-${colorScheme}`))
     }
 }
 
@@ -65,6 +65,9 @@ async function fill(client: Client): Promise<void> {
     ['audit-log-of-everything-that-happened-in-the-shop', 1],
   ] as const)
     await admin.createTopic({ topic, partitions })
+  await admin.createTopic('flights', { partitions: 6, config: { 'retention.ms': '30d' } })
+  await produceFlights(client, 'flights', 20_000)
+  await admin.resetOffsets('delay statistics', { topics: ['flights'], to: 1000 })
   await admin.createTable('stock')
   const stock = client.table('stock', { as: 'json' })
   for (let i = 100; i < 200; i++)
@@ -112,17 +115,38 @@ async function fill(client: Client): Promise<void> {
   })
 }
 
-async function pictures(
-  page: Page,
-  home: string,
-  take: (name: string) => Promise<void>,
-): Promise<void> {
-  /** Reopen the view: plots resolve their colors when they are created. */
+async function addSecurity(client: Client): Promise<void> {
+  const admin = client.admin()
+  const principal = 'User:billing'
+  await admin.createAcls([
+    { principal, resource: 'topic', name: 'flights', operation: 'read' },
+    { principal, resource: 'group', name: 'billing', operation: 'read' },
+    {
+      principal,
+      resource: 'transactionalId',
+      name: 'billing-',
+      pattern: 'prefixed',
+      operation: 'write',
+    },
+    {
+      principal: 'User:*',
+      permission: 'deny',
+      resource: 'topic',
+      name: '*',
+      operation: 'write',
+      host: '10.8.0.7',
+    },
+  ])
+  await admin.createToken({ principal, description: 'invoicing service', ttlMs: 30 * 86_400_000 })
+  await admin.setQuota(principal, { producerByteRate: 10 << 20, connections: 20 })
+  await admin.setClientQuota({ clientId: 'backfill' }, { consumerByteRate: 1 << 20 })
+}
+
+async function pictures(ui: ConsolePage, take: (name: string) => Promise<void>): Promise<void> {
+  const { page } = ui
   const open = async (view: string): Promise<void> => {
-    await page.goto(`${home}#/`)
-    await page.goto(`${home}#/${view}`)
-    await page.locator('main :is(table, canvas)').first().waitFor()
-    await sleep(1500)
+    await ui.go(view)
+    await sleep(500)
   }
   const dialog = async (
     button: string | RegExp,
@@ -135,9 +159,10 @@ async function pictures(
     await take(name)
     await page.keyboard.press('Escape')
   }
-  for (const view of ['overview', 'topics', 'tables', 'groups', 'log', 'connections']) {
+  for (const view of ['overview', 'topics', 'tables', 'groups', 'brokers', 'log', 'connections']) {
     await open(view)
     await take(view)
+    if (view === 'topics') await dialog('New topic…', 'dialog-new-topic')
     if (view === 'log') {
       await page.getByRole('button', { name: 'file,sync=1000ms' }).first().click()
       await dialog('Switch…', 'dialog-switch', () => page.getByRole('dialog').waitFor())
@@ -148,19 +173,26 @@ async function pictures(
   await take('table')
   await dialog('fruit/100', 'dialog-row', () => page.getByText('Edit', { exact: true }).click())
   await dialog('Delete fruit/100', 'dialog-delete-row')
-  await open('topics/orders')
-  await take('topic')
-  await page.getByRole('button', { name: 'Pause' }).click()
-  await page.locator('table[aria-label=Records] tbody tr button').nth(2).click()
-  await take('topic-paused')
-  await dialog('Delete topic…', 'dialog-delete-topic')
   await open('topics/audit-log-of-everything-that-happened-in-the-shop')
   await take('topic-empty')
-  await page.locator('select[name=config]').selectOption('retention.ms')
-  await page.getByLabel('Set to').fill('forever')
-  await page.getByRole('button', { name: 'Set', exact: true }).click()
-  await page.getByRole('alert').first().waitFor()
-  await take('topic-settings-error')
+  await open('topics/flights')
+  await take('topic')
+  await dialog('Produce a record…', 'dialog-produce')
+  for (const [view, button] of [
+    ['topics/flights/partitions', /^Delete records/],
+    ['topics/flights/settings', 'Edit retention.ms'],
+    ['topics/flights/groups'],
+    ['topics/flights/acls', /^Delete allow/],
+    ['security/acls', 'New ACL…'],
+    ['security/keys', 'New API key…'],
+    ['security/users'],
+    ['security/quotas', 'New user quota…'],
+  ] as const) {
+    const name = view.replace('s/flights', '').replace('/', '-')
+    await open(view)
+    await take(name)
+    if (button !== undefined) await dialog(button, `dialog-${name}`)
+  }
   for (const [group, name] of [
     ['billing', 'group'],
     ['analytics', 'group-behind'],

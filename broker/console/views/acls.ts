@@ -20,8 +20,7 @@ const operationsOf: Readonly<Partial<Record<Resource, readonly AclBinding['opera
 
 /** Says that nothing is enforced, if authentication is off. */
 export const authenticationNotice = ({ stats }: ViewContext): HTMLElement | false =>
-  stats.health !== undefined &&
-  stats.health.caller === undefined &&
+  stats.health?.authentication === 'none' &&
   notice(
     'Authentication is off: every client has full access, and ACLs are not enforced. ' +
       'ACLs, API keys, SCRAM users and user quotas take effect once the brokers run with ',

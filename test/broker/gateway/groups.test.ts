@@ -282,6 +282,23 @@ describe('group offsets', () => {
     expect(groups).toMatchObject([{ group: 'g', members: 1, lag: 3, state: 'stable' }])
   })
 
+  it('are listed by topic, with the lag on that topic only', async () => {
+    const a = await withTopic()
+    await a.call('createTopic', { topic: 'other' })
+    await a.call('createTopic', { topic: 'unread' })
+    await a.call('resetOffsets', { group: 'both', topics: ['t', 'other'], to: 'beginning' })
+    await a.call('openShareGroup', { group: 'queue', topics: ['t', 'other'], from: 'beginning' })
+    await a.call('joinGroup', { group: 'uncommitted', memberId: 'a', topics: ['other'] })
+    const lags = async (topic: string): Promise<readonly string[]> => {
+      const { groups } = await a.call('listGroups', { topic })
+      return (groups as Frame[]).map(({ group, lag }) => [group, Number(lag) > 0].join(' '))
+    }
+    expect(await lags('t')).toEqual(['both true', 'queue true'])
+    expect(await lags('other')).toEqual(['both false', 'queue false', 'uncommitted false'])
+    expect(await lags('unread')).toEqual([])
+    await expect(lags('missing')).rejects.toMatchObject({ code: 'UNKNOWN_TOPIC' })
+  })
+
   it('can be reset to any position, but only while the group is empty', async () => {
     const a = await withTopic()
     const joined = await join(a, 'a')

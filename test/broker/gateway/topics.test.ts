@@ -178,6 +178,22 @@ describe('a topic config', () => {
     expect(await client.call('deleteRecords', fields)).toMatchObject({ startOffset: 1 })
   })
 
+  it('is reset with unset, which rejects unknown and repeated keys', async () => {
+    const topic = 'reset'
+    const config = { 'retention.ms': '5000', 'retention.bytes': '9000' }
+    await client.call('createTopic', { topic, config })
+    for (const fields of [
+      { unset: ['retention.m'] },
+      { unset: ['retention.ms', 'retention.ms'] },
+      { unset: ['retention.ms'], config },
+    ])
+      await expect(client.call('alterTopic', { topic, ...fields })).rejects.toMatchObject({
+        code: 'INVALID_CONFIG',
+      })
+    const altered = await client.call('alterTopic', { topic, unset: ['retention.ms'] })
+    expect(altered['config']).toEqual({ 'retention.bytes': '9000' })
+  })
+
   it('takes effect immediately', async () => {
     const topic = 'narrow'
     await client.call('createTopic', { topic, config: { 'max.message.bytes': '200' } })
