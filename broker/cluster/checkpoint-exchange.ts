@@ -96,15 +96,17 @@ export class CheckpointExchange {
 
   /** The progress of the first running broker that responds; undefined if none does in time. */
   progress(): Promise<Progress | undefined> {
-    const { net, others } = this.options
-    const responses = others().map(async node => {
-      const options = { timeoutMs: progressTimeoutMs }
-      const { applied, logBytes } = await net.call(node, verbs.list, {}, options)
-      if (typeof applied === 'number' && typeof logBytes === 'number') return { applied, logBytes }
-      throw new Error(`node ${node} has no running broker`)
-    })
+    const responses = this.options.others().map(node => this.progressOf(node))
     // Without a response, the caller replays the log.
     return Promise.any(responses).catch(() => undefined)
+  }
+
+  /** @throws if the node has no running broker, or does not respond in time */
+  async progressOf(node: NodeId): Promise<Progress> {
+    const options = { timeoutMs: progressTimeoutMs }
+    const { applied, logBytes } = await this.options.net.call(node, verbs.list, {}, options)
+    if (typeof applied === 'number' && typeof logBytes === 'number') return { applied, logBytes }
+    throw new Error(`node ${node} has no running broker`)
   }
 
   /** Has a node whose state has reached `past` write a checkpoint. Returns its position, if there is such a node. */

@@ -435,6 +435,15 @@ export class ClusterNode {
     return this.roster.brokerNodes().filter(node => node !== this.self && !joining.has(node))
   }
 
+  /** The log position that each other broker has applied; undefined if it does not respond. */
+  async appliedPositions(): Promise<ReadonlyMap<NodeId, number | undefined>> {
+    const rows = this.otherBrokers().map(async node => {
+      const progress = await this.checkpoints.progressOf(node).catch(() => undefined)
+      return [node, progress?.applied] as const
+    })
+    return new Map(await Promise.all(rows))
+  }
+
   /** Every node of the cluster, up or not. */
   nodes(): readonly NodeStatus[] {
     const up = new Map(this.members().map(member => [member.node, member]))

@@ -14,17 +14,22 @@ import { endTxn } from './apis/end-txn.ts'
 import { fetch } from './apis/fetch.ts'
 import * as groups from './apis/groups.ts'
 import { initProducerId } from './apis/init-producer-id.ts'
+import { offsetForLeaderEpoch } from './apis/leader-epochs.ts'
 import { listOffsets } from './apis/list-offsets.ts'
 import { describeLogDirs } from './apis/log-dirs.ts'
 import { findCoordinator, metadata } from './apis/metadata.ts'
 import { offsetDelete } from './apis/offset-delete.ts'
 import * as offsets from './apis/offsets.ts'
 import { produce } from './apis/produce.ts'
+import { describeQuorum } from './apis/quorum.ts'
 import * as quotas from './apis/quotas.ts'
 import * as reassignment from './apis/reassignment.ts'
 import * as sasl from './apis/sasl.ts'
 import * as scram from './apis/scram-users.ts'
 import * as share from './apis/share.ts'
+import { shareGroupDescribe } from './apis/share-group-describe.ts'
+import * as shareOffsets from './apis/share-offsets.ts'
+import { describeTopicPartitions } from './apis/topic-partitions.ts'
 import * as topics from './apis/topics.ts'
 import { txnOffsetCommit } from './apis/txn-offset-commit.ts'
 import { writeTxnMarkers } from './apis/write-txn-markers.ts'
@@ -74,6 +79,10 @@ const coordinatorApis = [
   groups.listGroups,
   groups.deleteGroups,
   offsetDelete,
+  shareGroupDescribe,
+  shareOffsets.describeShareGroupOffsets,
+  shareOffsets.alterShareGroupOffsets,
+  shareOffsets.deleteShareGroupOffsets,
   initProducerId,
   addToTxn.addPartitionsToTxn,
   addToTxn.addOffsetsToTxn,
@@ -105,6 +114,9 @@ export const apis: ReadonlyMap<number, AnyApiHandler> = new Map(
     configs.incrementalAlterConfigs,
     configs.listConfigResources,
     brokers.describeCluster,
+    describeQuorum,
+    describeTopicPartitions,
+    offsetForLeaderEpoch,
     describeLogDirs,
     reassignment.electLeaders,
     reassignment.alterPartitionReassignments,

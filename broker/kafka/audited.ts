@@ -4,6 +4,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import { identityOf } from '../security/principal.ts'
 import { auditLine, type Subject } from '../service/audit.ts'
 import type { RequestContext } from './api-handler.ts'
+import { ApiError, kafkaError } from './errors.ts'
 
 /** Runs `change` and logs its outcome. service/audit.ts selects the fields of `subject` by `op`. */
 export async function audited(
@@ -19,6 +20,9 @@ export async function audited(
     await change()
   } catch (error) {
     log(error instanceof LogloomError ? error : new LogloomError('INTERNAL', String(error)))
+    // The usual mapping is retriable, so a tool would time out without showing which nodes to upgrade.
+    if (error instanceof LogloomError && error.code === 'UNSUPPORTED_VERSION')
+      throw new ApiError(kafkaError.unsupportedVersion, error.message)
     throw error
   }
   log()

@@ -85,8 +85,18 @@ export class ClusterMetadata {
     const node = this.context.broker.coordinator(name)?.node
     if (node === undefined) return undefined
     if (this.context.brokers().length === 0) return up[0]
-    const number = this.nodeIds().get(node) ?? hashNodeId(node)
+    const number = this.nodeId(node)
     return up.find(({ nodeId }) => nodeId === number)
+  }
+
+  /** The Kafka node id of a node of the cluster. */
+  nodeId(node: string): number {
+    return this.nodeIds().get(node) ?? hashNodeId(node)
+  }
+
+  get ownNodeId(): number {
+    const own = this.context.nodes().find(({ self }) => self)
+    return own === undefined ? standaloneNodeId : this.nodeId(own.node)
   }
 
   /** A topic id of 32 hexadecimal digits, which also differs between clusters and for a recreated topic. */

@@ -29,6 +29,7 @@ const audited: ReadonlyMap<string, FieldSelector> = new Map<string, FieldSelecto
   ['resetOffsets', fields('group', 'topics', 'to', 'dryRun')],
   ['deleteGroup', fields('group')],
   ['alterGroupConfig', fields('group', 'config', 'remove', 'dryRun')],
+  ['deleteShareOffsets', fields('group', 'topics')],
   ['openSnapshot', fields('security')],
   ['restoreTopic', fields('restore', 'index')],
   ['restoreState', fields('restore', 'kind')],

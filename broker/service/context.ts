@@ -1,6 +1,7 @@
 // The dependencies that all request handlers share.
 
 import type { Segment } from '../../loglets/chain.ts'
+import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
@@ -74,6 +75,10 @@ export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
   removeNode(node: string): Promise<void>
   degradedSegments(): readonly DegradedSegment[]
+  /** The log position that each other broker has applied, by node; undefined if it does not respond. */
+  appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
+  /** RPC between the nodes. */
+  readonly net: Net
 }
 
 /** The admin view of a connection. */

@@ -26,6 +26,7 @@ import { checkStoredGroupName } from './groups.ts'
 import { proposeOrThrow } from './propose.ts'
 import type { Requests, ResetOffsetsRequest, TopicPartitions } from './requests.ts'
 import { shareDescription, shareListing, sharePartitions } from './share-admin.ts'
+import { fetchShareConsumers, requireNoShareConsumers } from './share-members.ts'
 
 /** With `topic`, lists the groups that read it, each with its lag on that topic. */
 export async function listGroups(
@@ -52,8 +53,11 @@ export async function listGroups(
           lag: lagOf(context, group, only?.id),
         },
   )
+  const consumers = await fetchShareConsumers(context)
   const shares = await mapSliced([...broker.shareGroups()].filter(isVisible), group =>
-    only !== undefined && !group.topics.has(only.id) ? [] : shareListing(context, group, only?.id),
+    only !== undefined && !group.topics.has(only.id)
+      ? []
+      : shareListing(context, group, consumers, only?.id),
   )
   return {
     groups: [...groups.flat(), ...shares.flat()].sort((a, b) => (a.group < b.group ? -1 : 1)),
@@ -115,6 +119,7 @@ export async function resetOffsets(
     return { topicId, partition, from, to: await targetOf(context, target, state, from) }
   })
   if (!dryRun) {
+    await requireNoShareConsumers(context, name)
     const offsets = resets.map(({ topicId, partition, to }) => [topicId, partition, to] as const)
     // Encoding and applying a large command each block the event loop, so yield before and after.
     await nextSlice()

@@ -20,6 +20,7 @@ import { memberKey } from './memberships.ts'
 import { mayJoin } from './permissions.ts'
 import { acceptedOrThrow, proposeOrThrow } from './propose.ts'
 import type { CommitRequest, JoinGroupRequest, Requests } from './requests.ts'
+import { requireNoShareConsumers } from './share-members.ts'
 import { boundedRows, checkGroupName, checkMemberId, checkTopicNames } from './validation.ts'
 
 /** A member's client id is truncated to this length. */
@@ -224,6 +225,7 @@ export async function deleteGroup(
   request: Requests['deleteGroup'],
 ): Promise<Frame> {
   const group = checkStoredGroupName(context, request.group)
+  await requireNoShareConsumers(context, group)
   await proposeOrThrow(context, { type: 'deleteGroup', group })
   return { group }
 }

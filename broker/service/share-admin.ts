@@ -2,13 +2,19 @@
 
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { holdersIn, type ShareGroup } from '../state/share/share-group.ts'
+import type { ShareGroup } from '../state/share/share-group.ts'
 import type { PartitionState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
+import { fetchShareConsumers, type ShareConsumers, shareMembersOf } from './share-members.ts'
 
 /** `only` limits the lag to the topic with this id. */
-export function shareListing(context: GatewayContext, group: ShareGroup, only?: number) {
-  const members = holdersIn(group).size
+export function shareListing(
+  context: GatewayContext,
+  group: ShareGroup,
+  consumers: ShareConsumers,
+  only?: number,
+) {
+  const members = shareMembersOf(group, consumers).length
   let lag = 0
   for (const [topicId, partition] of partitionIdsOf(group))
     if (only === undefined || topicId === only)
@@ -17,11 +23,12 @@ export function shareListing(context: GatewayContext, group: ShareGroup, only?: 
 }
 
 export async function shareDescription(
-  { broker }: GatewayContext,
+  context: GatewayContext,
   group: ShareGroup,
   isVisible: (topic: string) => boolean,
 ): Promise<Frame> {
-  const holders = holdersIn(group)
+  const { broker } = context
+  const members = shareMembersOf(group, await fetchShareConsumers(context, group.name))
   const found = await mapSliced([...group.partitions.values()], partition => {
     const { topicId, partition: number } = partition
     const topic = broker.topicById(topicId)
@@ -46,10 +53,10 @@ export async function shareDescription(
   return {
     group: group.name,
     type: 'share',
-    state: stateOf(holders.size),
+    state: stateOf(members.length),
     deliveryCountLimit: group.deliveryCountLimit,
     keepsDead: group.keepsDead,
-    members: [...holders].map(([memberId, records]) => ({ memberId, records })),
+    members,
     partitions: partitions.sort((a, b) =>
       a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
     ),

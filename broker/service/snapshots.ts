@@ -10,6 +10,7 @@ import { ItemsError, parseItems } from '../snapshot/items.ts'
 import {
   packNumbers,
   packPairs,
+  parseGroupConfigs,
   parseGroups,
   parseProducers,
   parseSecurityEntries,
@@ -20,6 +21,7 @@ import {
 import type { RestoredBatch, SnapshotCommand } from '../state/restore/commands.ts'
 import { isHidden, type TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
+import { checkGroupConfig } from './group-config.ts'
 import { checkPartitions } from './produce.ts'
 import { acceptedOrThrow, proposeOrThrow } from './propose.ts'
 import { topicBatchBytesMax } from './record-limits.ts'
@@ -262,6 +264,11 @@ function rowsOf(kind: string, page: Uint8Array) {
   if (kind === 'shares') return { shares: parseShareGroups(page) }
   if (kind === 'producers') return { producers: parseProducers(page) }
   if (kind === 'security') return { rights: parseSecurityEntries(page) }
+  if (kind === 'groupConfigs') {
+    const groupConfigs = parseGroupConfigs(page)
+    for (const [, config] of groupConfigs) checkGroupConfig(config)
+    return { groupConfigs }
+  }
   const known = Object.keys(chunkTypes).join(', ')
   throw invalid('kind', `${JSON.stringify(kind.slice(0, 40))} is not one of ${known}`)
 }

@@ -15,6 +15,7 @@ import { ArchiveReader } from './archive-reader.ts'
 import { type ChunkType, chunkBytesMax, corrupt, partitionPrefixBytes } from './format.ts'
 import { parseItems } from './items.ts'
 import {
+  parseGroupConfigs,
   parseGroups,
   parseProducers,
   parseSecurityEntries,
@@ -75,6 +76,7 @@ const order: readonly ChunkType[] = [
   'shares',
   'producers',
   'security',
+  'groupConfigs',
   'batches',
   'footer',
 ]
@@ -242,6 +244,9 @@ export class ArchiveCheck {
         return
       case 'security':
         for (const entry of parseSecurityEntries(payload)) this.checkSecurityEntry(entry)
+        return
+      case 'groupConfigs':
+        parseGroupConfigs(payload)
         return
       case 'batches':
         this.checkBatches(chunk)

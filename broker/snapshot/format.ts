@@ -11,6 +11,7 @@
 //   head 1         msgpack map that describes the snapshot
 //   topics 2       page of rows (rows.ts); a topic's `index` is its position among all topic rows
 //   groups 3, shares 4, producers 5, security 6    pages of rows
+//   groupConfigs 8 pages of rows. Releases up to 0.6.0 reject an archive that has any.
 //   batches 7      u32 topic index   u32 partition   items (items.ts); ordered by partition, then offset
 //   footer 9       msgpack map: totals, and the SHA-256 of everything before it
 //
@@ -42,6 +43,7 @@ export const chunkTypes = {
   producers: 5,
   security: 6,
   batches: 7,
+  groupConfigs: 8,
   footer: 9,
 } as const
 export type ChunkType = keyof typeof chunkTypes

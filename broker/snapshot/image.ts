@@ -10,6 +10,7 @@ import type {
 } from '../state/restore/commands.ts'
 import type { ChunkType } from './format.ts'
 import {
+  groupConfigRow,
   groupRow,
   packPage,
   pageBytesMax,
@@ -57,6 +58,7 @@ export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   await pages.add('shares', shareGroupsOf(shares, indexOf), shareGroupRow)
   await pages.add('producers', producers, producerRow)
   if (rights !== undefined) await pages.add('security', securityEntriesOf(rights), securityRow)
+  await pages.add('groupConfigs', copy.groupConfigs, groupConfigRow)
   return { position, time, nextProducerId, openForMs, pages: pages.list }
 }
 

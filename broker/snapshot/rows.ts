@@ -19,6 +19,7 @@ import { memberIdLengthMax, offsetMetadataLengthMax } from '../state/group-limit
 import { type Assignor, assignors } from '../state/groups/group.ts'
 import type {
   RestoredGroup,
+  RestoredGroupConfig,
   RestoredProducer,
   RestoredSecurityEntry,
   RestoredShareGroup,
@@ -33,7 +34,7 @@ export const pageBytesMax = 64 << 10
 const pageElementsMax = 400_000
 /** Maximum offsets, or share group partitions, per row. A group may span several rows. */
 export const itemsPerRowMax = 2000
-/** Maximum configuration keys per topic. The broker validates their meaning. */
+/** Maximum configuration keys per topic or group. The broker validates their meaning. */
 const configKeysMax = 100
 /** Maximum length of a configuration key, a configuration value or a description. */
 const configLengthMax = 1000
@@ -84,6 +85,10 @@ export function shareGroupRow(row: RestoredShareGroup): unknown {
   return { g: row.group, l: row.deliveryCountLimit, k: row.keepsDead, t: [...row.topics], p }
 }
 
+export function groupConfigRow([group, config]: RestoredGroupConfig): unknown {
+  return { g: group, c: { ...config } }
+}
+
 export function producerRow({ id, epoch, transactionalId }: RestoredProducer): unknown {
   return { i: id, e: epoch, x: transactionalId }
 }
@@ -109,6 +114,12 @@ export const parseShareGroups = (page: Uint8Array): RestoredShareGroup[] =>
   rowsOf(page).map(shareGroupOf)
 /** @throws RowsError */
 export const parseProducers = (page: Uint8Array): RestoredProducer[] => rowsOf(page).map(producerOf)
+
+/** @throws RowsError */
+export const parseGroupConfigs = (page: Uint8Array): RestoredGroupConfig[] =>
+  rowsOf(page)
+    .map(mapOf)
+    .map(({ g, c }) => [groupName(g), configOf(c)])
 
 /** @throws RowsError, INVALID_REQUEST */
 export const parseSecurityEntries = (page: Uint8Array): RestoredSecurityEntry[] =>
@@ -150,14 +161,7 @@ function topicOf(value: unknown): TopicRow {
   const { n, c, t, e, r } = mapOf(value)
   const topic = text(n, 'a topic name', 249)
   checkTopicName(topic)
-  const config = mapOf(c)
-  const keys = Object.keys(config)
-  if (keys.length > configKeysMax)
-    throw new RowsError(`too many configuration keys: ${keys.length}`)
-  for (const key of keys) {
-    text(key, 'a configuration key', configLengthMax)
-    text(config[key], 'a configuration value', configLengthMax)
-  }
+  const config = configOf(c)
   const epochs = list(e, partitionEpochsMax).map((epoch): [number, number[]] => {
     const [partitions, ends] = list(epoch, 2)
     const numbers = unpackNumbers(ends, partitionsMax)
@@ -184,11 +188,23 @@ function topicOf(value: unknown): TopicRow {
         throw new RowsError(`an epoch of ${topic}[${p}] ends past the partition's end`)
   return {
     topic,
-    config: { ...(config as Record<string, string>) },
+    config,
     createdAt: uint(t, 'a time'),
     epochs,
     ranges,
   }
+}
+
+function configOf(value: unknown): Readonly<Record<string, string>> {
+  const config = mapOf(value)
+  const keys = Object.keys(config)
+  if (keys.length > configKeysMax)
+    throw new RowsError(`too many configuration keys: ${keys.length}`)
+  for (const key of keys) {
+    text(key, 'a configuration key', configLengthMax)
+    text(config[key], 'a configuration value', configLengthMax)
+  }
+  return { ...(config as Record<string, string>) }
 }
 
 function groupOf(value: unknown): RestoredGroup {

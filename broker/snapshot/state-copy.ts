@@ -7,7 +7,7 @@ import type { ClientQuotaEntry } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
 import type { ScramCredential } from '../security/scram-credential.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
-import type { RestoredProducer } from '../state/restore/commands.ts'
+import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import {
@@ -80,6 +80,7 @@ export interface StateCopy {
   readonly topics: readonly TopicCopy[]
   readonly groups: readonly GroupCopy[]
   readonly shares: readonly ShareGroupCopy[]
+  readonly groupConfigs: readonly RestoredGroupConfig[]
   readonly producers: readonly RestoredProducer[]
   readonly rights: SecurityCopy | undefined
 }
@@ -116,7 +117,8 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   const { nextProducerId } = machine.producers
   const [oldest] = machine.transactions.registry.open()
   const openForMs = includesOpen || oldest === undefined ? 0 : Math.max(1, time - oldest.startedAt)
-  const rest = { topics, groups, shares, producers, rights }
+  const groupConfigs = [...machine.groupConfigs.byName]
+  const rest = { topics, groups, shares, groupConfigs, producers, rights }
   return { position, time, nextProducerId, openForMs, ...rest }
 }
 

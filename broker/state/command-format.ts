@@ -112,6 +112,7 @@ export const typeCodes: Readonly<Record<CoreType, number>> = {
   deleteOffsets: 82,
   finalizeLevel: 90,
   alterGroupConfig: 116,
+  deleteShareOffsets: 117,
 }
 export const typeNames = new Map(
   Object.entries(typeCodes).map(([name, code]) => [code, name as CoreType]),

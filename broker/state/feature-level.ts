@@ -94,6 +94,7 @@ const levels: Partial<Record<CommandType, number>> = {
   commitClassicOffsets: kafkaLevel,
   deleteOffsets: kafkaLevel,
   alterGroupConfig: kafka4Level,
+  deleteShareOffsets: kafka4Level,
   ...Object.fromEntries(snapshotCommandTypes.map(type => [type, snapshotsLevel])),
   ...Object.fromEntries(transactionCommandTypes.map(type => [type, kafkaLevel])),
 }
@@ -110,6 +111,7 @@ export function levelOf(command: Command): number {
   if (command.type === 'finalizeLevel') return command.level
   if (hasKafkaShareFields(command)) return kafka4Level
   if (hasKafka4Security(command)) return kafka4Level
+  if (command.type === 'restoreState' && command.groupConfigs !== undefined) return kafka4Level
   if (hasLeaderEpochs(command)) return integrityLevel
   if (command.type === 'retain' && command.batchesMax !== undefined) return integrityLevel
   if (command.type === 'createToken' && command.scram !== undefined) return kafkaLevel

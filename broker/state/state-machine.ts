@@ -139,7 +139,11 @@ export class StateMachine {
     this.sessions = new Sessions(store)
     this.sessions.onClose = session => groups.sessionClosed(session.id, this.time)
     this.security = new SecurityMachine(new SecurityRegistry(store), hash)
-    this.restores = new RestoreMachine({ ...common, security: this.security.registry })
+    this.restores = new RestoreMachine({
+      ...common,
+      groupConfigs: this.groupConfigs,
+      security: this.security.registry,
+    })
     this.producerMachine = new ProducerMachine(producers, hash)
     const { meter, producerMachine, restores } = this
     const transactions = new TransactionMachine(store, { ...common, producerMachine })
@@ -447,6 +451,7 @@ export class StateMachine {
       case 'acquireRecords':
       case 'acknowledgeRecords':
       case 'releaseRecords':
+      case 'deleteShareOffsets':
       case 'sweepShareGroups':
         return toDecision(this.applyShareCommand(command), context)
       case 'alterGroupConfig':

@@ -87,8 +87,14 @@ export interface ShareGroupDescription {
   readonly deliveryCountLimit: number
   /** True if records that reached the delivery limit are redelivered until a member has dead-lettered them. */
   readonly keepsDead: boolean
-  /** The members that currently hold records. */
-  readonly members: readonly { readonly memberId: string; readonly records: number }[]
+  /** Kafka's share consumers, and the workers that currently hold records. */
+  readonly members: readonly {
+    readonly memberId: string
+    /** The client id and host of a Kafka client; null for other workers, and absent from brokers up to 0.6.0. */
+    readonly clientId?: string | null
+    readonly host?: string | null
+    readonly records: number
+  }[]
   readonly partitions: readonly SharePartitionDescription[]
 }
 

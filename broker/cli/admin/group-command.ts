@@ -138,11 +138,11 @@ function formatShareGroup(group: ShareGroupDescription): string {
     'DELIVERY LIMIT': group.deliveryCountLimit,
     'KEEP DEAD LETTERS': String(group.keepsDead),
   }
-  const members = group.members.map(m => [m.memberId, m.records])
+  const members = group.members.map(m => [m.memberId, m.records, m.clientId ?? '-', m.host ?? '-'])
   const headers = ['START', 'NEXT', 'END', 'LAG', 'IN FLIGHT', 'WAITING', 'REDELIVERED', 'ARCHIVED']
   return [
     formatFields(fields),
-    formatTable(['MEMBER', 'IN FLIGHT'], members),
+    formatTable(['MEMBER', 'IN FLIGHT', 'CLIENT', 'HOST'], members),
     formatTable(['TOPIC', 'PARTITION', ...headers], rows),
   ].join('\n')
 }

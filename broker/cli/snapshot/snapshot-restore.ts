@@ -284,7 +284,7 @@ class SnapshotRestorer {
     await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
     for await (const { type, payload } of this.chunks()) {
       if (type === 'batches' || type === 'footer') break
-      const isSent = type === 'groups' || type === 'shares' || type === 'producers'
+      const isSent = ['groups', 'shares', 'producers', 'groupConfigs'].includes(type)
       if (isSent || (type === 'security' && security))
         await this.call('restoreState', { kind: type, page: payload })
     }

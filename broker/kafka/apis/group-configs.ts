@@ -1,6 +1,5 @@
 // The config resource GROUP, for the handlers in configs.ts.
 
-import { LogloomError } from '../../../wire/errors.ts'
 import { configSources } from '../../../wire/kafka/messages/configs.ts'
 import {
   checkGroupConfig,
@@ -16,7 +15,7 @@ import type { GroupConfig } from '../../state/groups/group-configs.ts'
 import type { RequestContext } from '../api-handler.ts'
 import { audited } from '../audited.ts'
 import { configTypes, type DescribedConfig } from '../config-defs.ts'
-import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
+import { invalidRequest } from '../errors.ts'
 
 export async function describeGroupConfigs(
   { caller, context: { broker, settings } }: RequestContext,
@@ -65,9 +64,6 @@ export async function alterGroupConfigs(
     checkHeartbeatIntervals({ ...Object.fromEntries(kept), ...config }, settings)
     broker.levels.require('a group config', kafka4Level)
     if (!dryRun) await proposeOrThrow(context, { type: 'alterGroupConfig', group, config, remove })
-  }).catch((error: unknown) => {
-    if (!(error instanceof LogloomError) || error.code !== 'UNSUPPORTED_VERSION') throw error
-    throw new ApiError(kafkaError.unsupportedVersion, error.message)
   })
 }
 

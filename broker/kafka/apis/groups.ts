@@ -12,6 +12,7 @@ import {
 import { pluralize } from '../../../wire/text/plural.ts'
 import { writeAssignment, writeSubscription } from '../../state/groups/consumer-protocol.ts'
 import { type Group, isConsumerGroup, membersOf } from '../../state/groups/group.ts'
+import { holdersIn } from '../../state/share/share-group.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
@@ -112,8 +113,15 @@ export const listGroups = defineHandler({
         : { type: 'classic', state: stateOf(group) }
       found.set(group.name, { ...listed, protocolType: typeOf(group) })
     }
-    for (const { name } of broker.shareGroups())
-      found.set(name, { type: 'share', protocolType: 'share', state: 'Stable' })
+    for (const group of broker.shareGroups()) {
+      const isEmpty =
+        groups.shareMembers.group(group.name) === undefined && holdersIn(group).size === 0
+      found.set(group.name, {
+        type: 'share',
+        protocolType: 'share',
+        state: isEmpty ? 'Empty' : 'Stable',
+      })
+    }
     for (const [name, { protocolType, state }] of groups.all())
       found.set(name, { type: 'classic', protocolType, state })
     const matches = (filter: readonly string[], value: string): boolean =>

@@ -92,18 +92,21 @@ function describe(
     topicAuthorizedOperations: includeTopicAuthorizedOperations
       ? authorizedOperations(caller.access, 'topic', topic.name)
       : operationsOmitted,
-    partitions: topic.partitions.map(({ partition: index }) => {
-      const { nodeId } = leaderOf(index)
-      return {
-        errorCode: 0,
-        index,
-        leaderId: nodeId,
-        leaderEpoch: 0,
-        // Replication is configured per log, but clients expect at least one replica.
-        replicaNodes: [nodeId],
-        isrNodes: [nodeId],
-      }
-    }),
+    partitions: topic.partitions.map(({ partition }) =>
+      describePartition(partition, leaderOf(partition)),
+    ),
+  }
+}
+
+export function describePartition(index: number, { nodeId }: BrokerNode) {
+  return {
+    errorCode: 0,
+    index,
+    leaderId: nodeId,
+    leaderEpoch: 0,
+    // Replication is configured per log, but clients expect at least one replica.
+    replicaNodes: [nodeId],
+    isrNodes: [nodeId],
   }
 }
 

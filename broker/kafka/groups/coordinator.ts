@@ -9,6 +9,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { isLegacyGroupName } from '../../../wire/group-name.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { serveShareConsumers } from '../../service/share-members.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
@@ -49,6 +50,7 @@ export class GroupCoordinator {
   /** The coordinator term, included in all group commands for fencing. */
   term = -1
   private readonly after: SetTimer
+  private readonly stopServing: () => void
   private cancelPoll: () => void = () => {}
 
   constructor(context: GatewayContext) {
@@ -57,6 +59,10 @@ export class GroupCoordinator {
     this.sessions = new MemberSessions(context, this.after)
     this.consumerMembers = new ConsumerMembers(this.sessions)
     this.migratingMembers = new MigratingMembers(context, this.sessions)
+    this.stopServing = serveShareConsumers(context, group =>
+      // After the coordinator has moved, members remain here until they time out.
+      this.coordinates(group) ? this.shareMembers.consumersOf(group) : [],
+    )
     this.poll()
   }
 
@@ -113,6 +119,7 @@ export class GroupCoordinator {
   close(): void {
     this.cancelPoll()
     this.sessions.close()
+    this.stopServing()
     for (const group of this.loaded.values()) group.unload(kafkaError.notCoordinator)
     this.loaded.clear()
   }

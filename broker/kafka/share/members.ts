@@ -8,6 +8,7 @@ import type { shareGroupHeartbeat } from '../../../wire/kafka/messages/share.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { keepAlive } from '../../service/share-keepalive.ts'
+import type { ShareConsumer } from '../../service/share-members.ts'
 import { checkCount, checkMemberId } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { topicsPerMemberMax } from '../../state/group-limits.ts'
@@ -74,6 +75,16 @@ export class ShareMembers {
   /** Undefined if the group has no Kafka members on this broker. */
   group(name: string): Readonly<Group<ReadonlyMap<string, ShareMember>>> | undefined {
     return this.groups.get(name)
+  }
+
+  /** The group's members, for the SDK's admin calls. */
+  consumersOf(name: string): readonly ShareConsumer[] {
+    const members = [...(this.groups.get(name)?.members.values() ?? [])]
+    return members.map(({ id, clientId, clientHost }) => ({
+      memberId: id,
+      clientId,
+      host: clientHost.slice(1),
+    }))
   }
 
   /** @throws ApiError, AUTHORIZATION_FAILED, LIMIT_EXCEEDED, UNSUPPORTED_VERSION … */

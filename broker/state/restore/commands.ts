@@ -64,6 +64,8 @@ export type RestoredSharePartition = readonly [
   records: readonly (readonly [offset: number, count: number])[],
 ]
 
+export type RestoredGroupConfig = readonly [group: string, config: Readonly<Record<string, string>>]
+
 /** A producer with a transactional id. */
 export interface RestoredProducer {
   readonly id: number
@@ -117,6 +119,8 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
       readonly restore: string
       readonly groups?: readonly RestoredGroup[]
       readonly shares?: readonly RestoredShareGroup[]
+      /** Requires `kafka4Level`. */
+      readonly groupConfigs?: readonly RestoredGroupConfig[]
       readonly producers?: readonly RestoredProducer[]
       readonly rights?: readonly RestoredSecurityEntry[]
       /** Producer ids below this are never issued again. */

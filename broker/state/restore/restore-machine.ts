@@ -14,6 +14,7 @@ import {
   rejectedUnstored,
   wrongGroupKind,
 } from '../decisions.ts'
+import type { GroupConfigs } from '../groups/group-configs.ts'
 import { groupsMax } from '../groups/registry.ts'
 import { transactionalIdsMax } from '../producers.ts'
 import { restoreSecurityEntry } from '../security/restore-entry.ts'
@@ -30,6 +31,7 @@ type Of<T extends SnapshotCommand['type']> = SnapshotCommand<SummarizedBatch> & 
 
 export interface RestoreDependencies extends StateParts {
   readonly security: SecurityRegistry
+  readonly groupConfigs: GroupConfigs
 }
 
 export class RestoreMachine {
@@ -174,6 +176,12 @@ export class RestoreMachine {
     hash.string(command.restore)
     for (const group of groups) this.restoreGroup(group, topics, context)
     for (const group of shares) this.restoreShareGroup(group, topics, context)
+    for (const [group, config] of command.groupConfigs ?? []) {
+      const { groupConfigs } = this.deps
+      if (groupConfigs.byName.has(group)) continue
+      const outcome = groupConfigs.alter({ group, config, remove: [] })
+      if (!outcome.ok) return outcome
+    }
     const { nextProducerId = 0 } = command
     producers.nextProducerId = Math.max(producers.nextProducerId, nextProducerId)
     for (const { id, epoch, transactionalId } of command.producers ?? []) {

@@ -75,6 +75,12 @@ export type ShareCommand =
       readonly memberId: string
       readonly except: readonly OffsetRun[]
     }
+  /** Removes topics from the group. Rejected while any record is locked. */
+  | {
+      readonly type: 'deleteShareOffsets'
+      readonly group: string
+      readonly topics: readonly number[]
+    }
   /** Ends expired locks and delays, and removes groups that have not been used for `retentionMs`. */
   | {
       readonly type: 'sweepShareGroups'

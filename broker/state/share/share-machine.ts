@@ -52,6 +52,7 @@ export class ShareMachine {
     this.hash.string(group.name)
     this.markUsed(group, time)
     if (command.type === 'acquireRecords') return this.acquire(group, command, time)
+    if (command.type === 'deleteShareOffsets') return this.dropTopics(group, command.topics, time)
     if (command.type === 'releaseRecords') return this.releaseAll(group, command)
     return this.acknowledge(group, command, time)
   }
@@ -270,6 +271,19 @@ export class ShareMachine {
     this.hash.number(released)
     if (released > 0) this.touched.add(group.name)
     return { ok: true, result: { released } }
+  }
+
+  private dropTopics(group: ShareGroup, topicIds: readonly number[], time: number): Outcome {
+    const rejection = this.checkNoLocks(group, time)
+    if (rejection !== undefined) return rejection
+    for (const id of topicIds) {
+      if (!group.topics.has(id)) continue
+      this.registry.dropTopic(group, id)
+      this.hash.number(id)
+    }
+    group.resets++
+    this.touched.add(group.name)
+    return done
   }
 
   private sweep(

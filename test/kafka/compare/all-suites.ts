@@ -5,6 +5,7 @@ import * as cluster from './cases/cluster.ts'
 import * as configs from './cases/configs.ts'
 import * as consumerGroups from './cases/consumer-groups.ts'
 import * as fetchSessions from './cases/fetch-sessions.ts'
+import * as groupConfigs from './cases/group-configs.ts'
 import * as groupProtocols from './cases/group-protocols.ts'
 import * as migration from './cases/migration.ts'
 import * as mixedGroups from './cases/mixed-groups.ts'
@@ -13,6 +14,9 @@ import * as placement from './cases/placement.ts'
 import * as records from './cases/records.ts'
 import * as journeys from './cases/scenarios.ts'
 import * as security from './cases/security.ts'
+import * as shareAdmin from './cases/share-admin.ts'
+import * as shareConsumers from './cases/share-consumers.ts'
+import * as discovery from './cases/topic-discovery.ts'
 import * as topics from './cases/topics.ts'
 import * as transactions from './cases/transactions.ts'
 import type { Suite } from './suite.ts'
@@ -20,6 +24,7 @@ import type { Suite } from './suite.ts'
 /** Suites that load Kafka's controller come first, because it handles one request at a time. */
 const files = [
   configs,
+  groupConfigs,
   security,
   topics,
   placement,
@@ -34,6 +39,9 @@ const files = [
   mixedGroups,
   migration,
   groupProtocols,
+  discovery,
+  shareAdmin,
+  shareConsumers,
 ]
 
 export const suites: readonly Suite[] = files

@@ -55,9 +55,10 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
   {
     reason:
-      'The leader epoch is always 0 and is not checked, so clients do not need OffsetForLeaderEpoch.',
+      'The leader epoch is always 0 and is not checked. A position with an epoch of another cluster is never truncated.',
     rows: [
-      ...notOffered(23),
+      ['OffsetForLeaderEpoch: a future leader epoch', '*.errorCode', 75, 0],
+      ['OffsetForLeaderEpoch: an epoch of another cluster', '*', -1, any],
       ['Fetch: a future leader epoch', '*.errorCode', 75, 0],
       ['ListOffsets: a future leader epoch', '*.errorCode', 75, 0],
     ],
@@ -66,7 +67,9 @@ export const knownDifferences: readonly KnownDifference[] = [
     reason:
       'There are no KRaft controllers and none of their features: `logloom` administers the cluster.',
     rows: [
-      ...notOffered(55, 57, 64, 80, 81, 94),
+      ['DescribeQuorum: the metadata log', '*.replicaDirectoryId', any, any],
+      ['DescribeQuorum: the metadata log', '*.listeners[*]', any, any],
+      ...notOffered(57, 64, 80, 81, 94),
       ...featureMissing('kraft.version', 'metadata.version', 'eligible.leader.replicas.version'),
     ],
   },
@@ -75,15 +78,17 @@ export const knownDifferences: readonly KnownDifference[] = [
     rows: notOffered(38, 39, 40, 41),
   },
   {
-    reason: 'DescribeTopicPartitions is not supported; clients fall back to Metadata.',
-    rows: notOffered(75),
+    reason: 'The state of share groups is in the log, so there is no share coordinator.',
+    rows: [
+      ...notOffered(83, 84, 85, 86, 87),
+      ['FindCoordinator: a share group', '*.errorCode', any, 42],
+    ],
   },
   {
-    reason: 'Share groups are for Logloom’s own clients.',
+    reason: 'The broker writes no dead letters for share groups (KIP-1191); SDK workers do.',
     rows: [
-      ...notOffered(76, 77, 78, 79, 83, 84, 85, 86, 87, 90, 91, 92),
-      ...featureMissing('share.version'),
-      ['FindCoordinator: a share group', '*.errorCode', any, 42],
+      [versions, '*Features[share.version].*', 2, 1],
+      ['IncrementalAlterConfigs: a dead letter topic', '*.errorCode', 0, 40],
     ],
   },
   {
@@ -199,6 +204,49 @@ export const knownDifferences: readonly KnownDifference[] = [
     ],
   },
 
+  // Share groups
+  {
+    reason: 'Share groups read only committed records.',
+    rows: [
+      [
+        'DescribeConfigs: *',
+        '*[share.isolation.level].value',
+        'read_uncommitted',
+        'read_committed',
+      ],
+    ],
+  },
+  {
+    reason: 'Group settings have wider ranges, and the default heartbeat interval is shorter.',
+    rows: [
+      ['IncrementalAlterConfigs: a group setting below the broker’s minimum', '*.errorCode', 40, 0],
+      ['DescribeConfigs: *', '*[consumer.heartbeat.interval.ms].value', '5000', '3000'],
+    ],
+  },
+  {
+    reason: 'The unused field for the new leader is -1; Kafka sends 0.',
+    rows: [['Share*', '*.currentLeader.*', any, -1]],
+  },
+  {
+    reason: 'A share fetch responds for each partition that it names, even without records.',
+    rows: [['Share*', 'topics[topic #1]', missing, there]],
+  },
+  {
+    reason: 'Acknowledging a record that was never delivered is INVALID_RECORD_STATE.',
+    rows: [['Share*records that it does not hold', '*rrorCode', 42, 121]],
+  },
+  {
+    reason: 'An unknown topic id or partition gets its own result; Kafka fails or never responds.',
+    rows: [
+      ['ShareFetch: an unknown topic id', 'errorCode', -1, 0],
+      ['DescribeShareGroupOffsets: an unknown partition', '*', any, any],
+    ],
+  },
+  {
+    reason: 'A share group cannot start past the end of a partition.',
+    rows: [['AlterShareGroupOffsets: past the end', '*.errorCode', 0, 1]],
+  },
+
   // Groups
   {
     reason: 'Where an empty group name or transactional id is an error, the code may differ.',
@@ -298,7 +346,7 @@ export const knownDifferences: readonly KnownDifference[] = [
     ],
   },
   {
-    reason: 'Loggers, client metrics and groups have no settings.',
+    reason: 'Loggers and client metrics have no settings.',
     rows: [
       ['DescribeConfigs: settings of *', '*.configs[*]', there, missing],
       ['ListConfigResources: a type that does not exist', 'errorCode', 35, 0],

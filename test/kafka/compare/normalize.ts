@@ -7,6 +7,7 @@ import { describeBatches } from './batches.ts'
 const dropped: ReadonlySet<string> = new Set([
   'throttleTimeMs',
   'errorMessage',
+  'acknowledgeErrorMessage',
   'message',
   'documentation',
   'finalizedFeaturesEpoch',
@@ -24,6 +25,7 @@ const ids: Readonly<Record<string, string>> = {
   controllerId: 'broker',
   replicaNodes: 'broker',
   isrNodes: 'broker',
+  replicaId: 'broker',
   host: 'host',
   port: 'port',
   clusterId: 'cluster',

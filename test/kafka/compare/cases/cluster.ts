@@ -1,7 +1,11 @@
 // Discovery APIs (versions, coordinators, brokers, log directories), and malformed requests.
 
 import { struct } from '../../../../wire/kafka/codec/types.ts'
-import { describeCluster, describeLogDirs } from '../../../../wire/kafka/messages/brokers.ts'
+import {
+  describeCluster,
+  describeLogDirs,
+  describeQuorum,
+} from '../../../../wire/kafka/messages/brokers.ts'
 import { apiVersions, findCoordinator } from '../../../../wire/kafka/messages/cluster.ts'
 import { type AnyApi, apis } from '../../../broker/kafka/codec/schemas.ts'
 import type { Side } from '../side.ts'
@@ -69,6 +73,25 @@ export const describeClusterSuite = suite(describeCluster, {
     const request = { includeClusterAuthorizedOperations: false, endpointType: 9 }
     if (side.version >= 1) await side.request(describeCluster, request)
   },
+})
+
+/** Positions, times and addresses depend on the broker, so only their presence is compared. */
+function quorumCase(...partitions: readonly (readonly [name: string, index: number])[]): Case {
+  return async side => {
+    const topics = partitions.map(([name, index]) => ({ name, partitions: [{ index }] }))
+    const response = await side.prepare(describeQuorum, { topics }, side.version)
+    const blur = (key: string, value: unknown): unknown =>
+      /Timestamp|Offset|Watermark|Epoch/.test(key) && Number(value) > 0 ? 'some' : value
+    const blurred: unknown = JSON.parse(JSON.stringify(response, blur))
+    side.note('DescribeQuorum', blurred)
+  }
+}
+
+export const describeQuorumSuite = suite(describeQuorum, {
+  'the metadata log': quorumCase(['__cluster_metadata', 0]),
+  'another partition': quorumCase(['__cluster_metadata', 1]),
+  'another topic': quorumCase(['none-at-all', 0]),
+  'no topics': quorumCase(),
 })
 
 export const describeLogDirsSuite = suite(describeLogDirs, {
