@@ -1,7 +1,7 @@
 // Kafka's embedded consumer protocol. In a classic group, subscriptions and assignments pass through unchanged, and are
 // parsed only to show partition owners or to convert the group (migration.ts).
 //
-//   subscription   i16 version · array of topic                   · nullable bytes · owned partitions, from version 1 on
+//   subscription   i16 version · array of topic · nullable bytes · from version 1: owned partitions, as assigned
 //   assignment     i16 version · array of { topic, array of i32 } · nullable bytes
 //   array: i32 count, items      topic: i16 length, UTF-8      bytes: i32 length, bytes
 
