@@ -24,6 +24,8 @@ import {
 /** Maximum number of grants in a scope. */
 export const scopeGrantsMax = 32
 const nameCharactersMax = 249
+/** As in an ACL. A longer group name needs a prefix, so that the token stays small. */
+const groupCharactersMax = 1000
 
 /** Parses the scope of a request. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
 export function readScope(frame: Frame): readonly Grant[] {
@@ -92,10 +94,10 @@ function containsPattern(outer: Grant, inner: Grant): boolean {
 /** Why the grant is invalid, if it is. */
 function problemOf({ resource, pattern, name, operations }: Grant): string | undefined {
   if (operations.length === 0) return 'a grant needs at least one operation'
-  if (resource !== 'row')
-    return name === '' || name.length > nameCharactersMax
-      ? `a name must have 1 to ${nameCharactersMax} characters`
-      : undefined
+  if (resource !== 'row') {
+    const max = resource === 'group' ? groupCharactersMax : nameCharactersMax
+    return name === '' || name.length > max ? `a name must have 1 to ${max} characters` : undefined
+  }
   const { table, key } = splitRowName(name)
   if (!isTopicName(table) || (key === '' && pattern === 'literal'))
     return 'a row grant must name one table, and a key or a key prefix: TABLE/KEY'
