@@ -47,16 +47,21 @@ export function roundRobin(balance: Assignment): void {
   }
 }
 
-/** Assigns `free` partitions to the least loaded members, and moves others only to even out the load. */
-export function sticky(balance: Assignment, free: readonly Slot[]): void {
+/**
+ * Assigns `free` partitions to the least loaded members, and moves others only to even out the load. With
+ * `keepsLowest`, a member gives up its highest partitions first, as with Kafka's `uniform` assignor.
+ */
+export function sticky(balance: Assignment, free: readonly Slot[], keepsLowest: boolean): void {
   for (const slot of free) {
     const assignee = balance.leastLoaded(slot.claim.topicId)
     if (assignee !== undefined) balance.assign(slot, assignee)
   }
+  const { slots } = balance
   // Each move reduces the sum of the squared loads, so the loop terminates.
   for (let moved = true; moved && balance.isUneven; ) {
     moved = false
-    for (const slot of balance.slots) {
+    for (let n = 0; n < slots.length; n++) {
+      const slot = slots[keepsLowest ? slots.length - 1 - n : n] as Slot
       const { assignee: holder } = slot
       if (holder === undefined) continue
       const assignee = balance.leastLoaded(slot.claim.topicId)

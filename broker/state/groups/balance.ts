@@ -2,6 +2,7 @@
 // as much as the partitions that it moves, with no scan of all members and partitions. After a change that cannot be
 // handled incrementally, the state is rebuilt, with the same result.
 
+import { kafka4Level } from '../feature-level.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import type { TopicState } from '../topics.ts'
 import { type Assignment, range, roundRobin, sticky } from './assignors.ts'
@@ -136,8 +137,8 @@ export class Balance implements Assignment {
     return true
   }
 
-  /** Computes the new assignment. */
-  settle(): AssignmentChanges {
+  /** Computes the new assignment. `level` is the log's feature level. */
+  settle(level: number): AssignmentChanges {
     this.addJoined()
     const { assignor } = this.group
     const known = this.slots.length
@@ -147,7 +148,7 @@ export class Balance implements Assignment {
     this.newTopics = []
     if (assignor === 'range') range(this)
     else if (assignor === 'roundrobin') roundRobin(this)
-    else sticky(this, this.free.sort(byTopicPartition))
+    else sticky(this, this.free.sort(byTopicPartition), level >= kafka4Level)
     for (const slot of this.free) this.touch(slot)
     const moved = this.touched.filter(({ claim, assignee }) => claim.target !== assignee?.id)
     for (const slot of this.touched) slot.isTouched = false

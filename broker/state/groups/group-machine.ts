@@ -114,7 +114,7 @@ export class GroupMachine {
     this.deferred = undefined
     for (const group of deferred) {
       if (this.registry.byName.get(group.name) !== group) continue
-      const moved = rebalance(group, this.topics, this.registry.patterns, time)
+      const moved = rebalance(group, this.topics, this.registry.patterns, time, this.level())
       this.hash.number(group.id)
       this.hash.number(group.generation)
       let before: string | undefined
@@ -584,7 +584,7 @@ export class GroupMachine {
       this.changed(group)
       return
     }
-    rebalance(group, this.topics, this.registry.patterns, time)
+    rebalance(group, this.topics, this.registry.patterns, time, this.level())
     this.hash.number(group.generation)
     for (const { topicId, partition, target = '' } of sortedClaims(group.claims.values())) {
       this.hash.number(topicId)

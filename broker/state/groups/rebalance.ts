@@ -7,7 +7,7 @@ import type { SubscribedPatterns } from './subscribed-patterns.ts'
 
 /**
  * Updates the targets and reassigns the partitions that are free. Starts a new generation if a target has changed.
- * `time` is log time.
+ * `time` is log time, and `level` the log's feature level.
  * @returns the claims with a new target, if the group has members
  */
 export function rebalance(
@@ -15,11 +15,12 @@ export function rebalance(
   topics: TopicRegistry,
   patterns: SubscribedPatterns,
   time: number,
+  level: number,
 ): readonly Claim[] {
   if (group.members.size === 0) return clearClaims(group)
   const { holdings, claims } = group
   const balance = group.balance ?? new Balance(group, topics, patterns)
-  const { moved, vacant } = balance.settle()
+  const { moved, vacant } = balance.settle(level)
   for (const { claim, assignee } of moved) holdings.setTarget(claim, assignee?.id)
   if (moved.length > 0) group.generation++
   const changed = moved.map(({ claim }) => claim)

@@ -14,6 +14,7 @@ import {
 } from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import type { Command } from '../../../broker/state/commands.ts'
+import { kafka4Level } from '../../../broker/state/feature-level.ts'
 import { claimKey } from '../../../broker/state/groups/claim.ts'
 import { membersOf } from '../../../broker/state/groups/group.ts'
 import { readablePartitions } from '../../../broker/state/groups/reading-epoch.ts'
@@ -80,6 +81,7 @@ function commandOf(world: GroupWorld, step: Step): Command | undefined {
 function expected(
   { machine, group }: GroupWorld,
   currents: ReadonlyMap<string, string | undefined>,
+  keepsLowest: boolean,
 ): ReadonlyMap<string, string> {
   if (group === undefined) return new Map()
   const { topics, groups } = machine
@@ -96,7 +98,7 @@ function expected(
       return { topicId: topic.id, partition, key, current: currents.get(key) }
     }),
   )
-  return assign(group.assignor, subscribers, partitions)
+  return assign(group.assignor, subscribers, partitions, keepsLowest)
 }
 
 /** Each partition's current target or owner. */
@@ -136,8 +138,9 @@ function countVisits({ group }: GroupWorld): () => number {
 describe('assignment', () => {
   it('matches a full scan of all members and partitions', () => {
     assert(
-      property(array(step, { minLength: 10, maxLength: 80 }), steps => {
+      property(array(step, { minLength: 10, maxLength: 80 }), boolean(), (steps, isUpgraded) => {
         const world = new GroupWorld()
+        if (isUpgraded) world.run({ type: 'finalizeLevel', level: kafka4Level })
         for (const topic of ['t1', 't2'])
           world.run({ type: 'createTopic', topic, partitions: 7, config: {}, ifNotExists: true })
         for (const each of steps) {
@@ -145,7 +148,7 @@ describe('assignment', () => {
           if (command === undefined) continue
           const before = currentsOf(world)
           world.run(command)
-          expect(targetsOf(world)).toEqual(expected(world, before))
+          expect(targetsOf(world)).toEqual(expected(world, before, isUpgraded))
         }
       }),
       { numRuns: 300 },
@@ -235,7 +238,7 @@ describe('assignment', () => {
           expect(restarted.machine.digest()).toBe(world.machine.digest())
           expect(observable(restarted)).toEqual(observable(world))
           const isMoved = steps.some(({ kind }) => kind !== 'release')
-          if (!isOld && isMoved) expect(targetsOf(world)).toEqual(expected(world, before))
+          if (!isOld && isMoved) expect(targetsOf(world)).toEqual(expected(world, before, false))
         }
       }),
       { numRuns: 300 },

@@ -21,10 +21,11 @@ export function assign(
   assignor: Assignor,
   subscribers: readonly Subscriber[],
   partitions: readonly Partition[],
+  keepsLowest = false,
 ): Assignment {
   if (assignor === 'range') return range(subscribers, partitions)
   if (assignor === 'roundrobin') return roundRobin(subscribers, partitions)
-  return sticky(subscribers, partitions)
+  return sticky(subscribers, partitions, keepsLowest)
 }
 
 /** Assigns consecutive partitions per topic. The first members get one extra each. */
@@ -65,7 +66,11 @@ function roundRobin(
  * Keeps existing owners, assigns free partitions to the least loaded members, and moves others only to even out the
  * load.
  */
-function sticky(subscribers: readonly Subscriber[], partitions: readonly Partition[]): Assignment {
+function sticky(
+  subscribers: readonly Subscriber[],
+  partitions: readonly Partition[],
+  keepsLowest: boolean,
+): Assignment {
   const given = new Map<string, string>()
   const loads = new Map(subscribers.map(({ id }) => [id, 0]))
   const byId = new Map(subscribers.map(subscriber => [subscriber.id, subscriber]))
@@ -95,7 +100,7 @@ function sticky(subscribers: readonly Subscriber[], partitions: readonly Partiti
   // Each move reduces the sum of the squared loads, so the loop terminates.
   for (let moved = true; moved; ) {
     moved = false
-    for (const partition of partitions) {
+    for (const partition of keepsLowest ? partitions.toReversed() : partitions) {
       const holder = given.get(partition.key)
       const assignee = leastLoaded(partition)
       if (holder === undefined || assignee === undefined || load(holder) - load(assignee) < 2)
