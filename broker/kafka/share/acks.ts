@@ -66,6 +66,11 @@ export class AckParser {
       throw invalidState(`a member cannot have locked more than ${recordLocksMax} records`)
     const key = topicPartitionKey(topicId, partition)
     const share = this.context.broker.shareGroup(group)?.partitions.get(key)
+    const { lastOffset: last = -1 } = batches.at(-1) ?? {}
+    if (share !== undefined && last >= share.end && share.held > 0)
+      invalidRequest(`offset ${last} has not been delivered`)
+    // As in Kafka, an offset is ignored once it and all earlier ones are finished or deleted.
+    const finished = Math.max(start, share?.start ?? 0)
     const acks = new AckRuns()
     for (const { firstOffset, lastOffset, types } of batches)
       for (let i = 0; i <= lastOffset - firstOffset; i++) {
@@ -78,8 +83,7 @@ export class AckParser {
             1,
             ...this.action(types[i] ?? (types[0] as number)),
           ])
-        // A record that was deleted meanwhile needs no acknowledgment.
-        else if (offset >= start) throw notLocked(offset)
+        else if (offset >= finished) throw notLocked(offset)
       }
     return acks.runs
   }
