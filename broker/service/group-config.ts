@@ -99,6 +99,7 @@ export const groupConfigDefs = {
     ...text('string', 'read_committed'),
     accepts: value => value === 'read_committed' || value === 'read_uncommitted',
     allowed: 'read_committed or read_uncommitted',
+    doc: "Whether Kafka's share consumers get records of open and aborted transactions.",
   },
   'share.partition.max.record.locks': {
     ...int(recordLocksMax, 100, 4000),

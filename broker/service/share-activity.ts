@@ -4,7 +4,7 @@
 // The append listeners stay between polls, and are removed once no member has polled this broker for a while.
 
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
-import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import type { PartitionState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 
 const unusedMsMax = 60_000
@@ -64,7 +64,7 @@ export class ShareActivity {
     for (const [state, key] of this.active) {
       if (!topicIds.has(state.topicId) || includes?.(state) === false) continue
       const share = this.group.partitions.get(key)
-      const hasNew = (share?.end ?? state.start) < lastStableOffset(state)
+      const hasNew = (share?.end ?? state.start) < state.next
       if (hasNew || (share?.records.size ?? 0) > 0) yield state
       else this.active.delete(state)
     }

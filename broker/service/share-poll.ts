@@ -4,13 +4,14 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { visibleEnd } from '../engine/read-plan.ts'
 import type { KafkaAcquireOptions } from '../state/share/commands.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import {
   partitionsPerKafkaShareFetchMax,
   partitionsPerShareFetchMax,
 } from '../state/share-limits.ts'
-import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import type { PartitionState } from '../state/topics.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { appendOrTimeout } from './fetch.ts'
@@ -42,6 +43,8 @@ export interface PollOptions {
   readonly topicIds: (group: ShareGroup) => ReadonlySet<number>
   /** Selects among their partitions. Default: all. */
   readonly includes?: (state: PartitionState) => boolean
+  /** Leaves the records of further partitions to other members. */
+  readonly partitionsMax?: number
 }
 
 export interface Polled {
@@ -60,7 +63,7 @@ export async function pollShareGroup(
   context: GatewayContext,
   caller: Caller,
   call: Call,
-  { includes, lease, signal, topicIds: topicIdsOf, waitMs }: PollOptions,
+  { includes, lease, partitionsMax, signal, topicIds: topicIdsOf, waitMs }: PollOptions,
 ): Promise<Polled | undefined> {
   const { broker } = context
   const { group: name, memberId, maxBytes } = lease
@@ -77,6 +80,9 @@ export async function pollShareGroup(
     const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
     const available = availability(context, group, lease)
     const found = withAvailableRecords(active(), available, lease, demand.pending(name))
+    const chosen = found.slice(0, partitionsMax)
+    // The next acquisition starts elsewhere. The first partition goes last, since it may fill this one alone.
+    if (chosen.length < found.length) for (const state of chosen) activity.rotate(state)
     if (found[0] !== undefined) activity.rotate(found[0])
     // In-flight acquisitions may take everything that is available.
     const hasUnclaimed = (): boolean =>
@@ -91,7 +97,7 @@ export async function pollShareGroup(
         continue
       }
       const waitedMs = Math.floor(performance.now() - startMs)
-      const { acquired, skipped } = await acquire(context, group, lease, found)
+      const { acquired, skipped } = await acquire(context, group, lease, chosen)
       if (acquired.length > 0 || skipped.length > 0) return { waitedMs, acquired, skipped }
       caller.output.release(call)
     }
@@ -157,7 +163,7 @@ function availability(
   return state => {
     if (!group.topics.has(state.topicId)) return 0
     const share = group.partitions.get(topicPartitionKey(state.topicId, state.partition))
-    const end = lastStableOffset(state)
+    const end = visibleEnd(state, kafka?.uncommitted === true)
     if (share === undefined) return end - state.start
     return kafka === undefined
       ? share.available(broker.now, end, unfinishedMax)

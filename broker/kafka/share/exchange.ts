@@ -38,7 +38,7 @@ export interface PartitionResult {
   acquiredRecords: readonly AcquiredRange[]
 }
 
-/** A partition that the request names, and that the client may read. */
+/** A partition that the request names, with the acknowledgments that the client may make. */
 interface NamedPartition {
   readonly uuid: string
   readonly state: PartitionState
@@ -64,24 +64,24 @@ export class ShareExchange {
 
   /** Finds the partitions that the request names. @throws LOG_UNAVAILABLE */
   async resolve(topics: AckTopics): Promise<void> {
-    const { caller, topics: resolver } = this.ctx
+    const { topics: resolver } = this.ctx
     for (const { partitions, topicId: uuid } of topics) {
-      const topic = await orError(async () => {
-        const found = await resolver.findById(uuid)
-        caller.access?.require('topic', found.name, 'read')
-        return found
-      })
-      const topicError = topic instanceof Error ? this.describe(topic) : undefined
+      const topic = await orError(() => resolver.findById(uuid))
+      const failure = topic instanceof Error ? topic : await orError(() => this.authorize(topic))
+      const topicError = failure && this.describe(failure)
       for (const { batches, index } of partitions) {
         await yieldIfNeeded()
         const result = this.resultOf(uuid, index)
         const state =
           topic instanceof Error ? topic : await orError(() => resolver.findPartition(topic, index))
-        if (state instanceof Error) {
-          result.fetchError = topicError ?? this.describe(state)
-          if (batches.length > 0) result.ackError = result.fetchError
-          this.hasFetchErrors = true
-        } else this.named.push({ uuid, state, batches })
+        const error = topicError ?? (state instanceof Error ? this.describe(state) : undefined)
+        // A denied partition joins the session too, since the client will not name it again.
+        if (!(state instanceof Error))
+          this.named.push({ uuid, state, batches: error ? [] : batches })
+        if (error === undefined) continue
+        result.fetchError = error
+        if (batches.length > 0) result.ackError = error
+        this.hasFetchErrors = true
       }
     }
   }
@@ -155,7 +155,7 @@ export class ShareExchange {
 
   /** Reports the session's topics that were deleted or are denied, and adds the others to the group. */
   private async subscribe(): Promise<void> {
-    const { caller, context } = this.ctx
+    const { context } = this.ctx
     const { group: name, topics } = this.session
     const readable: TopicState[] = []
     for (const [id, each] of topics)
@@ -165,7 +165,7 @@ export class ShareExchange {
           topics.delete(id)
           throw new ApiError(kafkaError.unknownTopicId, 'the topic was deleted')
         }
-        caller.access?.require('topic', topic.name, 'read')
+        this.authorize(topic)
         readable.push(topic)
       } catch (error) {
         this.failTopic(each, this.describe(error))
@@ -183,7 +183,11 @@ export class ShareExchange {
   private async poll(request: FetchRequest, waitMs: number): Promise<boolean> {
     const { call, caller, context } = this.ctx
     const { group, memberId, signal, topics } = this.session
-    const { lockMs, recordLocksMax: locksMax } = groupSettings(context, group)
+    const { isolationLevel, lockMs, recordLocksMax: locksMax } = groupSettings(context, group)
+    const uncommitted = isolationLevel === 'read_uncommitted'
+    // Like an assignment, this spreads a burst of records over the members. Only the coordinator knows their number.
+    const members = this.ctx.groups.shareMembers.group(group)?.members.size ?? 1
+    const partitions = [...topics.values()].reduce((sum, each) => sum + each.partitions.size, 0)
     const mayRead = (id: number): boolean =>
       caller.access?.may('topic', context.broker.topicById(id)?.name ?? '', 'read') !== false
     const polled = await pollShareGroup(context, caller, call, {
@@ -193,18 +197,19 @@ export class ShareExchange {
         maxRecords: Math.min(request.maxRecords, shareRecordsPerFetchMax),
         maxBytes: Math.min(request.maxBytes, context.settings.fetchBytesMax),
         lockMs,
-        kafka: { wholeBatches: request.acquireMode === batchOptimizedMode, locksMax },
+        kafka: { wholeBatches: request.acquireMode === batchOptimizedMode, locksMax, uncommitted },
       },
       waitMs,
       signal,
+      partitionsMax: Math.ceil(partitions / members),
       topicIds: () => new Set([...topics.keys()].filter(mayRead)),
       includes: ({ partition, topicId }) => topics.get(topicId)?.partitions.has(partition) === true,
     })
-    if (polled !== undefined) await this.deliver(polled.acquired)
+    if (polled !== undefined) await this.deliver(polled.acquired, uncommitted)
     return polled !== undefined
   }
 
-  private async deliver(acquired: readonly AcquiredRun[]): Promise<void> {
+  private async deliver(acquired: readonly AcquiredRun[], uncommitted: boolean): Promise<void> {
     const { context } = this.ctx
     const byPartition = new Map<string, [AcquiredRun, ...AcquiredRun[]]>()
     for (const run of acquired) {
@@ -214,7 +219,9 @@ export class ShareExchange {
       else runs.push(run)
     }
     // Reads that start together are joined.
-    const unsent = await allSliced([...byPartition.values()], runs => this.deliverPartition(runs))
+    const unsent = await allSliced([...byPartition.values()], runs =>
+      this.deliverPartition(runs, uncommitted),
+    )
     // If this fails, the offsets are acquired again when their locks expire.
     await proposeAcks(context, this.session, unsent.flat()).catch(() => {})
   }
@@ -222,6 +229,7 @@ export class ShareExchange {
   /** @returns the acknowledgments for the offsets that the member does not get */
   private async deliverPartition(
     runs: readonly [AcquiredRun, ...AcquiredRun[]],
+    uncommitted: boolean,
   ): Promise<readonly AckRun[]> {
     const { call, caller, context, metadata } = this.ctx
     const [[topicId, index]] = runs
@@ -229,7 +237,7 @@ export class ShareExchange {
     if (topic === undefined) return []
     const result = this.resultOf(metadata.topicId(topic), index)
     try {
-      const { chunks, gaps, ranges } = await readAcquired(context, runs)
+      const { chunks, gaps, ranges } = await readAcquired(context, runs, uncommitted)
       if (!this.session.signal.aborted && !caller.isClosing) {
         const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
         const count = ranges.reduce((sum, each) => sum + each.lastOffset - each.firstOffset + 1, 0)
@@ -251,6 +259,11 @@ export class ShareExchange {
       internalAckTypes.undo,
       0,
     ])
+  }
+
+  /** @throws AUTHORIZATION_FAILED */
+  private authorize({ name }: TopicState): undefined {
+    this.ctx.caller.access?.require('topic', name, 'read')
   }
 
   private failTopic({ partitions, uuid }: SessionTopic, error: PartitionError): void {

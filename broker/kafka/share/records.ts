@@ -27,6 +27,7 @@ export interface AcquiredRecords {
 export async function readAcquired(
   context: GatewayContext,
   runs: readonly AcquiredRun[],
+  uncommitted: boolean,
 ): Promise<AcquiredRecords> {
   const chunks: Uint8Array[] = []
   const ranges: AcquiredRange[] = []
@@ -49,7 +50,7 @@ export async function readAcquired(
       next = Math.max(next, offset)
     }
     deliver()
-    for (const item of await readBatches(context, topicId, partition, next, end)) {
+    for (const item of await readBatches(context, topicId, partition, next, end, uncommitted)) {
       const wait = yieldIfNeeded()
       if (wait !== undefined) await wait
       const batch = isKafkaBatch(item.batch)
@@ -72,13 +73,16 @@ async function readBatches(
   partition: number,
   from: number,
   to: number,
+  uncommitted: boolean,
 ): Promise<readonly BatchItem[]> {
   const batches: BatchItem[] = []
   for (let next = from; ; ) {
     next = Math.max(next, broker.topicById(topicId)?.partitions[partition]?.start ?? 0)
     if (next >= to) return batches
     // The acquisition has already limited the size.
-    const read = await detachFromCache(broker.read(topicId, partition, next, Infinity, to))
+    const read = await detachFromCache(
+      broker.read(topicId, partition, next, Infinity, to, { uncommitted }),
+    )
     for (const item of read.items) if (item.kind === 'batch' && item.count > 0) batches.push(item)
     next = read.next
   }

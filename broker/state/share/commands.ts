@@ -18,6 +18,8 @@ export interface KafkaAcquireOptions {
   readonly wholeBatches: boolean
   /** Limit on the locked records per partition, at most `recordLocksMax`. */
   readonly locksMax: number
+  /** Include the records of open transactions. */
+  readonly uncommitted: boolean
 }
 
 /** A range of consecutive offsets. */

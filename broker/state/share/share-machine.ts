@@ -179,6 +179,7 @@ export class ShareMachine {
   ): Outcome {
     const { memberId, partitions, lockMs, unfinishedMax, kafka } = command
     const taken: (readonly [...OffsetRun, deliveryCount: number])[] = []
+    const uncommitted = kafka?.uncommitted === true
     let { maxRecords, maxBytes } = command
     for (const [topicId, number] of partitions) {
       if (maxRecords <= 0) break
@@ -188,8 +189,11 @@ export class ShareMachine {
       partition.trim(state.start)
       partition.expire(time, group)
       const log: PartitionLog = {
-        next: lastStableOffset(state),
-        batchesFrom: offset => this.topics.stableEntriesFrom(state, offset),
+        next: uncommitted ? state.next : lastStableOffset(state),
+        batchesFrom: offset =>
+          uncommitted
+            ? this.topics.entriesFrom(state, offset)
+            : this.topics.stableEntriesFrom(state, offset),
       }
       const isStrict = kafka !== undefined && taken.length > 0
       const lease = { memberId, time, lockMs, maxRecords, maxBytes, isStrict, unfinishedMax, kafka }

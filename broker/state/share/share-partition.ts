@@ -215,7 +215,7 @@ export class SharePartition {
   available(time: number, next: number, unfinishedMax: number | undefined): number {
     const isDue = this.due <= time
     const locks = unfinishedMax === undefined ? Infinity : recordLocksMax - this.locked.size
-    const redeliveries = Math.max(0, Math.min(this.ready.length, locks))
+    const redeliveries = Math.max(0, Math.min(above(this.ready, next - 1), locks))
     const undelivered = Math.min(next - this.end, this.capacity(unfinishedMax))
     return redeliveries + Number(isDue) + Math.max(0, undelivered)
   }
@@ -223,8 +223,9 @@ export class SharePartition {
   /** Like {@link available}, for a Kafka consumer. */
   availableToKafka(time: number, next: number, locksMax: number, rules: DeliveryRules): number {
     const ready = rules.keepsDead ? this.ready.filter(at => !this.isDead(at, rules)) : this.ready
+    const redeliveries = above(ready, next - 1)
     const undelivered = Math.min(next - this.end, this.capacity(unfinishedRecordsMax, locksMax))
-    const records = Math.min(ready.length + Math.max(0, undelivered), locksMax - this.locked.size)
+    const records = Math.min(redeliveries + Math.max(0, undelivered), locksMax - this.locked.size)
     return Number(this.due <= time) + Math.max(0, records)
   }
 
@@ -315,6 +316,8 @@ export class SharePartition {
     let batch: BatchSpan | undefined
     for (const offset of this.ready) {
       if (acquisition.isFull || this.locked.size >= locksMax) break
+      // A member that reads uncommitted records has released it, and its transaction is still open.
+      if (offset >= log.next) break
       if (kafka !== undefined && this.isDead(offset, rules)) {
         skipped.push(offset)
         passed++

@@ -5,6 +5,7 @@ import type { KafkaMessage } from 'kafkajs'
 import { kafkajsOf, platformaticOptions } from '../clients.ts'
 import type { SeenRecord } from '../outcome.ts'
 import { type Header, searchedTime } from '../records.ts'
+import { kafkaShareReader } from './kafka-share.ts'
 import { prepareGroup, type Read, type Reader, stopped } from './reader.ts'
 import { readToEnd } from './sdk.ts'
 
@@ -72,5 +73,6 @@ export const kafkaReaders: readonly Reader[] = [
     view: 'uncommitted',
     read: read => consume(read, true),
   },
+  kafkaShareReader,
   { name: 'Kafka search by time', searchesByTime: true, reports: {}, read: searchByTime },
 ]
