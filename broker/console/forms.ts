@@ -2,6 +2,7 @@
 
 import { quantities } from '../../wire/text/units.ts'
 import { buttons, type Child, field, fill, h, modal } from './dom.ts'
+import type { ClusterOperation } from './stats.ts'
 import { refresh, showError, type ViewContext } from './view.ts'
 
 export interface Action {
@@ -23,8 +24,8 @@ export interface DialogAction extends Action {
 export interface ButtonOptions {
   /** What the button acts on, if the page has one button for each row. */
   readonly subject?: string
-  /** True if the action needs the `alter` permission on the cluster. */
-  readonly altersCluster?: boolean
+  /** The permission on the cluster that the action needs. */
+  readonly needs?: ClusterOperation
   /** True if the action writes nothing to the log, so that a read-only broker accepts it. */
   readonly isLocal?: boolean
   readonly isMain?: boolean
@@ -98,11 +99,13 @@ export function writeButton(
   { stats }: ViewContext,
   label: string,
   open: (() => Promise<void>) | undefined,
-  { subject, altersCluster = false, isLocal = false, isMain = false }: ButtonOptions = {},
+  { subject, needs, isLocal = false, isMain = false }: ButtonOptions = {},
 ): HTMLButtonElement {
   const reason =
     (!isLocal && stats.health?.readOnly === true && 'This broker is read-only.') ||
-    (altersCluster && !stats.may('alter') && 'This needs the alter permission on the cluster.')
+    (needs !== undefined &&
+      !stats.may(needs) &&
+      `This needs the ${needs} permission on the cluster.`)
   const attributes = {
     type: open === undefined ? 'submit' : 'button',
     class: isMain && 'main',

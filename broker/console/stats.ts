@@ -12,6 +12,8 @@ import type {
 } from '../../client/index.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
+export type ClusterOperation = NonNullable<BrokerHealth['caller']>['clusterOperations'][number]
+
 const pollIntervalMs = 1000
 /** The time span of the plots. */
 const historyMs = 300_000
@@ -42,7 +44,7 @@ export class Stats {
   }
 
   /** Whether the user has this permission on the cluster. Always true without authentication. */
-  may(operation: 'describe' | 'alter'): boolean {
+  may(operation: ClusterOperation): boolean {
     return this.health?.caller?.clusterOperations.includes(operation) !== false
   }
 
@@ -69,12 +71,18 @@ export class Stats {
     }
   }
 
-  private async pollCluster(): Promise<void> {
-    const [broker, log] = await Promise.all([this.admin.describeBroker(), this.admin.describeLog()])
-    this.log = log
+  /** Does not wait for the log, which responds late while it is unavailable. */
+  private async pollBroker(): Promise<BrokerDescription> {
+    const broker = await this.admin.describeBroker()
     // After a restart or a failover, the history is another process's.
     if (broker.serverId !== this.broker?.serverId) this.points = []
     this.broker = broker
+    return broker
+  }
+
+  private async pollCluster(): Promise<void> {
+    const [broker, log] = await Promise.all([this.pollBroker(), this.admin.describeLog()])
+    this.log = log
     const since = this.points.at(-1)?.at ?? 0
     const history = await ifSupported(this.admin.describeLoad({ since }))
     const points = [...this.points, ...(history?.points ?? [])]

@@ -2,7 +2,7 @@
 
 import type { Client } from '../../client/index.ts'
 import { type Child, fill, h, notice, refill } from './dom.ts'
-import type { Stats } from './stats.ts'
+import type { ClusterOperation, Stats } from './stats.ts'
 
 export interface ViewContext {
   readonly client: Client
@@ -82,11 +82,15 @@ export function polled<T>(
   return h('div', {}, errors, body)
 }
 
-/** Explains that the user may not see `what`. Undefined for a user who may describe the cluster. */
-export function clusterDenial({ stats }: ViewContext, what: string): HTMLElement | undefined {
-  if (stats.may('describe')) return undefined
+/** Explains that the user may not see `what`. Undefined for a user with the permission on the cluster. */
+export function clusterDenial(
+  { stats }: ViewContext,
+  what: string,
+  needs: ClusterOperation = 'describe',
+): HTMLElement | undefined {
+  if (stats.may(needs)) return undefined
   const principal = stats.health?.caller?.principal
-  return notice(`To see ${what}, ${principal} needs the describe permission on the cluster.`)
+  return notice(`To see ${what}, ${principal} needs the ${needs} permission on the cluster.`)
 }
 
 const isDenial = (error: unknown): boolean =>

@@ -121,9 +121,9 @@ export function health(
   _: Requests['health'],
   { access, principal }: Caller,
 ): Frame {
-  const clusterOperations = (['describe', 'alter'] as const).filter(
-    operation => access?.may('cluster', clusterName, operation) !== false,
-  )
+  const clusterOperations = (
+    ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
+  ).filter(operation => access?.may('cluster', clusterName, operation) !== false)
   return {
     ...healthFor(context, access),
     authentication: context.authenticator.required ? 'required' : 'none',

@@ -107,6 +107,11 @@ export interface BrokerHealth {
   /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */
   readonly caller?: {
     readonly principal: string
-    readonly clusterOperations: readonly ('describe' | 'alter')[]
+    readonly clusterOperations: readonly (
+      | 'describe'
+      | 'alter'
+      | 'describeConfigs'
+      | 'alterConfigs'
+    )[]
   }
 }

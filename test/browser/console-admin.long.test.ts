@@ -284,7 +284,9 @@ describe.skipIf(isSkipped)(
         ...securityTabs,
       ]) {
         await ui.go(view)
-        await page.getByText('User:reader needs the describe permission on the cluster').waitFor()
+        await page
+          .getByText(/User:reader needs the describe\w* permission on the cluster/)
+          .waitFor()
       }
       await ui.go('topics/flights/groups')
       await page.getByText('You see only groups that you may describe.').waitFor()

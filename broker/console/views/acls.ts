@@ -14,7 +14,7 @@ const configOperations = ['describeConfigs', 'alterConfigs'] as const
 const operationsOf: Readonly<Partial<Record<Resource, readonly AclBinding['operation'][]>>> = {
   topic: ['read', 'write', 'create', 'delete', 'describe', 'alter', ...configOperations],
   group: ['read', 'delete', 'describe', 'alter', ...configOperations],
-  cluster: ['create', 'describe', 'alter', ...configOperations],
+  cluster: ['create', 'describe', 'alter', ...configOperations, 'clusterAction'],
   transactionalId: ['write', 'describe'],
 }
 
@@ -49,12 +49,12 @@ export function aclList(context: ViewContext, topic?: string): HTMLElement {
       actionsColumn(a =>
         actionButton(context, 'Delete', () => deleteAcl(context, a), {
           subject: sentenceOf(a),
-          altersCluster: true,
+          needs: 'alter',
         }),
       ),
     ],
     topic === undefined ? 'No ACLs.' : 'No ACL applies to this topic.',
-    actionButton(context, 'New ACL', () => createAcls(context, topic), { altersCluster: true }),
+    actionButton(context, 'New ACL', () => createAcls(context, topic), { needs: 'alter' }),
   )
   const filter =
     topic === undefined ? {} : ({ resource: 'topic', name: topic, pattern: 'match' } as const)

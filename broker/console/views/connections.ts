@@ -25,7 +25,7 @@ export const connectionsView: View = context => {
       actionsColumn(c =>
         actionButton(context, 'Disconnect', () => disconnect(context, c), {
           subject: String(c.id),
-          altersCluster: true,
+          needs: 'alter',
           isLocal: true,
         }),
       ),

@@ -19,12 +19,12 @@ export function keyList(context: ViewContext): HTMLElement {
       actionsColumn(k =>
         actionButton(context, 'Revoke', () => revokeKey(context, k), {
           subject: k.tokenId,
-          altersCluster: true,
+          needs: 'alter',
         }),
       ),
     ],
     'No API keys.',
-    actionButton(context, 'New API key', () => createKey(context), { altersCluster: true }),
+    actionButton(context, 'New API key', () => createKey(context), { needs: 'alter' }),
   )
   return polled(context, () => context.client.admin().listTokens(), list.show, panel(list.element))
 }
@@ -102,7 +102,7 @@ export function scramUserList(context: ViewContext): HTMLElement {
       actionsColumn(u =>
         actionButton(context, 'Delete', () => deleteScramUser(context, u), {
           subject: `${u.principal} ${u.mechanism}`,
-          altersCluster: true,
+          needs: 'alter',
         }),
       ),
     ],

@@ -46,7 +46,7 @@ export function quotaList(context: ViewContext): HTMLElement {
   let rows: readonly Row[] = []
   const button = (label: string, describe: () => DialogAction, row?: Row): HTMLElement =>
     actionButton(context, label, describe, {
-      altersCluster: true,
+      needs: 'alterConfigs',
       ...(row && { subject: `quota of ${subjectOf(row)}` }),
     })
   const list = pagedTable<Row>(

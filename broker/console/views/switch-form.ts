@@ -18,7 +18,7 @@ export function switchForm(context: ViewContext): HTMLElement {
   const admin = client.admin()
   const spec = h('input', { name: 'spec', required: true, autocomplete: 'off', size: 32 })
   const presets = h('div', { class: 'controls', role: 'group', 'aria-label': 'Loglet specs' })
-  const button = writeButton(context, 'Switch', undefined, { altersCluster: true, isMain: true })
+  const button = writeButton(context, 'Switch', undefined, { needs: 'alter', isMain: true })
   const outcome = h('div', { 'aria-live': 'polite' })
   const preset = (value: string): HTMLElement => {
     const onclick = (): void => {

@@ -26,7 +26,7 @@ export function settingsTab(context: TopicContext): HTMLElement {
           actionButton(context, 'Reset', () => reset(context, s), { subject: s.name }),
       ),
     ],
-    'This broker is too old to list settings.',
+    'Listing the settings needs the describeConfigs permission on the topic, and broker 0.7.0.',
   )
   const element = h(
     'div',

@@ -31,7 +31,7 @@ export const topicView: View = (view, [topic = '', tab]) => {
     errors,
     summary,
     ...tabs(['topics', topic], tab, {
-      records: { title: 'Records', render: () => recordsTab(context) },
+      records: { title: 'Records', render: () => new RecordBrowser(context, topic).element },
       partitions: { title: 'Partitions', render: () => partitionsTab(context) },
       settings: { title: 'Settings', render: () => settingsTab(context) },
       groups: { title: 'Groups', render: () => groupList(view, topic) },
@@ -42,10 +42,6 @@ export const topicView: View = (view, [topic = '', tab]) => {
     const description = await view.client.admin().describeTopic(topic)
     for (const listener of listeners) listener(description)
   })
-}
-
-function recordsTab(context: TopicContext): HTMLElement {
-  return new RecordBrowser(context, context.topic).element
 }
 
 function summaryOf(description: TopicDescription): readonly (HTMLElement | false)[] {
