@@ -1,7 +1,7 @@
 // Forms that change something. A form is submitted once at a time, and keeps its input if the request fails.
 
 import { quantities } from '../../wire/text/units.ts'
-import { buttons, type Child, field, fill, h, modal } from './dom.ts'
+import { type Child, field, fill, h, modal } from './dom.ts'
 import type { ClusterOperation } from './stats.ts'
 import { refresh, showError, type ViewContext } from './view.ts'
 
@@ -62,12 +62,19 @@ export function actionForm(
     event.preventDefault()
     if (element.ariaBusy !== 'true') void send()
   }
+  const cancel = h(
+    'button',
+    { type: 'button', onclick: () => close?.() },
+    staysOpen === true ? 'Close' : 'Cancel',
+  )
   const element = h(
     'form',
     { onsubmit },
     ...body,
     typed !== undefined && field(`Type ${typed} to confirm`, name, true),
-    ...(close === undefined ? [button, outcome] : [outcome, buttons(close, button)]),
+    ...(close === undefined
+      ? [button, outcome]
+      : [outcome, h('div', { class: 'buttons' }, cancel, button)]),
   )
   return element
 }

@@ -64,7 +64,7 @@ describe.skipIf(isSkipped)(
       await page.getByText('Written to partition 1 at offset 1.').waitFor()
       await ui.submit({ partition: '2' })
       await ui.dialog.getByRole('alert').getByText('UNKNOWN_PARTITION').waitFor()
-      await ui.button('Cancel').click()
+      await ui.button('Close').click()
       const written: unknown[] = []
       for await (const { key, value, headers } of client.read('short', {
         from: 'beginning',
@@ -91,7 +91,7 @@ describe.skipIf(isSkipped)(
         like(/^2\|0/),
       ])
       await page.getByRole('link', { name: 'Settings' }).click()
-      await rows('Settings').toContainEqual(like(/^retention.ms\|86400000 24 h\|topic/))
+      await rows('Settings').toContainEqual(like(/^retention.ms\|86400000 \(24 h\)\|topic/))
       await ui.button('Delete topic…').click()
       await ui.submit({ typed: 'short' })
       await rows('Topics').toEqual([like(/^flights\|4\|2,000\|/)])
@@ -108,11 +108,11 @@ describe.skipIf(isSkipped)(
       const configEntries = [{ name: 'min.insync.replicas', value: '2' }]
       await kafka.createTopics({ topics: [{ topic: 'moved', configEntries }] })
       await open('topics/moved/settings')
-      await rows('Settings').toContainEqual(like(/^retention.ms\|604800000 7 d\|default/))
+      await rows('Settings').toContainEqual(like(/^retention.ms\|604800000 \(7 d\)\|default/))
       await rows('Settings').toContainEqual(like(/^min.insync.replicas no effect .*\|2\|topic/))
       await ui.act('Edit retention.ms', { value: 'forever', typed: 'moved' }, 'INVALID_CONFIG')
       await ui.submit({ value: '1h' })
-      await rows('Settings').toContainEqual(like(/^retention.ms\|3600000 60 min\|topic/))
+      await rows('Settings').toContainEqual(like(/^retention.ms\|3600000 \(60 min\)\|topic/))
       await ui.act('Reset retention.ms', { typed: 'moved' }, 'Reset retention.ms.')
       await ui.act('Reset min.insync.replicas', {}, 'Reset min.insync.replicas.')
       expect((await admin.describeTopic('moved')).config).toEqual({})

@@ -31,7 +31,7 @@ export class ConsolePage {
       location.hash = location.hash === ${JSON.stringify(`#/${view}`)} ? location.hash + '/' : ${JSON.stringify(`#/${view}`)}
     })`)
     await this.page
-      .locator('main :is(table, canvas, .notice, [role=alert]):visible')
+      .locator('main :is(table, canvas, form, .notice, [role=alert]):visible')
       .first()
       .waitFor()
     await this.page.getByText('Loading…').waitFor({ state: 'detached' })

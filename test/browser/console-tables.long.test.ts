@@ -109,7 +109,7 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
     await table.put('k', 'theirs', { ttlMs: 3_600_000 })
     await button('Save').click()
     await alert('CONFLICT')
-    await button('Close').click()
+    await button('Cancel').click()
     await page.getByRole('cell', { name: 'theirs' }).waitFor()
     await edit()
     await button('Save').click()

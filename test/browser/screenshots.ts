@@ -1,24 +1,36 @@
 // Takes screenshots of every console view and dialog for manual review: light and dark, desktop and phone, with sample
 // records, lagging groups, a queue and log switches.
 //
-// Usage, after `npm run build:all`: node dist/test/browser/screenshots.js [DIRECTORY]   (default: screenshots)
-// docs/console-topic.png is topic-desktop-light.png.
+// Usage, after `npm run build:all`: node dist/test/browser/screenshots.js [DIRECTORY [VARIANT]]
+// DIRECTORY defaults to `screenshots`. VARIANT, a regular expression, selects from `desktop-light` to `phone-dark`, and
+// `demo`. docs/console.png is demo.png, and docs/console-topic.png is topic-desktop-light.png.
 
+import { spawn } from 'node:child_process'
 import { mkdirSync } from 'node:fs'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import { type Client, connect } from '../../client/index.ts'
+import { rootDirectory } from '../broker/cli/cli-process.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
+import { until } from '../until.ts'
 import { type Browser, openBrowser } from './chromium.ts'
 import { ConsolePage } from './console-page.ts'
 import { produceFlights } from './flights.ts'
 
-const folder = process.argv[2] ?? 'screenshots'
+const [folder = 'screenshots', selection = ''] = process.argv.slice(2)
 /** Long enough for the plots to have data. */
 const warmUpMs = 20_000
 const sizes = { desktop: { width: 1280, height: 800 }, phone: { width: 390, height: 844 } } as const
-const schemes = ['light', 'dark'] as const
+const variants = Object.entries(sizes)
+  .flatMap(([size, viewport]) =>
+    (['light', 'dark'] as const).map(colorScheme => ({
+      name: `${size}-${colorScheme}`,
+      viewport,
+      colorScheme,
+    })),
+  )
+  .filter(({ name }) => name.match(selection))
 
 const cleanUps: (() => unknown)[] = []
 
@@ -26,11 +38,39 @@ mkdirSync(folder, { recursive: true })
 try {
   const browser = await openBrowser()
   cleanUps.push(() => browser.close())
-  await viewsAndDialogs(browser)
+  if ('demo'.match(selection)) await demo(browser)
+  if (variants.length > 0) await viewsAndDialogs(browser)
   await signIn(browser)
   process.stdout.write(`pictures are in ${folder}${browser.errors.map(e => `\n${e}`).join('')}\n`)
 } finally {
   for (const cleanUp of cleanUps.reverse()) await cleanUp()
+}
+
+/** The Log view after the three switches of `logloom demo`. */
+async function demo({ page }: Browser): Promise<void> {
+  const args = [
+    join(rootDirectory, 'dist/broker/cli/main.js'),
+    'demo',
+    '--for',
+    '10s',
+    '--port',
+    '0',
+  ]
+  const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
+  let output = ''
+  child.stdout.on('data', (chunk: Buffer) => {
+    output += chunk.toString()
+  })
+  try {
+    await page.setViewportSize(sizes.desktop)
+    await page.goto(`${await until(() => /http:\S+\/console\//.exec(output)?.[0])}#/log`)
+    await page.getByRole('heading', { name: 'memory → file' }).waitFor({ timeout: 120_000 })
+    await sleep(12_000)
+    await shot(page, 'demo')
+  } finally {
+    await page.goto('about:blank')
+    child.kill()
+  }
 }
 
 async function viewsAndDialogs({ page }: Browser): Promise<void> {
@@ -47,12 +87,11 @@ async function viewsAndDialogs({ page }: Browser): Promise<void> {
   await sleep(warmUpMs / 3)
   await client.admin().switchLog('file')
   await sleep(warmUpMs / 3)
-  for (const [size, viewport] of Object.entries(sizes))
-    for (const colorScheme of schemes) {
-      await page.setViewportSize(viewport)
-      await page.emulateMedia({ colorScheme })
-      await pictures(ui, name => shot(page, `${name}-${size}-${colorScheme}`))
-    }
+  for (const { name: variant, viewport, colorScheme } of variants) {
+    await page.setViewportSize(viewport)
+    await page.emulateMedia({ colorScheme })
+    await pictures(ui, name => shot(page, `${name}-${variant}`))
+  }
 }
 
 /** Creates sample data and starts a continuous load. */
@@ -213,23 +252,22 @@ async function pictures(ui: ConsolePage, take: (name: string) => Promise<void>):
 async function signIn({ page }: Browser): Promise<void> {
   const broker = await SecureBroker.start()
   cleanUps.push(() => broker.close())
-  for (const [size, viewport] of Object.entries(sizes))
-    for (const colorScheme of schemes) {
-      await page.setViewportSize(viewport)
-      await page.emulateMedia({ colorScheme })
-      await page.goto('about:blank')
-      await page.goto(`${broker.httpUrl}/console/`)
-      await page.getByRole('heading', { name: 'Sign in' }).waitFor()
-      await shot(page, `sign-in-${size}-${colorScheme}`)
-      await page.keyboard.type('wrong')
-      await page.keyboard.press('Enter')
-      await page.getByRole('alert').waitFor()
-      await shot(page, `sign-in-refused-${size}-${colorScheme}`)
-    }
+  for (const { name: variant, viewport, colorScheme } of variants) {
+    await page.setViewportSize(viewport)
+    await page.emulateMedia({ colorScheme })
+    await page.goto('about:blank')
+    await page.goto(`${broker.httpUrl}/console/`)
+    await page.getByRole('heading', { name: 'Sign in' }).waitFor()
+    await shot(page, `sign-in-${variant}`)
+    await page.keyboard.type('wrong')
+    await page.keyboard.press('Enter')
+    await page.getByRole('alert').waitFor()
+    await shot(page, `sign-in-refused-${variant}`)
+  }
 }
 
 async function shot(page: Page, name: string): Promise<void> {
-  // A dialog covers the viewport, not the whole page.
-  const fullPage = (await page.locator('dialog').count()) === 0
+  // A dialog covers only the viewport, and a list of records is long.
+  const fullPage = (await page.locator('dialog, .records').count()) === 0
   await page.screenshot({ path: join(folder, `${name}.png`), fullPage })
 }

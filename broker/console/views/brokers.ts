@@ -52,7 +52,7 @@ export const brokersView: View = context => {
         render()
       },
       summary,
-      panel(list, note("Load is that of the latest second, from each broker's own clients.")),
+      panel(list, note("Load is for the latest second, and counts each broker's own clients.")),
       card('Log directories', directories.element),
     ),
   )
@@ -79,13 +79,13 @@ function standalone({ health, points }: Stats, broker: BrokerDescription): Node 
 }
 
 function summaryOf(nodes: readonly Node[], broker: BrokerDescription): HTMLElement {
+  const self = nodes.length > 1 ? ` of ${nodes.find(node => node.self)?.node}` : ''
   return tiles([
     ['Nodes up', `${nodes.filter(({ up }) => up).length} of ${nodes.length}`],
-    ['Finalized level', String(broker.featureLevel ?? '–')],
-    ['Connected to', nodes.find(({ self }) => self)?.node ?? '–'],
-    ['Its uptime', seconds(broker.uptimeMs / 1000)],
-    ['Its memory', bytes(broker.rssBytes)],
-    ['Its connections', count(broker.connections)],
+    ['Feature level', String(broker.featureLevel ?? '–')],
+    [`Uptime${self}`, seconds(broker.uptimeMs / 1000)],
+    [`Memory${self}`, bytes(broker.rssBytes)],
+    [`Connections${self}`, count(broker.connections)],
   ])
 }
 

@@ -110,7 +110,7 @@ function resetDialog({ client }: ViewContext, group: string): Promise<number | u
         preview,
         field('Reset to', to),
         field('Position', position),
-        field('Topics (comma-separated)', topics),
+        field('Topics (comma-separated)', topics, true),
         h('button', {}, 'Preview'),
       ),
       previewArea,

@@ -17,10 +17,7 @@ import { polled, type View, type ViewContext } from '../view.ts'
 import { groupActions } from './group-actions.ts'
 
 type Member = GroupMemberDescription & { readonly assignment: string }
-type ShareMember = ShareGroupDescription['members'][number] & {
-  readonly clientId?: string | null
-  readonly host?: string | null
-}
+type ShareMember = ShareGroupDescription['members'][number]
 
 const tones = { stable: 'good', rebalancing: 'warn', empty: 'dim' } as const
 

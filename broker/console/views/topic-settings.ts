@@ -57,7 +57,7 @@ function valueCell({ name, value }: TopicSetting): HTMLElement {
   const readable =
     /\.(ms|bytes)$/.test(name) &&
     (isUnlimited || number >= 1000) &&
-    h('span', { class: 'dim' }, isUnlimited ? 'unlimited' : format(number))
+    h('span', { class: 'dim' }, `(${isUnlimited ? 'unlimited' : format(number)})`)
   return h('span', {}, h('code', {}, value), ' ', readable)
 }
 
