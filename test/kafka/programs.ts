@@ -14,6 +14,7 @@ import { migration } from './migration.ts'
 import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
 import { startRealKafka } from './real-kafka.ts'
+import { schemas } from './schemas.ts'
 
 export interface Environment {
   readonly bootstrap: string
@@ -375,6 +376,7 @@ export const programs: Readonly<Record<string, Program>> = {
   'migration java': env => migration(java(env, 'Members')),
   'migration librdkafka': env => migration(python('tools/members.py')(env)),
   tables,
+  schemas: env => schemas(python('clients/serializers.py')(env)),
   streams: wordCount,
   connect: both(connectFiles),
   compare,

@@ -17,7 +17,8 @@ if [ ! -e server/.done ]; then
   mvn -q -f "$from/server/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/server"
   touch server/.done
 fi
-python_clients='confluent-kafka aiokafka[lz4,snappy,zstd] kafka-python[lz4,snappy,zstd]'
+python_clients='confluent-kafka[avro,protobuf,json,schemaregistry]
+  aiokafka[lz4,snappy,zstd] kafka-python[lz4,snappy,zstd]'
 if [ "$(cat venv/.done 2>/dev/null)" != "$python_clients" ]; then
   python3 -m venv venv
   # shellcheck disable=SC2086 # word splitting is intended

@@ -16,6 +16,8 @@ const importers: Readonly<Record<string, RegExp>> = {
   re2js: /^broker\/state\/groups\/pattern\.ts$/,
   fzstd: /^wire\/kafka\/zstd\.ts$/,
   '@aws-sdk/credential-provider-node': /^broker\/backends\/aws-sdk\.ts$/,
+  '@bufbuild/protobuf': /^broker\/schemas\/worker\//,
+  protobufjs: /^broker\/schemas\/worker\/proto-text\.ts$/,
   commander: /^broker\/cli\//,
 }
 

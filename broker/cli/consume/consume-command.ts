@@ -33,6 +33,7 @@ export function addConsumeCommand(program: Command): void {
     .option('--as-of <position>', 'read the topic as it was at this log position', integer(0))
     .option('-f, --output <format>', String.raw`output template (default: %v\n)`)
     .option('--json-values', 'with --format json, embed JSON values instead of quoting them')
+    .option('--decode', "print Avro, Protobuf and JSON Schema as JSON, using the broker's registry")
     .option('-p, --partition <n>', 'read this partition only (default: all)', integer(0))
     .addHelpText(
       'after',
@@ -49,6 +50,7 @@ ${examples(
   'logloom consume orders -o @-1h -n 100 --format json',
   'logloom consume orders refunds -o @2026-01-31 --until @2026-02-01',
   "logloom consume --pattern 'orders-.*' -e --format json --json-values | jq .value.total",
+  'logloom consume orders --decode -e | jq .total',
   'logloom consume orders --as-of 48210',
 )}`,
     )

@@ -10,6 +10,7 @@ import { writeBytes } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { resolveTopics } from '../base/topic-names.ts'
 import { ByteSink } from './byte-sink.ts'
+import { openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { currentEnds } from './consume-until.ts'
 import { reportGap } from './read-warnings.ts'
@@ -32,6 +33,7 @@ export async function consumeAsMember(
       'with -g, -o must be beginning or end and applies to a new group only; see `logloom group reset`',
     )
   await withBroker(o.url, async client => {
+    const decode = await openDecoder(client, named, o)
     const endOf = await currentEnds(
       client,
       o.exit === true ? await resolveTopics(client, named, o.pattern) : [],
@@ -55,8 +57,9 @@ export async function consumeAsMember(
       let remaining = count
       for await (const { records, topic, partition: from } of consumer.batches()) {
         const printed = records.slice(0, remaining)
-        for (const record of printed) write(record, sink)
         isPrinting = true
+        const decoded = decode && (await decode(printed))
+        for (const [i, record] of printed.entries()) write(record, sink, decoded?.[i])
         await writeBytes(1, sink.view())
         isPrinting = false
         sink.clear()

@@ -10,6 +10,7 @@ export interface ConsumeOptions extends GlobalOptions {
   readonly until?: StartOffset
   /** Selects topics whose names match. */
   readonly pattern?: string
+  readonly decode?: boolean
   readonly jsonValues?: boolean
   readonly output?: string
   readonly partition?: number

@@ -16,6 +16,7 @@ import { writeBytes } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { resolveTopics } from '../base/topic-names.ts'
 import { ByteSink } from './byte-sink.ts'
+import { openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { currentEnds } from './consume-until.ts'
 import { reportGap } from './read-warnings.ts'
@@ -42,6 +43,7 @@ export async function consumeQueue(
     // Fail on a missing topic instead of waiting for it.
     const topics = await resolveTopics(client, named, o.pattern)
     for (const topic of topics) await client.admin().describeTopic(topic)
+    const decode = await openDecoder(client, topics, o)
     const endOf = await currentEnds(client, o.exit === true ? topics : [])
     // Lag includes records after an open transaction, which cannot be delivered yet.
     const isDone = (state: SharePartitionDescription): boolean =>
@@ -58,7 +60,7 @@ export async function consumeQueue(
     let remaining = count
     const acks: Promise<void>[] = []
     const print = async (record: QueueRecord<Uint8Array, Uint8Array>): Promise<void> => {
-      write(record, sink)
+      write(record, sink, decode && (await decode([record]))[0])
       await writeBytes(1, sink.view())
       sink.clear()
       acks.push(record.ack())

@@ -11,6 +11,7 @@ import { writeBytes } from '../base/output.ts'
 import { onStopSignal } from '../base/stop-signal.ts'
 import { resolveTopics } from '../base/topic-names.ts'
 import { ByteSink } from './byte-sink.ts'
+import { type Decode, openDecoder } from './consume-decode.ts'
 import type { ConsumeOptions } from './consume-options.ts'
 import { isInPast, resolveStopOffsets, StopOffsets } from './consume-until.ts'
 import { RetryWarnings, reportGap } from './read-warnings.ts'
@@ -77,6 +78,7 @@ async function read(
     }
     try {
       const topics = await resolveTopics(client, named, o.pattern)
+      const decode = await openDecoder(client, topics, o)
       const ends = new StopOffsets()
       const finding = resolveStopOffsets(ends, client, topics, o, finished.signal)
       // Resolve the stop offsets first, so that the reader's own end offsets cannot precede them.
@@ -89,7 +91,7 @@ async function read(
         if (ends.areReached) await reader.close()
       })
       found.catch(() => reader.close())
-      await print(reader.batches(), write, o.count, ends, () => warnings.end())
+      await print(reader.batches(), write, decode, o.count, ends, () => warnings.end())
       finished.abort()
       await found
     } catch (error) {
@@ -121,6 +123,7 @@ type Batches = AsyncIterable<ReadBatch<Uint8Array, Uint8Array>>
 async function print(
   batches: Batches,
   write: RecordWriter,
+  decode: Decode | undefined,
   count: number | undefined,
   ends: StopOffsets,
   onBatch: () => void,
@@ -143,8 +146,10 @@ async function print(
   try {
     for await (const batch of batches) {
       onBatch()
-      for (const record of ends.take(batch)) {
-        write(record, filling)
+      const records = ends.take(batch)
+      const decoded = decode && (await decode(records.slice(0, remaining)))
+      for (const [i, record] of records.entries()) {
+        write(record, filling, decoded?.[i])
         if (--remaining === 0) return
         if (filling.length >= pendingBytesMax) await flush()
       }

@@ -4,9 +4,12 @@
 //   %T timestamp in ms   %K key length   %S value length
 //
 // Guarantees: keys and values are written byte for byte. As in kcat, null prints nothing and has length -1.
+// With `--decode`, they are JSON or escaped bytes instead, and safe for a terminal.
 
+import type { Decoded, DecodedFields } from '../../../wire/schemas.ts'
 import { escapedByte, supportedEscapes } from '../base/escapes.ts'
 import { UsageError } from '../base/exit-codes.ts'
+import { printableBytes, printableLine, printableSource } from '../base/printable.ts'
 import type { ByteSink } from './byte-sink.ts'
 
 /** The fields that a template can print. */
@@ -20,19 +23,34 @@ export interface FormattableRecord {
   readonly headers: readonly (readonly [string, Uint8Array])[]
 }
 
-export type RecordWriter = (record: FormattableRecord, sink: ByteSink) => void
+/** `decoded` is given with `--decode`. */
+export type RecordWriter = (
+  record: FormattableRecord,
+  sink: ByteSink,
+  decoded?: DecodedFields,
+) => void
+
+const writeKey: RecordWriter = ({ key }, sink, decoded) =>
+  key && (decoded ? sink.text(decodedText(key, decoded.key)) : sink.bytes(key))
+
+const writeValue: RecordWriter = ({ value }, sink, decoded) =>
+  value && (decoded ? sink.text(decodedText(value, decoded.value)) : sink.bytes(value))
+
+const decodedText = (bytes: Uint8Array, decoded: Decoded): string =>
+  decoded?.json === undefined ? printableBytes(bytes) : printableSource(decoded.json)
 
 const placeholders: Readonly<Record<string, RecordWriter>> = {
   t: (record, sink) => sink.text(record.topic),
   p: (record, sink) => sink.text(String(record.partition)),
   o: (record, sink) => sink.text(String(record.offset)),
-  k: (record, sink) => record.key && sink.bytes(record.key),
-  v: (record, sink) => record.value && sink.bytes(record.value),
-  s: (record, sink) => record.value && sink.bytes(record.value),
-  h: (record, sink) => {
+  k: writeKey,
+  v: writeValue,
+  s: writeValue,
+  h: (record, sink, decoded) => {
     for (const [i, [name, value]] of record.headers.entries()) {
-      sink.text(i === 0 ? `${name}=` : `,${name}=`)
-      sink.bytes(value)
+      sink.text(`${i === 0 ? '' : ','}${decoded ? printableLine(name) : name}=`)
+      if (decoded) sink.text(printableBytes(value))
+      else sink.bytes(value)
     }
   },
   T: (record, sink) => sink.text(String(record.timestamp)),
@@ -70,8 +88,8 @@ export function compileFormat(format: string): RecordWriter {
     }
   }
   flush()
-  return (record, sink) => {
-    for (const write of writers) write(record, sink)
+  return (record, sink, decoded) => {
+    for (const write of writers) write(record, sink, decoded)
   }
 }
 

@@ -2,11 +2,14 @@
 //
 // json-record.ts defines the encoding of bytes and headers. `logloom produce --input json` accepts this format.
 
+import { type DecodedFields, schemaMembers } from '../../../wire/schemas.ts'
 import { base64In, type JsonBytes, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
 import { printableJson, printableSource } from '../base/printable.ts'
+import type { ByteSink } from './byte-sink.ts'
 import type { FormattableRecord, RecordWriter } from './record-format.ts'
 
-export const writeRecordJson: RecordWriter = (record, sink) => {
+export const writeRecordJson: RecordWriter = (record, sink, decoded) => {
+  if (decoded?.key ?? decoded?.value) return writeDecoded(record, sink, decoded, false)
   sink.text(printableJson(jsonOf(record, jsonBytes(record.value))))
   sink.byte(10)
 }
@@ -15,7 +18,8 @@ export const writeRecordJson: RecordWriter = (record, sink) => {
  * Like {@link writeRecordJson}, but embeds a value verbatim if it is a JSON object, array, number or boolean. Other
  * text, and objects that look like encoded bytes, stay strings.
  */
-export const writeRecordWithJson: RecordWriter = (record, sink) => {
+export const writeRecordWithJson: RecordWriter = (record, sink, decoded) => {
+  if (decoded?.key ?? decoded?.value) return writeDecoded(record, sink, decoded, true)
   const value = jsonBytes(record.value)
   const source = typeof value === 'string' ? sourceOf(value) : undefined
   if (source === undefined) {
@@ -26,6 +30,19 @@ export const writeRecordWithJson: RecordWriter = (record, sink) => {
   const { value: _, ...rest } = jsonOf(record, null)
   sink.text(`${printableJson(rest).slice(0, -1)},"value":${printableSource(source)}}`)
   sink.byte(10)
+}
+
+function writeDecoded(
+  { topic, partition, offset, timestamp, key, value, headers }: FormattableRecord,
+  sink: ByteSink,
+  decoded: DecodedFields,
+  isEmbedded: boolean,
+): void {
+  const position = JSON.stringify({ topic, partition, offset, timestamp }).slice(0, -1)
+  const keyText = decoded.key?.json ?? valueJson(key, false)
+  const valueText = decoded.value?.json ?? valueJson(value, isEmbedded)
+  const rest = JSON.stringify(jsonHeaders(headers)).slice(1, -1) + schemaMembers(decoded)
+  sink.text(printableSource(`${position},"key":${keyText},"value":${valueText},${rest}}\n`))
 }
 
 /** A key or value as terminal-safe JSON. With `isEmbedded`, see {@link writeRecordWithJson}. */

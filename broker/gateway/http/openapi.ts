@@ -27,6 +27,8 @@ const record = {
   },
 }
 const position = { partition: { type: 'integer' }, offset: { type: 'integer' } }
+const decodedWith = { type: 'object', description: 'With as=json: the type, and the id or guid' }
+const decodeError = { type: 'string', description: 'With as=json: why it was not decoded' }
 const rows = (properties: object): object => ({
   type: 'array',
   items: { type: 'object', properties },
@@ -67,6 +69,10 @@ const schemas: Readonly<Record<string, object>> = {
         value,
         headers: { type: 'object' },
         headerList,
+        keySchema: decodedWith,
+        keyError: decodeError,
+        valueSchema: decodedWith,
+        valueError: decodeError,
       }),
     },
   },

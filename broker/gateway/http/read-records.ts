@@ -1,6 +1,7 @@
 // GET /topics/T/records: one page of records from one partition, with optional long polling.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { type DecodedFields, hasSchema, schemaMembers } from '../../../wire/schemas.ts'
 import { base64In, jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
 import { fetch } from '../../service/fetch.ts'
 import { type DecodedRecord, RecordBudget } from '../../service/items.ts'
@@ -11,6 +12,8 @@ import { type HttpRequest, respond } from './request.ts'
 const recordsDefault = 500
 const recordsMax = 10_000
 const maxBytes = 1 << 20
+/** A page ends early once decoded records have expanded to this many characters. */
+export const decodedPageLength = 4 << 20
 /** Element limit of a page: each record counts as six elements, each header as one. */
 export const pageElementsMax = 80_000
 
@@ -25,7 +28,7 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
   const budget = new RecordBudget({
     elementsMax: pageElementsMax,
     recordsMax: max,
-    convert: record => ({ text: recordText(record, partition, asJson) }),
+    convert: record => recordItem(http, record, partition, asJson),
   })
   const request = {
     topic,
@@ -39,10 +42,9 @@ export async function readRecords(http: HttpRequest, topic: string): Promise<voi
     handle: (context, fetchRequest, caller, call) =>
       fetch(context, fetchRequest, caller, call, { budget }),
   })
-  const items = reply['items'] as readonly Frame[]
+  const { items, next } = await decodeItems(http, topic, partition, reply)
   const gaps = items.filter(item => item['gap'] !== undefined)
   const texts = items.flatMap(({ text }) => (text === undefined ? [] : [text as string]))
-  const next = Number(reply['next'])
   const page = {
     partition,
     next,
@@ -111,14 +113,65 @@ async function onlyPartition(http: HttpRequest, topic: string): Promise<number> 
   )
 }
 
+/** A record's item in a page: its `text`, or a copy of it if {@link decodeItems} has to decode it first. */
+export function recordItem(
+  { context }: HttpRequest,
+  record: DecodedRecord,
+  partition: number,
+  asJson: boolean,
+): Frame {
+  const { offset, timestamp, key, value, headers } = record
+  if (!asJson || context.schemas === undefined || !hasSchema(record))
+    return { offset, text: recordText(record, partition, asJson) }
+  const encoded: DecodedRecord = {
+    offset,
+    timestamp,
+    key: key && Buffer.from(key),
+    value: value && Buffer.from(value),
+    headers: headers.map(([name, bytes]) => [name, Buffer.from(bytes)]),
+  }
+  return { offset, encoded }
+}
+
+/** The items of a `fetch` response, with the `text` of all records, and the offset after them. */
+export async function decodeItems(
+  { context }: HttpRequest,
+  topic: string,
+  partition: number,
+  reply: Frame,
+): Promise<{ readonly items: readonly Frame[]; readonly next: number }> {
+  const items = reply['items'] as readonly Frame[]
+  let next = Number(reply['next'])
+  const records = items.flatMap(({ encoded }) => (encoded as DecodedRecord | undefined) ?? [])
+  if (context.schemas === undefined || records.length === 0) return { items, next }
+  const decodedItems = new Map<unknown, Frame>()
+  let length = 0
+  for await (const [record, decoded] of context.schemas.decode(topic, records)) {
+    const text = recordText(record, partition, true, decoded)
+    decodedItems.set(record, { offset: record.offset, text })
+    length += text.length
+    if (length < decodedPageLength) continue
+    next = record.offset + 1
+    break
+  }
+  const kept = items.filter(({ offset }) => Number(offset) < next)
+  return { items: kept.map(item => decodedItems.get(item['encoded']) ?? item), next }
+}
+
 /** The JSON text of a record. With `asJson`, JSON values are embedded verbatim. */
-export function recordText(record: DecodedRecord, partition: number, asJson: boolean): string {
+function recordText(
+  record: DecodedRecord,
+  partition: number,
+  asJson: boolean,
+  decoded: DecodedFields = {},
+): string {
   const { offset, timestamp, key, value, headers } = record
   const headerFields =
     headers.length === 0 ? '"headers":{}' : JSON.stringify(jsonHeaders(headers)).slice(1, -1)
-  const keyText = JSON.stringify(jsonBytes(key))
+  const keyText = decoded.key?.json ?? JSON.stringify(jsonBytes(key))
+  const valueJson = decoded.value?.json ?? valueText(value, asJson)
   const position = `"partition":${partition},"offset":${offset},"timestamp":${timestamp}`
-  return `{${position},"key":${keyText},${headerFields},"value":${valueText(value, asJson)}}`
+  return `{${position},"key":${keyText},${headerFields},"value":${valueJson}${schemaMembers(decoded)}}`
 }
 
 /** The JSON text of a value, on one line. With `asJson`, a JSON value is embedded verbatim. */

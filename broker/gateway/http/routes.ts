@@ -40,7 +40,7 @@ export interface Route {
 }
 
 const from = 'beginning, end, an offset, -N for the last N, or @TIME in ISO 8601'
-const as = 'json: embed JSON values in the response instead of quoting them'
+const as = 'json: embed JSON values instead of quoting them, and decode records that have a schema'
 
 export const routes: readonly Route[] = [
   {

@@ -19,7 +19,7 @@ import { toClientError } from '../../service/request-pipeline.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
 import { parseQuery, parseStart, parseUintParam } from '../query.ts'
 import { errorBody, invalid } from './http-error.ts'
-import { pageElementsMax, recordText, wantsJson } from './read-records.ts'
+import { decodeItems, pageElementsMax, recordItem, wantsJson } from './read-records.ts'
 import type { HttpRequest } from './request.ts'
 import { StreamPosition } from './stream-position.ts'
 
@@ -173,10 +173,7 @@ class EventStream {
     const reader = this.readerOf(partition)
     const budget = new RecordBudget({
       elementsMax: pageElementsMax,
-      convert: record => ({
-        offset: record.offset,
-        text: recordText(record, partition, this.asJson),
-      }),
+      convert: record => recordItem(http, record, partition, this.asJson),
     })
     const request = { topic: topic.name, partition, from, maxWaitMs: 0, maxBytes }
     let reply: Frame
@@ -194,7 +191,8 @@ class EventStream {
       if (gap === undefined) throw error
       reply = { items: [gap], next: gap['next'] }
     }
-    return { items: reply['items'] as readonly StreamItem[], next: Number(reply['next']) }
+    const { items, next } = await decodeItems(http, topic.name, partition, reply)
+    return { items: items as readonly (Frame & StreamItem)[], next }
   }
 }
 

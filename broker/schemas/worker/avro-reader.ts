@@ -2,10 +2,12 @@
 
 export class AvroReader {
   private readonly buffer: Buffer
+  private readonly hasLengths: boolean
   private at = 0
 
-  constructor(buffer: Buffer) {
+  constructor(buffer: Buffer, hasLengths = true) {
     this.buffer = buffer
+    this.hasLengths = hasLengths
   }
 
   get remaining(): number {
@@ -43,8 +45,8 @@ export class AvroReader {
     return this.buffer[this.advance(1)] as number
   }
 
-  /** By default, the length precedes the bytes. */
-  bytes(length = Number(this.long())): Buffer {
+  /** By default, the length precedes the bytes, or they extend to the end without `hasLengths`. */
+  bytes(length = this.hasLengths ? Number(this.long()) : this.remaining): Buffer {
     return this.buffer.subarray(this.advance(length), this.at)
   }
 

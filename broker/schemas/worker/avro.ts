@@ -59,11 +59,9 @@ export function compileAvro({ files }: SchemaSource): PayloadDecoder {
   const root = files
     .map(({ text }) => compile(JSON.parse(text) as Schema, '', names))
     .at(-1) as Type
-  // Confluent's serializers write a top-level `bytes` value without its length.
-  if (root.name === 'bytes' && !files.at(-1)?.text.includes('logicalType'))
-    return (payload, out) => out.write(bytesJson(payload))
   return (payload, out) => {
-    const input = new AvroReader(payload)
+    // Confluent's serializers write a top-level `bytes` value without its length.
+    const input = new AvroReader(payload, root.name !== 'bytes')
     root.decode(input, out, 0)
     if (input.remaining > 0) throw new Error('the data continues after the end of the value')
   }

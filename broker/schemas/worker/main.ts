@@ -7,6 +7,7 @@ import type { SchemaSource } from '../registry-client.ts'
 import { compileAvro } from './avro.ts'
 import { JsonWriter, type PayloadDecoder } from './json-writer.ts'
 import { decodeTimeoutMs, type Result, responseLength, type WorkerRequest } from './messages.ts'
+import { compileProtobuf } from './protobuf.ts'
 
 /** A response ends after this time, so that other readers are not starved. */
 const responseMs = 50
@@ -59,7 +60,7 @@ function attempt(work: (out: JsonWriter) => unknown): Result {
 
 function compile(source: SchemaSource): PayloadDecoder {
   if (source.type === 'AVRO') return compileAvro(source)
-  return decodeJson
+  return source.type === 'PROTOBUF' ? compileProtobuf(source) : decodeJson
 }
 
 /** Keeps the source text of numbers. */

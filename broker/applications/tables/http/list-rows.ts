@@ -1,8 +1,9 @@
 // GET /tables/T/rows: one page of rows, all from the same moment.
 
+import { type DecodedFields, schemaMembers } from '../../../../wire/schemas.ts'
 import { keyAfter } from '../../../../wire/tables.ts'
 import { invalid } from '../../../gateway/http/http-error.ts'
-import { valueText, wantsJson } from '../../../gateway/http/read-records.ts'
+import { decodedPageLength, valueText, wantsJson } from '../../../gateway/http/read-records.ts'
 import type { HttpRequest } from '../../../gateway/http/request.ts'
 import {
   parseBoolParam,
@@ -26,17 +27,35 @@ export async function listRows(http: HttpRequest, table: string): Promise<void> 
     reverse,
     limit: parseUintParam('limit', query['limit']),
   })) as LookupResponse
-  const last = more && rows.at(-1)
+  const texts = await rowTexts(http, table, rows, asJson)
+  const last = more || texts.length < rows.length ? rows[texts.length - 1] : undefined
   const next = last && Buffer.from(last.key).toString('hex')
   // The other parameters keep their escapes, which may stand for any bytes.
   const kept = http.query.split('&').filter(pair => pair !== '' && !pair.startsWith('cursor='))
   const link = [...kept, `cursor=${next}`].join('&').replaceAll(/[^\w%&=+./~-]/g, escapeByte)
-  const texts = rows.map(row => rowText(row, asJson))
   http.json(
     200,
     `${JSON.stringify({ topicId, end, next }).slice(0, -1)},"rows":[${texts.join(',')}]}`,
     next === undefined ? {} : { link: `<?${link}>; rel="next"` },
   )
+}
+
+/** Covers only the first rows if decoding expands them beyond the size of a page. */
+async function rowTexts(
+  { context: { schemas } }: HttpRequest,
+  table: string,
+  rows: readonly ClientRow[],
+  asJson: boolean,
+): Promise<readonly string[]> {
+  if (!asJson || schemas === undefined) return rows.map(row => rowText(row, asJson))
+  const texts: string[] = []
+  let length = 0
+  for await (const [row, decoded] of schemas.decode(table, rows)) {
+    texts.push(rowText(row, asJson, decoded))
+    length += (decoded.key?.json?.length ?? 0) + (decoded.value?.json?.length ?? 0)
+    if (length >= decodedPageLength) break
+  }
+  return texts
 }
 
 /** The parameters that select rows, as bytes. @throws INVALID_REQUEST */
@@ -52,13 +71,15 @@ export function keyParameters(query: string): KeyParameters {
 export function rowText(
   row: Omit<ClientRow, 'value'> & { readonly value: Uint8Array | null },
   asJson: boolean,
+  decoded: DecodedFields = {},
 ): string {
   const { key, value, revision, expiresAt, leased } = row
   // `"value":null` would be ambiguous, because null is a JSON value.
   if (value === null)
     return `{"key":${valueText(key, false)},"revision":${revision},"deleted":true}`
-  const rest = JSON.stringify({ revision, expiresAt, leased }).slice(1)
-  return `{"key":${valueText(key, false)},"value":${valueText(value, asJson)},${rest}`
+  const rest = JSON.stringify({ revision, expiresAt, leased }).slice(1, -1) + schemaMembers(decoded)
+  const keyJson = decoded.key?.json ?? valueText(key, false)
+  return `{"key":${keyJson},"value":${decoded.value?.json ?? valueText(value, asJson)},${rest}}`
 }
 
 /** A cursor is the last key of a page, in hex: unlike the key itself, that is never mistaken for a token in the URL. */

@@ -75,7 +75,7 @@ export const tableRoutes = (streamRows: typeof listRows): readonly Route[] => [
       reverse: 'true: descending order',
       limit: `maximum number of rows, up to ${tableLimits.pageRowsMax}`,
       cursor: 'the "next" of the previous page',
-      as: 'json: embed JSON values in the response instead of quoting them',
+      as: 'json: embed JSON values instead of quoting them, and decode a page of rows with schemas',
     },
     responseSchema: 'Rows',
     run: (http, [table = '']) =>

@@ -1,0 +1,73 @@
+// The Protobuf types that Confluent's serializers never register as references, apart from `google.protobuf`.
+
+const message = (name: string, ...fields: string[]): string =>
+  `message ${name} { ${fields.map((field, i) => `${field} = ${i + 1};`).join(' ')} }`
+
+const enumeration = (name: string, symbols: string): string =>
+  `enum ${name} { ${symbols
+    .split(' ')
+    .map((symbol, i) => `${symbol} = ${i};`)
+    .join(' ')} }`
+
+const all = (type: string, names: string): string[] =>
+  names.split(' ').map(name => `${type} ${name}`)
+
+const file = (name: string, ...types: string[]): string =>
+  `syntax = "proto3"; package ${name}; ${types.join(' ')}`
+
+/** `.proto` text. Fields are numbered from 1 and enum values from 0. */
+export const builtinFiles: readonly string[] = [
+  file(
+    'confluent.type',
+    message('Decimal', 'bytes value', 'uint32 precision', 'int32 scale'),
+    message('Variant', 'bytes metadata', 'bytes value'),
+  ),
+  file(
+    'google.type',
+    enumeration(
+      'CalendarPeriod',
+      'CALENDAR_PERIOD_UNSPECIFIED DAY WEEK FORTNIGHT MONTH QUARTER HALF YEAR',
+    ),
+    message('Color', ...all('float', 'red green blue'), 'google.protobuf.FloatValue alpha'),
+    message('Date', ...all('int32', 'year month day')),
+    message(
+      'DateTime',
+      ...all('int32', 'year month day hours minutes seconds nanos'),
+      'google.protobuf.Duration utc_offset',
+      'TimeZone time_zone',
+    ),
+    enumeration(
+      'DayOfWeek',
+      'DAY_OF_WEEK_UNSPECIFIED MONDAY TUESDAY WEDNESDAY THURSDAY FRIDAY SATURDAY SUNDAY',
+    ),
+    message('Decimal', 'string value'),
+    message('Expr', ...all('string', 'expression title description location')),
+    message('Fraction', ...all('int64', 'numerator denominator')),
+    message('Interval', ...all('google.protobuf.Timestamp', 'start_time end_time')),
+    message('LatLng', ...all('double', 'latitude longitude')),
+    message('LocalizedText', ...all('string', 'text language_code')),
+    message('Money', 'string currency_code', 'int64 units', 'int32 nanos'),
+    enumeration(
+      'Month',
+      'MONTH_UNSPECIFIED JANUARY FEBRUARY MARCH APRIL MAY JUNE JULY AUGUST SEPTEMBER OCTOBER NOVEMBER DECEMBER',
+    ),
+    `message PhoneNumber {
+      ${message('ShortCode', ...all('string', 'region_code number'))}
+      oneof kind { string e164_number = 1; ShortCode short_code = 2; }
+      string extension = 3;
+    }`,
+    message(
+      'PostalAddress',
+      'int32 revision',
+      ...all(
+        'string',
+        'region_code language_code postal_code sorting_code administrative_area locality sublocality',
+      ),
+      ...all('repeated string', 'address_lines recipients'),
+      'string organization',
+    ),
+    message('Quaternion', ...all('double', 'x y z w')),
+    message('TimeOfDay', ...all('int32', 'hours minutes seconds nanos')),
+    message('TimeZone', ...all('string', 'id version')),
+  ),
+]

@@ -1,0 +1,116 @@
+// Links the files of a Protobuf schema, and finds the message type of a payload.
+//
+//   payload = count · index × count · message     (zigzag varints; a count of 0 stands for the first message)
+
+import {
+  create,
+  createFileRegistry,
+  type DescFile,
+  type DescMessage,
+  type FileRegistry,
+  fromBinary,
+} from '@bufbuild/protobuf'
+import * as wkt from '@bufbuild/protobuf/wkt'
+import type { SchemaSource } from '../registry-client.ts'
+import { AvroReader } from './avro-reader.ts'
+import type { PayloadDecoder } from './json-writer.ts'
+import { builtinFiles } from './proto-builtins.ts'
+import { parseProtoText } from './proto-text.ts'
+import { writeProtobuf } from './protobuf-json.ts'
+
+const { ENUM, GROUP, MESSAGE } = wkt.FieldDescriptorProto_Type
+
+let builtins: FileRegistry | undefined
+
+/** @throws if a file is invalid */
+export function compileProtobuf({ files }: SchemaSource): PayloadDecoder {
+  builtins ??= builtinFiles.map(parseProtoText).reduce(link, wellKnownTypes())
+  const registry = files.map(({ text }) => parseFile(text)).reduce(link, builtins)
+  const root = lastFile(registry)
+  return (payload, out) => {
+    const input = new AvroReader(payload)
+    const type = messageAt(root, input)
+    writeProtobuf(type, input.bytes(input.remaining), registry, out)
+  }
+}
+
+/** A file is a base64 descriptor or text. */
+function parseFile(text: string): wkt.FileDescriptorProto {
+  return /^[A-Za-z\d+/]+=*\s*$/.test(text)
+    ? fromBinary(wkt.FileDescriptorProtoSchema, Buffer.from(text, 'base64'))
+    : parseProtoText(text)
+}
+
+function wellKnownTypes(): FileRegistry {
+  const files = Object.entries(wkt).flatMap(([name, file]) =>
+    name.startsWith('file_') ? [file as DescFile] : [],
+  )
+  const dependency = files.map(({ proto }) => proto.name)
+  const importer = create(wkt.FileDescriptorProtoSchema, { name: 'well-known', dependency })
+  return createFileRegistry(importer, name => files[dependency.indexOf(name)])
+}
+
+/**
+ * Adds a file to the `earlier` ones. It imports the last of them instead of its own imports, which may have other names
+ * in the registry or be missing there, if they only declare options.
+ */
+function link(earlier: FileRegistry, file: wkt.FileDescriptorProto): FileRegistry {
+  const last = lastFile(earlier)
+  Object.assign(file, { name: `${[...earlier.files].length}.proto`, dependency: [last.proto.name] })
+  const kinds = new Map<string, 'message' | 'enum'>()
+  const messages = new Map<string, wkt.DescriptorProto>()
+  const declare = (
+    scope: string,
+    types: readonly wkt.DescriptorProto[],
+    enums: readonly wkt.EnumDescriptorProto[],
+  ): void => {
+    for (const { name } of enums) kinds.set(`${scope}.${name}`, 'enum')
+    for (const type of types) {
+      kinds.set(`${scope}.${type.name}`, 'message')
+      messages.set(`${scope}.${type.name}`, type)
+      declare(`${scope}.${type.name}`, type.nestedType, type.enumType)
+    }
+  }
+  declare(file.package === '' ? '' : `.${file.package}`, file.messageType, file.enumType)
+  const kindOf = (name: string): string | undefined =>
+    kinds.get(name) ?? earlier.get(name.slice(1))?.kind
+  // Descriptors that a registry derives from text have relative type names too.
+  for (const [scope, message] of messages) {
+    message.extension = []
+    for (const field of message.field.filter(({ typeName }) => typeName !== '')) {
+      const name = candidates(field.typeName, scope).find(each => kindOf(each) !== undefined)
+      if (name === undefined) throw new Error(`the type ${field.typeName} is not defined`)
+      field.typeName = name
+      if (field.type !== GROUP) field.type = kindOf(name) === 'enum' ? ENUM : MESSAGE
+    }
+  }
+  return createFileRegistry(Object.assign(file, { service: [], extension: [] }), () => last)
+}
+
+/** The file that no other imports. */
+function lastFile({ files }: FileRegistry): DescFile {
+  const all = [...files]
+  const imported = new Set(all.flatMap(({ dependencies }) => dependencies))
+  return all.find(file => !imported.has(file)) as DescFile
+}
+
+/** The full names that `name` can stand for, from the innermost scope outward. */
+function candidates(name: string, scope: string): readonly string[] {
+  if (name.startsWith('.')) return [name]
+  const parts = scope.split('.')
+  return parts.map((_, i) => [...parts.slice(0, parts.length - i), name].join('.'))
+}
+
+function messageAt(file: DescFile, input: AvroReader): DescMessage {
+  const count = Number(input.long())
+  let type = count === 0 ? file.messages[0] : undefined
+  for (let i = 0; i < count && (i === 0 || type !== undefined); i++) {
+    const index = Number(input.long())
+    const nested = type?.nestedMessages ?? file.messages
+    // Generated code counts the entry messages of maps. A writer that works from text does not.
+    const declared = (type?.proto.nestedType ?? file.proto.messageType)[index]
+    type = nested.find(({ proto }) => proto === declared) ?? nested[index]
+  }
+  if (type === undefined) throw new Error('its message indexes select no message of the schema')
+  return type
+}

@@ -1,0 +1,144 @@
+// The JSON forms of Protobuf in docs/schemas.md, from `.proto` text. test/kafka/schemas.ts covers descriptors.
+
+import { BinaryWriter, WireType } from '@bufbuild/protobuf/wire'
+import { describe, expect, it } from 'vitest'
+import { compileProtobuf } from '../../../broker/schemas/worker/protobuf.ts'
+import { long, toJson } from './decode.ts'
+
+type Value = bigint | number | string | Uint8Array
+
+/** Encodes varint and length-delimited fields. */
+function message(...fields: (readonly [number, Value])[]): Uint8Array {
+  const writer = new BinaryWriter()
+  for (const [number, value] of fields)
+    if (typeof value === 'bigint' || typeof value === 'number')
+      writer.tag(number, WireType.Varint).int64(value)
+    else writer.tag(number, WireType.LengthDelimited).bytes(Buffer.from(value))
+  return writer.finish()
+}
+
+function decode(
+  texts: readonly string[],
+  payload: Iterable<number>,
+  indexes: number[] = [],
+): string {
+  const files = texts.map(text => ({ name: '', text }))
+  const prefix = [indexes.length, ...indexes].flatMap(long)
+  return toJson(compileProtobuf({ type: 'PROTOBUF', files }), [...prefix, ...payload])
+}
+
+const proto3 = (body: string): string => `// comment\nsyntax = 'proto3'; package a.b; ${body}`
+const fields = (body: string): string[] => [proto3(`message M { ${body} }`)]
+
+describe('Protobuf', () => {
+  it.each<[string, Iterable<number>, string]>([
+    [
+      'int64 a_b = 1; uint64 c = 2;',
+      message([1, -(2n ** 63n)], [2, -1]),
+      '{"a_b":"-9223372036854775808","c":"18446744073709551615"}',
+    ],
+    [
+      'int64 a = 1; string b = 2; repeated bool c = 3; optional int32 d = 4; M e = 5;',
+      [],
+      '{"a":"0","b":"","c":[]}',
+    ],
+    [
+      'optional int32 a = 1; oneof o { int32 b = 2; string c = 3; }',
+      message([1, 0], [3, 'x'], [2, 0]),
+      '{"a":0,"b":0}',
+    ],
+    [
+      'enum E { A = 0; B = 1; } repeated E e = 1;',
+      message([1, Uint8Array.of(1, 7)]),
+      '{"e":["B",7]}',
+    ],
+    ['map<int64, bytes> m = 1;', message([1, message([1, 5], [2, 'a'])]), '{"m":{"5":"YQ=="}}'],
+    ['float f = 1;', [13, 0xcd, 0xcc, 0xcc, 0x3d], '{"f":0.1}'],
+    ['float f = 1;', [13, 0, 0, 0xc0, 0x7f], '{"f":"NaN"}'],
+    [
+      'google.protobuf.Timestamp t = 1;',
+      message([1, message([1, 1], [2, 1])]),
+      '{"t":"1970-01-01T00:00:01.000000001Z"}',
+    ],
+    [
+      'google.protobuf.Timestamp t = 1;',
+      message([1, message([1, 2n ** 60n])]),
+      '{"t":{"seconds":"1152921504606846976","nanos":0}}',
+    ],
+    [
+      '.google.protobuf.Int64Value w = 1;',
+      message([1, message([1, 2n ** 62n])]),
+      '{"w":"4611686018427387904"}',
+    ],
+    [
+      'google.protobuf.Struct s = 1;',
+      message([1, message([1, message([1, 'k'], [2, message([3, 'v'])])])]),
+      '{"s":{"k":"v"}}',
+    ],
+    [
+      'google.protobuf.Any a = 1; int32 n = 2;',
+      message([1, message([1, 'x/a.b.M'], [2, message([2, 3])])]),
+      '{"a":{"@type":"x/a.b.M","n":3},"n":0}',
+    ],
+    [
+      'google.protobuf.Any a = 1;',
+      message([1, message([1, 'x/Other'], [2, 'a'])]),
+      '{"a":{"@type":"x/Other","value":"YQ=="}}',
+    ],
+    [
+      'confluent.type.Decimal d = 1 [(confluent.field_meta) = { params: [{ key: "scale", value: "2" }] }];',
+      message([1, message([1, Uint8Array.of(0xff, 0)], [3, 2])]),
+      '{"d":"-2.56"}',
+    ],
+    ['google.type.DayOfWeek d = 1;', message([1, 7], [9, 'unknown field']), '{"d":"SUNDAY"}'],
+  ])('writes { %s }', (body, payload, json) => {
+    expect(decode(fields(body), payload)).toBe(json)
+  })
+
+  it('writes only the fields that are set in proto2, including groups and maps', () => {
+    const text = `message M {
+      required int32 a = 1; optional int32 b = 2 [default = 5];
+      optional group G = 3 { optional int32 c = 1; }
+      map<string, int32> m = 4;
+    }`
+    expect(decode([text], [8, 0, 27, 8, 2, 28])).toBe('{"a":0,"g":{"c":2},"m":{}}')
+  })
+
+  it('follows the features of an edition', () => {
+    const text = `edition = "2023"; option features.message_encoding = DELIMITED;
+      message M { int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; M m = 3; }`
+    expect(decode([text], [27, 8, 1, 28])).toBe('{"b":0,"m":{"a":1,"b":0}}')
+  })
+
+  it('resolves names from the innermost scope, also in references', () => {
+    const reference = 'syntax = "proto3"; package a; message T { int32 outer = 1; }'
+    const root = proto3(
+      'import "t.proto"; message M { message T { int32 inner = 1; } T x = 1; a.T y = 2; }',
+    )
+    expect(decode([reference, root], message([1, ''], [2, '']))).toBe(
+      '{"x":{"inner":0},"y":{"outer":0}}',
+    )
+  })
+
+  it('selects a nested message whether or not the writer counts map entries', () => {
+    const text = proto3(`enum E { Z = 0; } message A {}
+      message B { message C { bool c = 1; } map<string, E> m = 1; message D { bool d = 1; } }`)
+    const paths = [[0], [1, 0], [1, 1], [1, 2]]
+    expect(paths.map(path => decode([text], [], path))).toEqual([
+      '{}',
+      '{"c":false}',
+      '{"d":false}',
+      '{"d":false}',
+    ])
+    for (const path of [[2], [-1], [1, 3], [0, 0, 0]])
+      expect(() => decode([text], [], path)).toThrow('select no message')
+  })
+
+  it('rejects deep recursion, truncated data and an undefined type', () => {
+    let deep = message()
+    for (let i = 0; i < 200; i++) deep = message([1, deep])
+    expect(() => decode(fields('M m = 1;'), deep)).toThrow('recursion depth')
+    expect(() => decode(fields('string s = 1;'), [10, 5, 1])).toThrow('premature EOF')
+    expect(() => decode(fields('Missing m = 1;'), [])).toThrow('the type Missing is not defined')
+  })
+})
