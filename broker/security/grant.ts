@@ -17,6 +17,7 @@ export type GrantResource = (typeof grantResources)[number]
 
 /** The operations that both ACLs and scopes can name. */
 export const aclOperations = ['read', 'write', 'create', 'delete', 'alter', 'describe'] as const
+export type GrantOperation = (typeof aclOperations)[number]
 /** In the order of Kafka's codes. The last three are accepted from Kafka's tools, and have no effect. */
 export const allOperations = [
   ...aclOperations,
@@ -56,7 +57,7 @@ export interface Grant {
   readonly resource: GrantResource
   readonly pattern: PatternType
   readonly name: string
-  readonly operations: readonly AclOperation[]
+  readonly operations: readonly GrantOperation[]
 }
 
 /** Splits the name of a `row` grant. A key may contain slashes, but a table's name cannot. */

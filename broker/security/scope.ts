@@ -10,11 +10,11 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { isTopicName } from '../../wire/topic-name.ts'
 import {
-  type AclOperation,
   aclOperations,
   allows,
   covers,
   type Grant,
+  type GrantOperation,
   grantResources,
   implies,
   patternTypes,
@@ -62,7 +62,7 @@ export function parseGrant(text: string): Grant | undefined {
     resource,
     pattern: isPrefix ? 'prefixed' : 'literal',
     name: isPrefix ? nameText.slice(0, -1) : nameText,
-    operations: operations as AclOperation[],
+    operations: operations as GrantOperation[],
   }
   return problemOf(grant) === undefined ? grant : undefined
 }

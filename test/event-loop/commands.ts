@@ -358,6 +358,24 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   listAcls: plain,
   setQuota: [{ fields: () => ({ principal: 'User:u1', quota: { connections: 9 } }) }],
   listQuotas: plain,
+  setClientQuota: [
+    { fields: () => ({ entity: { clientId: 'c1' }, quota: { producerByteRate: 9 } }) },
+  ],
+  listClientQuotas: plain,
+  setScramCredential: [
+    {
+      fields: () => ({
+        principal: 'User:u1',
+        mechanism: 'SCRAM-SHA-256',
+        password: {
+          iterations: 4096,
+          salt: new Uint8Array(16),
+          saltedPassword: new Uint8Array(32),
+        },
+      }),
+    },
+  ],
+  listScramCredentials: plain,
   authenticate: [{ fields: () => ({ auth: { token: 'x' } }) }],
   mintToken: [
     {

@@ -19,6 +19,7 @@ import { Clients } from './clients.ts'
 import { groupGate } from './group-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
+import { securityGate } from './security-gates.ts'
 
 it.each(['0.2.0', lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
@@ -29,7 +30,8 @@ it.each(['0.2.0', lastRelease] as const)(
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
-          const gates = version === '0.2.0' ? [tables, ...storageGates(directory)] : [groupGate]
+          const gates =
+            version === '0.2.0' ? [tables, ...storageGates(directory)] : [securityGate, groupGate]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])

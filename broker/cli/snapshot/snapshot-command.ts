@@ -45,7 +45,7 @@ export function addSnapshotCommand(program: Command): void {
       'how long retention stays paused if this command stops responding: 60000, 60s, 5m',
       duration('ms', 1000, 600_000),
     )
-    .option('--no-security', 'omit API key hashes, ACLs and quotas')
+    .option('--no-security', 'omit API key hashes, SCRAM users, ACLs and quotas')
     .option('--force', 'write the snapshot even if it lacks rows of a damaged table')
     .addHelpText(
       'after',
@@ -73,7 +73,7 @@ export function addSnapshotCommand(program: Command): void {
     .option('--rename <old=new>', 'restore a topic under another name; repeatable', keyValue)
     .option(
       '--with-security',
-      'also restore API keys, ACLs and quotas, each only if the cluster has none',
+      'also add API keys, SCRAM users, ACLs and quotas; existing ones are kept',
     )
     .option('--dry-run', 'check the file and the cluster without restoring')
     .option('--drop', 'discard an unfinished restore of this file')

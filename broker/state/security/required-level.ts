@@ -4,8 +4,8 @@ import { isLegacyBinding } from '../../security/acl.ts'
 import type { Command } from '../commands.ts'
 
 export function hasKafka4Security(command: Command): boolean {
-  if (command.type === 'createAcls') return !command.bindings.every(isLegacyBinding)
-  if (command.type === 'deleteAcls')
+  if ('bindings' in command) return !command.bindings.every(isLegacyBinding)
+  if ('filter' in command)
     return command.filter.host !== undefined || command.filter.separate !== undefined
   if (command.type === 'restoreState')
     return (command.rights ?? []).some(entry =>

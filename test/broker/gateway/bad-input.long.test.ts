@@ -151,6 +151,14 @@ const valid: Readonly<Record<string, () => Frame>> = {
   listAcls: () => ({}),
   setQuota: () => ({ principal: 'User:a', quota: { requestRate: 1 } }),
   listQuotas: () => ({}),
+  setClientQuota: () => ({ entity: { clientId: 'a' }, quota: { producerByteRate: 1 } }),
+  listClientQuotas: () => ({}),
+  setScramCredential: () => ({
+    principal: 'User:a',
+    mechanism: 'SCRAM-SHA-256',
+    password: { iterations: 4096, salt: Buffer.alloc(16), saltedPassword: Buffer.alloc(32) },
+  }),
+  listScramCredentials: () => ({}),
   health: () => ({}),
   ping: () => ({}),
 }
@@ -221,6 +229,10 @@ const required: Readonly<Record<string, readonly string[]>> = {
   listAcls: [],
   setQuota: ['principal'],
   listQuotas: [],
+  setClientQuota: ['entity'],
+  listClientQuotas: [],
+  setScramCredential: ['principal', 'mechanism'],
+  listScramCredentials: [],
   health: [],
   ping: [],
 }
@@ -265,6 +277,8 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   deleteAcls: ['producer'],
   listAcls: ['filter'],
   setQuota: ['quota', 'producer'],
+  setClientQuota: ['quota', 'producer'],
+  setScramCredential: ['password', 'producer'],
 }
 
 /** Values of many types, so that each field rejects some of them. */

@@ -51,6 +51,8 @@ function content({ security }: StateMachine) {
       .map(key => ({ ...key, hash: Buffer.from(key.hash).toString('hex') }))
       .sort((a, b) => (a.id < b.id ? -1 : 1)),
     acls: [...registry.acls()],
+    clientQuotas: new Set(registry.clientQuotas()),
+    credentials: new Set(registry.scramCredentials()),
     quotas: [...registry.quotas()].sort(([a], [b]) => (a < b ? -1 : 1)),
   }
 }
@@ -77,6 +79,29 @@ const commands: fc.Arbitrary<SecurityCommand> = fc.oneof(
     .map(
       ({ n, expiresAt }) => create(n, expiresAt === null ? {} : { expiresAt }) as SecurityCommand,
     ),
+  bindings.map(
+    each =>
+      ({
+        type: 'createAcls',
+        bindings: [
+          { ...each, host: '::1' },
+          { ...each, separate: true },
+        ],
+      }) as const,
+  ),
+  fc.tuple(principals, fc.option(names), keyNumbers).map(([principal, clientId, n]) => ({
+    type: 'setClientQuota' as const,
+    entity: { principal, clientId },
+    ...(n > 1 && { quota: { requestPercentage: n / 4 } }),
+  })),
+  fc.tuple(principals, keyNumbers).map(([principal, n]) => ({
+    type: 'setScramCredential' as const,
+    principal,
+    mechanism: 'SCRAM-SHA-256' as const,
+    ...(n > 1 && {
+      verifier: { iterations: 4096, salt: hash(n), storedKey: hash(1), serverKey: hash(2) },
+    }),
+  })),
   keyNumbers.map(n => ({ type: 'revokeToken', id: id(n) }) as const),
   fc.array(keyNumbers).map(ns => ({ type: 'sweepTokens', ids: ns.map(id) }) as const),
   fc
@@ -131,6 +156,11 @@ describe('API keys, ACLs and quotas', () => {
       create(2, { expiresAt: 77 }),
       { type: 'createAcls', bindings: [binding('a'), binding('b', { permission: 'deny' })] },
       { type: 'setQuota', principal: `User:${'日'.repeat(255)}`, quota: { connections: 3 } },
+      {
+        type: 'setClientQuota',
+        entity: { principal: `User:${'日'.repeat(255)}`, clientId: '日'.repeat(255) },
+        quota: { producerByteRate: 3 },
+      },
     ])
     const directory = mkdtempSync(join(tmpdir(), 'logloom-security-'))
     const store = await openLmdbStore(join(directory, 'state'))
@@ -176,7 +206,7 @@ describe('API keys, ACLs and quotas', () => {
     })
     await store.commit(old)
     const machine = new StateMachine(store)
-    expect(content(machine)).toEqual({ keys: [], acls: [], quotas: [] })
+    expect(Object.values(content(machine)).flatMap(each => [...each])).toEqual([])
     expect(machine.security.registry.nextAclId).toBe(1)
   })
 

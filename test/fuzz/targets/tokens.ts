@@ -123,7 +123,11 @@ class Fixture {
       }),
       adminToken,
       scopedTokens,
-      keys: { apiKey: wanted => known.get(wanted) },
+      keys: {
+        scramCredential: () => undefined,
+        scramCredentials: () => [],
+        apiKey: wanted => known.get(wanted),
+      },
       catchUp: () => Promise.resolve(),
       logger: { info: () => {}, warn: () => {}, error: () => {} },
     })

@@ -111,7 +111,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     rows: [
       ['*', '*again 2]', missing, there],
       ['ListOffsets: a partition twice', '*.errorCode', 42, 0],
-      ['DescribeUserScramCredentials: a user twice', '*.errorCode', 92, 91],
     ],
   },
   {
@@ -360,26 +359,13 @@ export const knownDifferences: readonly KnownDifference[] = [
   // Permissions
   {
     reason:
-      'ACLs apply to all hosts and cover topics, groups and the cluster; a transactional id belongs to its first user.',
+      'An ACL that is malformed or names a host by its name is an invalid request; such a filter matches nothing.',
     rows: [
-      ['CreateAcls: a host', '*.errorCode', 0, 42],
-      ['CreateAcls: a transactional id', '*.errorCode', 0, 42],
-      ['CreateAcls: an operation that the resource does not have', '*.errorCode', 0, 42],
+      ['CreateAcls: a host name', '*.errorCode', 0, 42],
       ['CreateAcls: any *', '*.errorCode', -1, 42],
       ['CreateAcls: a filter-only pattern type', '*.errorCode', -1, 42],
       ['*: a type that does not exist', '*results[0].errorCode', 42, 0],
       ['*: an operation that does not exist', '*results[0].errorCode', 42, 0],
     ],
-  },
-  {
-    reason: 'Quotas limit the bytes of users, not client ids, addresses or threads.',
-    rows: [
-      ['AlterClientQuotas: a rate for a client id', '*.errorCode', 0, 42],
-      ['AlterClientQuotas: a request percentage', '*.errorCode', 0, 42],
-    ],
-  },
-  {
-    reason: 'SCRAM users are API keys: create them with `logloom token`.',
-    rows: [['AlterUserScramCredentials: *', '*.errorCode', any, 93]],
   },
 ]

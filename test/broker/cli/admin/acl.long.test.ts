@@ -7,6 +7,23 @@ interface Bindings {
   readonly bindings: readonly Record<string, string>[]
 }
 
+describe('rules and quotas for Kafka clients', () => {
+  it('are created, shown and deleted', async () => {
+    const broker = await startBroker()
+    const run = async (words: string): Promise<string> =>
+      (await broker.run(words.split(' '))).stdout.replaceAll(/ +/g, ' ')
+    const etl = '--allow-principal User:etl --transactional-id etl --operation all'
+    expect(await run(`acl create ${etl} --host 10.0.0.0/8 --host *`)).toContain(
+      'User:etl allow write transactionalId literal etl 10.0.0.0/8',
+    )
+    expect(await run(`acl delete ${etl} --host *`)).toContain('deleted 2 ACLs')
+    await run('quota set User:etl --client-id * --consumer-byte-rate 1KiB')
+    expect(await run('quota list')).toContain('User:etl * - - 1024 -')
+    await run('quota delete User:etl --client-id *')
+    expect(await run('quota list')).not.toContain('User:etl')
+  })
+})
+
 describe('logloom acl', () => {
   it('expands "all" to the operations of each resource', async () => {
     const broker = await startBroker()

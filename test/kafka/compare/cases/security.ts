@@ -88,6 +88,14 @@ export const createAclsSuite = suite(createAcls, {
   'no name': allowed({ resourceName: '' }),
   'a principal without a type': allowed({ principal: 'somebody' }),
   'a denial': allowed({ permissionType: 2 }),
+  'a range of hosts': allowed({ host: '10.0.0.0/8' }, { host: '2001:db8::/32' }),
+  'a host name': allowed({ host: 'app.example' }),
+  'each operation': allowed(...Array.from({ length: 14 }, (_, i) => ({ operation: 2 + i }))),
+  'a delegation token and a user': allowed(
+    { resourceType: 6, operation: 8 },
+    { resourceType: 7, operation: 13 },
+  ),
+  'a name that no topic can have': allowed({ resourceName: 'orders *' }),
 })
 
 const found =
@@ -157,6 +165,27 @@ export const alterClientQuotasSuite = suite(alterClientQuotas, {
   'a request percentage': limited({ key: 'request_percentage', value: 50 }),
   'a rate of 0': limited({ value: 0 }),
   'a rate below 0': limited({ value: -1 }),
+  'a mutation rate': limited({ key: 'controller_mutation_rate', value: 0.5 }, 'client-id'),
+  'a connection rate for a user': limited({ key: 'connection_creation_rate' }),
+  'combined entities': async side => {
+    const user = { entityType: 'user', entityName: `${side.own}-user` }
+    const entities = [[user], [user, { entityType: 'client-id', entityName: null }]]
+    const entriesOf = (remove: boolean) =>
+      entities.map(entity => ({
+        entity,
+        values: [{ key: 'consumer_byte_rate', value: 7000, remove }],
+      }))
+    await side.prepare(alterClientQuotas, { entries: entriesOf(false), validateOnly: false }, 1)
+    const components = [{ entityType: 'user', matchType: 0, match: user.entityName }]
+    for (const strict of [false, true])
+      await side.requestUntil(
+        describeClientQuotas,
+        { components, strict },
+        1,
+        ({ entries }) => entries?.length === (strict ? 1 : 2),
+      )
+    await side.prepare(alterClientQuotas, { entries: entriesOf(true), validateOnly: false }, 1)
+  },
   'no entries': side => side.request(alterClientQuotas, { entries: [], validateOnly: false }),
 })
 
@@ -184,16 +213,40 @@ export const describeUserScramCredentialsSuite = suite(describeUserScramCredenti
   'all users': side => side.request(describeUserScramCredentials, { users: null }),
 })
 
-export const alterUserScramCredentialsSuite = suite(alterUserScramCredentials, {
-  'a password': async side => {
+type Upsertion = RequestOf<typeof alterUserScramCredentials>['upsertions'][number]
+
+function upserted(...changes: readonly Partial<Upsertion>[]): Case {
+  return async side => {
     const name = `${side.own}-user`
-    const salt = Buffer.alloc(16, 1)
-    const saltedPassword = Buffer.alloc(32, 2)
-    const one = { name, mechanism: 1, iterations: 4096, salt, saltedPassword }
-    await side.request(alterUserScramCredentials, { deletions: [], upsertions: [one] })
-    const deletions = [{ name, mechanism: 1 }]
-    await side.prepare(alterUserScramCredentials, { deletions, upsertions: [] }, 0)
-  },
+    const password = {
+      iterations: 4096,
+      salt: Buffer.alloc(16, 1),
+      saltedPassword: Buffer.alloc(32, 2),
+    }
+    const upsertions = changes.map(change => ({ name, mechanism: 1, ...password, ...change }))
+    const { users } = await side.request(alterUserScramCredentials, { deletions: [], upsertions })
+    if (users[0]?.errorCode !== 0) return
+    await side.requestUntil(
+      describeUserScramCredentials,
+      { users: [{ name }] },
+      0,
+      each => each.users[0]?.errorCode === 0,
+    )
+    await side.request(alterUserScramCredentials, {
+      deletions: [{ name, mechanism: 1 }],
+      upsertions: [],
+    })
+  }
+}
+
+export const alterUserScramCredentialsSuite = suite(alterUserScramCredentials, {
+  'a password': upserted({}),
+  'the most iterations': upserted({ iterations: 16_384 }),
+  'too many iterations': upserted({ iterations: 16_385 }),
+  'too few iterations': upserted({ iterations: 4095 }),
+  'no name': upserted({ name: '' }),
+  'an unknown mechanism': upserted({ mechanism: 9 }),
+  'both mechanisms': upserted({}, { mechanism: 2 }),
   'a password that does not exist': side =>
     side.request(alterUserScramCredentials, {
       deletions: [{ name: 'nobody', mechanism: 1 }],
