@@ -12,8 +12,8 @@ import { urlOf } from './query.ts'
 export const recordColumns = ['Time (UTC)', 'Partition', 'Offset', 'Key', 'Value']
 
 const previewLengthMax = 200
-/** A match further into a field than this moves the preview. */
-const previewMatchAtMax = 60
+/** About this many pixels of the window's width make room for one character of a value. */
+const pixelsPerCharacter = 18
 const detailLengthMax = 100_000
 const headersShownMax = 200
 const headerLengthMax = 2000
@@ -63,7 +63,9 @@ export function recordRow(record: FoundRecord, options: RowOptions): HTMLElement
         new Text(hexOf(content.subarray(0, 64), ' ')),
       ]
     const matchAt = pattern === undefined ? 0 : text.search(pattern)
-    const from = matchAt > previewMatchAtMax ? matchAt - previewMatchAtMax / 3 : 0
+    // A match that would be out of view moves to the middle.
+    const visible = Math.min(80, innerWidth / pixelsPerCharacter)
+    const from = matchAt > visible ? matchAt - Math.floor(visible / 2) : 0
     const part = text.slice(from, from + previewLengthMax)
     const rest = text.length > from + previewLengthMax ? '…' : ''
     return [visibleText(`${from > 0 ? '…' : ''}${part}${rest}`, pattern)]
