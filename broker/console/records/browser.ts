@@ -280,7 +280,7 @@ export class RecordBrowser {
     this.more.hidden =
       listing === undefined ||
       (isComplete && isNewestFirst) ||
-      (isLoading && this.rows.length === 0)
+      (isLoading && (isSearch || this.rows.length === 0))
     refill(this.pause, this.isFollowing ? 'Pause' : 'Follow')
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
@@ -299,6 +299,7 @@ export class RecordBrowser {
       : counted(found, 'record')
     const parts = [
       isLoading ? (isSearch ? 'Searching' : 'Loading') : this.isFollowing && 'Following',
+      !isLoading && !this.isFollowing && isNewestFirst && !isSearch && 'Paused',
       listing.end !== undefined && result,
       found > this.rows.length && `the last ${count(this.rows.length)} shown`,
       found > 1 && (isNewestFirst ? 'newest first' : 'oldest first'),

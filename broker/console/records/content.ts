@@ -4,11 +4,13 @@ import type { Client, FoundRecord, SearchGap } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
 import { count, time } from '../format.ts'
 
+const newDecoder = (): TextDecoder => new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const decoder = newDecoder()
+
 /** Decodes valid UTF-8, keeping a byte order mark. With `isTruncated`, the last character may be incomplete. */
 export function utf8Of(bytes: Uint8Array, isTruncated = false): string | undefined {
   try {
-    const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-    return decoder.decode(bytes, { stream: isTruncated })
+    return isTruncated ? newDecoder().decode(bytes, { stream: true }) : decoder.decode(bytes)
   } catch {
     return undefined
   }

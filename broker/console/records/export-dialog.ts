@@ -108,7 +108,12 @@ export async function exportDialog(
     close = () => end(undefined)
     const bound = `Oldest first, up to ${count(exportRecordsMax)} records or ${bytes(exportBytesMax)}.`
     return [
-      h('div', { class: 'controls' }, field('Records', scope), field('Format', extension)),
+      h(
+        'div',
+        { class: 'controls' },
+        field('Records', scope, true),
+        field('Format', extension, true),
+      ),
       h('p', { class: 'dim note' }, bound),
       progress,
       outcome,

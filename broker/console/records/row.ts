@@ -119,7 +119,8 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
       ),
       decoded?.error !== undefined &&
         h('p', { class: 'warn' }, visibleText(`Not decoded: ${decoded.error}`)),
-      shown !== '' && h('pre', { tabindex: 0 }, visibleText(shown, pattern)),
+      shown !== '' &&
+        h('pre', { tabindex: 0, class: text === undefined && 'hex' }, visibleText(shown, pattern)),
       shown.length >= detailLengthMax &&
         h('p', { class: 'dim' }, 'Only the beginning is shown. Copy or export it for the rest.'),
     )

@@ -151,7 +151,13 @@ export class PartitionScan implements OffsetRange {
         ? decode(candidates)
         : candidates.slice(0, matcher === undefined ? limit + 1 : undefined).map(each => [each])
     for await (const [match, decoded] of records as AsyncIterable<[Match, DecodedFields?]>) {
-      if (matcher !== undefined && !(await matcher.matchesSliced(match, decoded))) {
+      const size =
+        match.bytes + (decoded?.key?.json?.length ?? 0) + (decoded?.value?.json?.length ?? 0)
+      const isMatch =
+        size > chunkLength
+          ? await matcher?.matchesSliced(match, decoded)
+          : matcher?.matches(match, decoded)
+      if (isMatch === false) {
         const error = decoded?.value?.error ?? decoded?.key?.error
         if (error !== undefined) this.addGap('undecodable', match.offset, match.offset + 1, error)
         continue

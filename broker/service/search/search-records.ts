@@ -25,7 +25,7 @@ import { TextMatcher } from './text-matcher.ts'
 const windowBytesMax = 4 << 20
 const windowBatchesMax = 8192
 /** A step stops scanning after this time, or when it holds this many matches or bytes of them. */
-const scanMsMax = 500
+const scanMsMax = 2000
 const matchesMax = 20_000
 const matchBytesMax = 8 << 20
 /** Counted for each record and header of a page, which bounds the number of elements in the frame. */
@@ -50,7 +50,7 @@ export async function searchRecords(
   }
   const scans = ranges.filter(isNotEmpty).map(range => new PartitionScan(range, options))
   await caller.output.reserve(call, Math.min(windowBytesMax, context.settings.fetchBytesMax))
-  const stopWatching = caller.onClosing(() => closing.abort())
+  const stopWatching = caller.onClosing(() => closing.abort(closingError()))
   try {
     const matches = await scanWindow(context.broker, scans, options, caller, call)
     const records = await pageOf(matches, options, request.recordBytesMax)
@@ -78,6 +78,8 @@ export async function searchRecords(
   }
 }
 
+const closingError = (): LogloomError =>
+  new LogloomError('SHUTTING_DOWN', 'the connection is closing')
 const lengthOf = ({ from, to }: OffsetRange): number => to - from
 const isNotEmpty = ({ from, to }: OffsetRange): boolean => from < to
 const sum = <T>(items: readonly T[], of: (item: T) => number): number =>
@@ -138,7 +140,7 @@ async function scanWindow(
   for (const { entry, isLast, range: scan } of window.batches) {
     const wait = yieldIfNeeded()
     if (wait !== undefined) await wait
-    if (caller.isClosing) throw new LogloomError('SHUTTING_DOWN', 'the connection is closing')
+    if (caller.isClosing) throw closingError()
     if (scan.isFull) continue
     const read = reads.get(scan) as PlannedRead
     call.readBytes += entry.length

@@ -20,13 +20,14 @@ export class TextMatcher {
     this.text = fold(text)
   }
 
-  /** For records of up to {@link chunkLength} bytes. */
-  matches({ headers, key, value }: Fields): boolean {
-    if (this.isIn(value) || this.isIn(key)) return true
+  /** For records of up to {@link chunkLength} bytes. A field that was decoded is searched as its JSON text. */
+  matches({ headers, key, value }: Fields, decoded?: DecodedFields): boolean {
+    if (this.isIn(decoded?.value?.json ?? value) || this.isIn(decoded?.key?.json ?? key))
+      return true
     return headers.some(([name, bytes]) => this.isIn(name) || this.isIn(bytes))
   }
 
-  /** For records of any size. A field that was decoded is searched as its JSON text. */
+  /** Like {@link matches}, for records of any size. */
   async matchesSliced({ headers, key, value }: Fields, decoded?: DecodedFields): Promise<boolean> {
     const overlap = this.text.length * bytesPerCharacterMax
     const fields: Field[] = [decoded?.value?.json ?? value, decoded?.key?.json ?? key]
