@@ -131,6 +131,18 @@ describe.skipIf(isSkipped)(
       return readFile(await download.path(), 'utf8')
     }
 
+    /** Drops the second request with this text, so that a search is still running when it is cancelled. */
+    const holdSecondStep = async (text: string): Promise<() => boolean> => {
+      let steps = 0
+      await browser.page.routeWebSocket(/./, socket => {
+        const server = socket.connectToServer()
+        socket.onMessage(message => {
+          if (!message.includes(text) || ++steps !== 2) server.send(message)
+        })
+      })
+      return () => steps >= 2
+    }
+
     it('opens on the newest records of all partitions, and loads older ones', async () => {
       await open('flights')
       await expect.poll(sequence, soon).toEqual(countDown(999_999, 50))
@@ -140,17 +152,10 @@ describe.skipIf(isSkipped)(
 
     it('finds 3 records in a million, across a cancel', async () => {
       const { page } = browser
-      // Holds back the second step of the search, so that the search is still running when it is cancelled.
-      let steps = 0
-      await page.routeWebSocket(/./, socket => {
-        const server = socket.connectToServer()
-        socket.onMessage(message => {
-          if (!message.includes('ZÜRICH') || ++steps !== 2) server.send(message)
-        })
-      })
+      const isHeld = await holdSecondStep('ZÜRICH')
       await open('flights')
       await search('ZÜRICH')
-      await until(() => steps === 2)
+      await until(isHeld)
       await button('Cancel').click()
       await expect.poll(status, soon).toMatch(/^1 match in [\d,]+ records \(\d+%\)$/)
       await button('Continue search').click()
@@ -164,6 +169,26 @@ describe.skipIf(isSkipped)(
       await expect.poll(status, soon).toMatch(/^50 matches in/)
       const lines = (await exported('all', 'jsonl')).trimEnd().split('\n')
       expect(lines).toHaveLength(flights.filter(line => line.includes('"origin":"HNL"')).length)
+    })
+
+    it('shows the progress of an export, and saves nothing if it is cancelled', async () => {
+      const { page } = browser
+      const isHeld = await holdSecondStep('oldest')
+      const downloads: string[] = []
+      page.on('download', download => downloads.push(download.suggestedFilename()))
+      await open('flights')
+      await expect.poll(() => rows().count(), soon).toBe(50)
+      await button('Export…').click()
+      await page.locator('select[name=scope]').selectOption('all')
+      await button('Export').click()
+      await until(isHeld)
+      await page
+        .getByRole('dialog')
+        .getByText(/^[\d,]+ records, .*…$/)
+        .waitFor()
+      await button('Cancel').click()
+      await exported('shown', 'csv')
+      expect(downloads).toEqual(['flights.csv'])
     })
 
     it('keeps the query in the URL, and reports an invalid position', async () => {
@@ -186,7 +211,8 @@ describe.skipIf(isSkipped)(
       await add(100, 3)
       await open('live')
       await expect.poll(sequence, soon).toEqual(countDown(102, 3))
-      await add(103, 2)
+      await add(103, 1)
+      await add(104, 1)
       await expect.poll(sequence, soon).toEqual(countDown(104, 5))
       await rows().nth(1).click()
       // A second page shows when the first one would have been updated.
