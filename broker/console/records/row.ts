@@ -23,7 +23,7 @@ const schemaFormats: Readonly<Record<string, string>> = {
   JSON: 'JSON Schema',
 }
 /** Controls, bidirectional and zero-width characters. Line feeds, tabs and the emoji selector are harmless. */
-const invisible = /((?:(?![\n\t\ufe0f])[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}])+)/u
+const invisible = /((?:(?![\n\t]|\ufe0f)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{DI}])+)/u
 
 export interface RowOptions {
   /** The search text, which is highlighted. */

@@ -32,8 +32,8 @@ export class TextMatcher {
     const overlap = this.text.length * bytesPerCharacterMax
     const fields: Field[] = [decoded?.value?.json ?? value, decoded?.key?.json ?? key]
     for (const header of headers) fields.push(...header)
-    for (const field of fields)
-      for (let at = 0; field !== null && at < field.length; at += chunkLength) {
+    for (const field of fields.filter(each => each !== null))
+      for (let at = 0; at < field.length; at += chunkLength) {
         const wait = yieldIfNeeded()
         if (wait !== undefined) await wait
         const isWhole = field.length <= chunkLength
