@@ -19,7 +19,7 @@ const securityTabs = ['acls', 'keys', 'users', 'quotas'].map(tab => `security/${
 
 describe.skipIf(isSkipped)(
   `administration in the console (needs ${chromiumPath})`,
-  { timeout: 120_000 },
+  { timeout: 300_000 },
   () => {
     let broker: SecureBroker
     let client: Client

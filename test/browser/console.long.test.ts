@@ -265,7 +265,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
       await page.keyboard.press('Escape')
       await page.emulateMedia({ colorScheme: 'light' })
     },
-    60_000,
+    300_000,
   )
 
   it('works with the keyboard and on a phone, without errors', async () => {

@@ -11,7 +11,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Page } from 'playwright-core'
 import { type Client, connect } from '../../client/index.ts'
-import { rootDirectory } from '../broker/cli/cli-process.ts'
+import { cliPath } from '../acceptance/broker-process.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
 import { until } from '../until.ts'
 import { type Browser, openBrowser } from './chromium.ts'
@@ -48,14 +48,7 @@ try {
 
 /** The Log view after the three switches of `logloom demo`. */
 async function demo({ page }: Browser): Promise<void> {
-  const args = [
-    join(rootDirectory, 'dist/broker/cli/main.js'),
-    'demo',
-    '--for',
-    '10s',
-    '--port',
-    '0',
-  ]
+  const args = [cliPath, 'demo', '--for', '10s', '--port', '0']
   const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] })
   let output = ''
   child.stdout.on('data', (chunk: Buffer) => {
@@ -268,6 +261,6 @@ async function signIn({ page }: Browser): Promise<void> {
 
 async function shot(page: Page, name: string): Promise<void> {
   // A dialog covers only the viewport, and a list of records is long.
-  const fullPage = (await page.locator('dialog, .records').count()) === 0
+  const fullPage = (await page.locator('dialog, .record-browser').count()) === 0
   await page.screenshot({ path: join(folder, `${name}.png`), fullPage })
 }

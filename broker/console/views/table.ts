@@ -7,7 +7,7 @@ import { card, field, fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, displayBytes, truncate, utf8 } from '../format.ts'
 import { actionButton } from '../forms.ts'
 import { href } from '../route.ts'
-import { repeat, showError, type View, type ViewContext } from '../view.ts'
+import { refresh, repeat, showError, type View, type ViewContext } from '../view.ts'
 import {
   addRowForm,
   deleteRow,
@@ -78,7 +78,8 @@ function rowBrowser(context: ViewContext, source: RawTable): HTMLElement {
     starts = pages
     nextStart = undefined
     list.scrollTop = 0
-    load().catch(error => showError(errors, error))
+    // Polling has backed off if the previous range was denied.
+    load().then(refresh, error => showError(errors, error))
   }
   const button = (label: string, onclick: () => void): HTMLButtonElement =>
     h('button', { type: 'button', disabled: true, onclick }, label)
