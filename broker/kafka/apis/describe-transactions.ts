@@ -1,5 +1,5 @@
-// ListTransactions, DescribeTransactions, DescribeProducers (KIP-664). Principals see their own transactional ids, and the
-// shared ones that they may describe. The describe permission on the cluster lists all of them.
+// ListTransactions, DescribeTransactions, DescribeProducers (KIP-664). Principals see their own transactional ids, and
+// the shared ones that they may describe. The describe permission on the cluster lists all of them.
 
 import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'

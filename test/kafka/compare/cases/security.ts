@@ -177,13 +177,11 @@ export const alterClientQuotasSuite = suite(alterClientQuotas, {
       }))
     await side.prepare(alterClientQuotas, { entries: entriesOf(false), validateOnly: false }, 1)
     const components = [{ entityType: 'user', matchType: 0, match: user.entityName }]
-    for (const strict of [false, true])
-      await side.requestUntil(
-        describeClientQuotas,
-        { components, strict },
-        1,
-        ({ entries }) => entries?.length === (strict ? 1 : 2),
-      )
+    // The entries of the other response have no defined order.
+    const only = { components, strict: true }
+    await side.requestUntil(describeClientQuotas, only, 1, ({ entries }) => entries?.length === 1)
+    const { entries } = await side.prepare(describeClientQuotas, { components, strict: false }, 1)
+    side.note('DescribeClientQuotas', { entries: entries?.length })
     await side.prepare(alterClientQuotas, { entries: entriesOf(true), validateOnly: false }, 1)
   },
   'no entries': side => side.request(alterClientQuotas, { entries: [], validateOnly: false }),
