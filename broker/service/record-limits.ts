@@ -69,7 +69,8 @@ export function timestampRange(
   if (topic.config['message.timestamp.type'] === 'LogAppendTime')
     return { now, min: 0, max: Number.POSITIVE_INFINITY }
   const min = Math.max(0, now - (limitOf(topic, beforeKey, 0) ?? now))
-  return { now, min, max: now + (limitOf(topic, afterKey, 0) ?? afterMsDefault) }
+  const afterMs = limitOf(topic, afterKey, 0) ?? afterMsDefault
+  return { now, min, max: Math.min(now + afterMs, Number.MAX_SAFE_INTEGER) }
 }
 
 export function hasTimestampLimit({ config }: Configured): boolean {
@@ -82,6 +83,9 @@ export function timestampError(
   { now, min, max }: TimestampRange,
 ): string | undefined {
   if (timestamp >= min && timestamp <= max) return undefined
+  // The SDK could not read it.
+  if (timestamp > Number.MAX_SAFE_INTEGER)
+    return `timestamp ${timestamp} is above 2^53 - 1: use milliseconds since 1970`
   const [ms, side, key] =
     timestamp > max ? [max - now, 'ahead of', afterKey] : [now - min, 'behind', beforeKey]
   return `timestamp ${timestamp} is more than ${ms} ms ${side} the broker's time ${now} (${key})`

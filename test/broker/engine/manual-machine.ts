@@ -18,6 +18,8 @@ export class ManualMachine {
   readonly entries: Uint8Array[] = []
   /** Entries below this position are trimmed. */
   trimPoint = 0
+  /** Positions that cannot be read. */
+  readonly lost = new Set<number>()
   stamp = 0
   /** Entries are written in version 3, and only their heads are applied. */
   hasHeads = false
@@ -37,7 +39,9 @@ export class ManualMachine {
         slices.map(({ lsn, start, length }) =>
           lsn < this.trimPoint
             ? { gap: 'trimmed' }
-            : (entries[lsn] as Uint8Array).subarray(start, start + length),
+            : this.lost.has(lsn)
+              ? { gap: 'lost' }
+              : (entries[lsn] as Uint8Array).subarray(start, start + length),
         ),
     }
     Object.defineProperty(log, 'trimPoint', { get: () => this.trimPoint })

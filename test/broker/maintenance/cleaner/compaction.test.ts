@@ -387,6 +387,59 @@ describe('compaction', () => {
     expect([...(await due())].sort((a, b) => a - b)).toEqual([half, lagging])
   })
 
+  it('compacts a small, idle partition once a record exceeds the maximum lag', async () => {
+    const fed = new ManualMachine()
+    const lags = { 'max.compaction.lag.ms': '1000', 'delete.retention.ms': '0' }
+    const topicId = fed.createTopic({ ...compacted, ...lags, 'min.cleanable.dirty.ratio': '1' })
+    const compaction = compactionOf(fed, { tailBytes: 1 << 20 })
+    const offsetsAt = async (time: number): Promise<readonly number[]> => {
+      fed.stamp = time
+      await compact(fed, compaction)
+      return (await readAll(fed, topicId)).map(({ offset }) => offset)
+    }
+    for (const value of ['old', 'new']) fed.produce(topicId, [{ key: 'k', value }])
+    expect(await offsetsAt(999)).toEqual([0, 1])
+    expect(await offsetsAt(1000)).toEqual([1])
+    fed.produce(topicId, [{ key: 'k', value: null }])
+    expect(await offsetsAt(1999)).toEqual([1, 2])
+    expect(await offsetsAt(2000)).toEqual([2])
+    // The last record stays, and causes no further passes.
+    fed.stamp = 9000
+    expect(await compaction.due(signal)).toEqual([])
+    fed.produce(topicId, [{ key: 'other', value: 'v' }])
+    expect(await offsetsAt(10_000)).toEqual([3])
+  })
+
+  it.each([
+    [{}, [0, 1, 2, 3]],
+    [{ 'max.compaction.lag.ms': '-1' }, [0, 1, 2, 3]],
+    [{ 'segment.ms': '1000' }, [1, 2, 3]],
+    [{ 'segment.bytes': '1' }, [2, 3]],
+    [{ 'max.compaction.lag.ms': '1000', 'min.compaction.lag.ms': '500' }, [1, 2, 3]],
+  ])('limits the tail as %j says', async (config, expected) => {
+    const fed = new ManualMachine()
+    const topicId = fed.createTopic({ ...compacted, ...config })
+    for (const time of [0, 0, 1000, 1000]) {
+      fed.stamp = time
+      fed.produce(topicId, [{ key: 'k', value: 'v' }])
+    }
+    await compact(fed, compactionOf(fed, { tailBytes: 1 << 20 }))
+    expect((await readAll(fed, topicId)).map(({ offset }) => offset)).toEqual(expected)
+  })
+
+  it('keeps a key deleted when a batch with its value becomes readable again', async () => {
+    const fed = new ManualMachine()
+    const topicId = fed.createTopic({ ...compacted, 'delete.retention.ms': '0' })
+    fed.produce(topicId, [{ key: 'k', value: 'old' }])
+    fed.produce(topicId, [{ key: 'k', value: null }])
+    fed.produce(topicId, [{ key: 'tail', value: 'v' }])
+    fed.lost.add(fed.index(topicId)[0]?.lsn ?? -1)
+    for (let pass = 0; pass < 3; pass++) await compact(fed)
+    fed.lost.clear()
+    await compact(fed)
+    expect((await readAll(fed, topicId)).map(({ key }) => key)).toEqual(['tail'])
+  })
+
   it('removes no tombstones after an incomplete pass', async () => {
     const fed = new ManualMachine()
     const topicId = fed.createTopic({ ...compacted, 'delete.retention.ms': '0' })

@@ -5,6 +5,7 @@ import { fetch, listOffsets, produce } from '../../../../wire/kafka/messages/rec
 import { deleteRecords } from '../../../../wire/kafka/messages/topics.ts'
 import { initProducerId } from '../../../../wire/kafka/messages/transactions.ts'
 import { type BatchOptions, batchOf, someTime } from '../batches.ts'
+import { codecs } from '../codecs.ts'
 import type { Side, TopicPartition } from '../side.ts'
 import {
   begin,
@@ -176,6 +177,21 @@ export const produceSuite = suite(produce, {
   'no key for a compacted topic': async side => {
     const topic = await makeTopic(side, 'compacted', 1, { 'cleanup.policy': 'compact' })
     await produced(side, batchOf({ keyless: true }), { target: { ...topic, index: 0 } })
+  },
+  'timestamp limits of a topic': async side => {
+    const dayMs = 86_400_000
+    const config = {
+      'message.timestamp.after.max.ms': `${2 * dayMs}`,
+      'message.timestamp.before.max.ms': `${2 * dayMs}`,
+    }
+    const target = { ...(await makeTopic(side, 'timestamps', 1, config)), index: 0 }
+    for (const compression of [{}, { codec: codecs.gzip }]) {
+      await produced(side, batchOf({ time: -1, ...compression }), { target })
+      for (const days of [-3, -1, 1, 3]) {
+        const time = Date.now() + days * dayMs
+        await produced(side, batchOf({ time, count: 2, ...compression }), { target })
+      }
+    }
   },
   'a topic with append times': async side => {
     const config = { 'message.timestamp.type': 'LogAppendTime' }
