@@ -18,7 +18,7 @@ interface Waiter {
 
 /** Reads that were started together may all return a large batch. */
 const oversizedBytesMax = 8 * wireLimits.topicBatchBytesMax
-/** A socket reports no progress within a write, so a client gets `slowConsumerMs` for this much of an oversized frame. */
+/** A socket reports no progress within a write, so an oversized frame gets `slowConsumerMs` per this many bytes. */
 const oversizedStepBytes = 2 << 20
 
 export class Output implements ResponseBudget {

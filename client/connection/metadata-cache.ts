@@ -59,7 +59,7 @@ export class MetadataCache {
     }
   }
 
-  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is a higher one. */
+  /** If the broker would auto-create `topic`, creates it with the batch size limit of `like`, if that is higher. */
   async createLike(topic: string, like: string): Promise<void> {
     if (this.#counts.has(topic)) return
     try {

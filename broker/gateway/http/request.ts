@@ -123,7 +123,7 @@ export class HttpRequest {
     return Buffer.alloc(0)
   }
 
-  /** Waits for the memory to receive up to `bytesMax` at once, and holds it until it is released or the response ends. */
+  /** Waits for the memory to receive `bytesMax`, and holds it until it is released or the response ends. */
   async reserveLarge(bytesMax: number): Promise<LargeRequestPermit> {
     const permit = new LargeRequestPermit(this.context.load.largeRequests, bytesMax)
     if (this.response.closed) permit.release()

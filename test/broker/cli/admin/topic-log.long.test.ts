@@ -41,7 +41,7 @@ describe('logloom topic', () => {
       ],
     })
     expect((await broker.run(['topic', 'describe', 'orders'])).stdout).toContain(
-      "RETENTION   7d (the broker's logRetentionMs)\nCONFIG      max.message.bytes=65536",
+      "RETENTION   7 d (the broker's logRetentionMs)\nCONFIG      max.message.bytes=65536",
     )
     const alter = await broker.run([
       'topic',
