@@ -29,4 +29,9 @@ export const wireLimits = {
 } as const
 
 /** The operations whose frames may exceed `frameBytesMax`, up to the `writeFrameBytesMax` in the `hello` response. */
-export const largeFrameOps: ReadonlySet<unknown> = new Set(['produce', 'publish', 'restoreBatches'])
+export const largeFrameOps: ReadonlySet<unknown> = new Set([
+  'produce',
+  'publish',
+  'restoreBatches',
+  'decodeRecords',
+])

@@ -25,6 +25,7 @@ const decoderHeapMiB = 256
 /** The process is replaced once it has parsed this much, which frees the schemas that are no longer used. */
 const loadedBytesMax = 16 << 20
 const loadOverheadBytes = 4096
+const stderrLengthMax = 1000
 const idleMs = 60_000
 const killTimeoutMs = 4 * decodeTimeoutMs
 /** A schema that cannot be parsed is tried again after this time, since the cause may have been an overload. */
@@ -65,10 +66,11 @@ export class DecoderProcess {
   /** Decodes one payload at a time, up to the one that crashes the process. */
   private async isolateCrash(payloads: readonly Payload[]): Promise<readonly Result[]> {
     const results: Result[] = []
+    const deadline = performance.now() + decodeTimeoutMs
     for (let length = 0; results.length < payloads.length && length < responseLength; ) {
       const [result] = (await this.tryDecode([payloads[results.length] as Payload])) ?? []
       results.push(result ?? { error: crashed })
-      if (result === undefined) break
+      if (result === undefined || performance.now() > deadline) break
       length += typeof result === 'string' ? result.length : 0
     }
     return results
@@ -131,11 +133,12 @@ export class DecoderProcess {
       const timer = setTimeout(() => child.kill('SIGKILL'), killTimeoutMs)
       const settle = (results: unknown): void => {
         clearTimeout(timer)
-        child.off('message', settle).off('exit', settle).off('error', settle)
+        child.off('message', settle).off('close', settle).off('error', settle)
         resolve(Array.isArray(results) ? results : undefined)
       }
-      child.on('message', settle).on('exit', settle).on('error', settle)
-      if (child.connected) child.send(message)
+      child.on('message', settle).on('close', settle).on('error', settle)
+      // A send fails if the process has just died, which the `close` event reports.
+      if (child.connected) child.send(message, () => {})
     })
   }
 
@@ -148,7 +151,13 @@ export class DecoderProcess {
         this.onCrash(reason)
       }
       child.on('error', error => onEnd(error.message))
-      child.on('exit', (code, signal) => onEnd(signal ?? `exit code ${code}`))
+      let stderr = ''
+      child.stderr?.on('data', (chunk: Buffer) => {
+        stderr = (stderr + chunk.toString()).slice(0, stderrLengthMax)
+      })
+      child.on('close', (code, signal) =>
+        onEnd(`${signal ?? `exit code ${code}`} ${stderr}`.trim()),
+      )
       this.child = child
     } catch (error) {
       this.onCrash((error as Error).message)
@@ -170,7 +179,7 @@ function forkWorker(): ChildProcess {
   const dist = join(dirname(manifest), 'dist')
   // The libraries may be hoisted out of this package, or linked from a store.
   const libraries = ['@bufbuild/protobuf', 'protobufjs'].map(name =>
-    require.resolve(name).replace(/(.*node_modules).*/, '$1'),
+    require.resolve(name).replace(/(node_modules).*/, '$1'),
   )
   const readable = new Set([dist, manifest, ...libraries])
   const isStable = process.allowedNodeEnvironmentFlags.has('--permission')
@@ -178,11 +187,12 @@ function forkWorker(): ChildProcess {
     execArgv: [
       isStable ? '--permission' : '--experimental-permission',
       ...[...readable].map(path => `--allow-fs-read=${path}`),
+      '--no-warnings',
       '--disallow-code-generation-from-strings',
       `--max-old-space-size=${decoderHeapMiB}`,
     ],
     env: {},
-    stdio: ['ignore', 'ignore', 'ignore', 'ipc'],
+    stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
     serialization: 'advanced',
   })
 }

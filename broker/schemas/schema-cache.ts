@@ -56,7 +56,8 @@ export class SchemaCache {
       .then(loaded => this.schemas.get(id)?.value ?? loaded)
       .finally(() => this.pending.delete(id))
     this.pending.set(id, lookup)
-    return lookup
+    // After an outage, refresh in the background: the registry may still hang.
+    return this.outage === undefined ? lookup : (cached?.value ?? lookup)
   }
 
   private knownFailure(id: number | string, scope: string): string | undefined {
@@ -70,6 +71,7 @@ export class SchemaCache {
     const startedAt = performance.now()
     try {
       const schema = await this.registry.fetchSchema(id)
+      this.outage = undefined
       this.store(id, schema)
       return schema
     } catch (error) {

@@ -17,7 +17,7 @@ import {
 } from '../../wire/schemas.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { DecoderProcess, type Payload } from './decoder-process.ts'
-import { RegistryClient } from './registry-client.ts'
+import { RegistryClient, type SchemaSource } from './registry-client.ts'
 import { type Lookup, SchemaCache } from './schema-cache.ts'
 import type { Result } from './worker/messages.ts'
 
@@ -61,42 +61,40 @@ export class SchemaDecoder {
     for (let from = 0; from < records.length; ) {
       const chunk = chunkAt(records, from)
       from += chunk.length
-      const fields = chunk.map(each => ({
-        key: fieldOf(each, 'key'),
-        value: fieldOf(each, 'value'),
-      }))
+      const fields = chunk.map(fieldsOf)
       const schemas = await abortable(this.lookUp(topic, fields), signal)
       const payloads = fields.flatMap(({ key, value }) =>
         [key, value].flatMap(field => (field && payloadOf(field, schemas.get(field.id))) ?? []),
       )
-      // The results that have not been yielded yet, last first.
+      /** The results of `payloads` that have arrived but are not used yet, in reverse order. */
       let results: Result[] = []
-      let sent = 0
+      let received = 0
       for (const [i, record] of chunk.entries()) {
         const decoded: { key?: Decoded; value?: Decoded } = {}
         for (const name of recordFields) {
-          const field = fields[i]?.[name]
-          if (field === undefined) continue
-          const schema = schemas.get(field.id) as Lookup
-          if (typeof schema !== 'string' && results.length === 0) {
-            results = (
-              await abortable(this.process.decode(payloads.slice(sent)), signal)
-            ).toReversed()
-            sent += results.length
+          const id = fields[i]?.[name]?.id
+          if (id === undefined) continue
+          const schema = schemas.get(id) as Lookup
+          if (typeof schema === 'string') {
+            decoded[name] = failure(id, schema)
+            continue
           }
-          const { id } = field
-          const result = typeof schema === 'string' ? { error: schema } : (results.pop() as Result)
-          if (typeof result !== 'string') decoded[name] = { error: `schema ${id}: ${result.error}` }
-          else if (typeof schema !== 'string')
-            decoded[name] = {
-              json: result,
-              schema: { type: schema.type, ...(typeof id === 'number' ? { id } : { guid: id }) },
-            }
+          if (results.length === 0) {
+            const decoding = this.process.decode(payloads.slice(received))
+            results = (await abortable(decoding, signal)).toReversed()
+            received += results.length
+          }
+          decoded[name] = decodedOf(id, schema, results.pop() as Result)
         }
         yield [record, decoded]
       }
       await yieldIfNeeded()
     }
+  }
+
+  /** Looks up the schemas of records, so that decoding them soon after does not wait for the registry. */
+  async prefetch(topic: string, records: readonly EncodedRecord[]): Promise<void> {
+    await this.lookUp(topic, records.map(fieldsOf))
   }
 
   close(): void {
@@ -134,6 +132,11 @@ function chunkAt<R extends EncodedRecord>(records: readonly R[], from: number): 
   return last < 0 ? chunk : chunk.slice(0, last + 1)
 }
 
+const fieldsOf = (record: EncodedRecord): Fields => ({
+  key: fieldOf(record, 'key'),
+  value: fieldOf(record, 'value'),
+})
+
 function fieldOf(record: EncodedRecord, name: RecordField): Field | undefined {
   const data = record[name]
   const source = schemaIdOf(record, name)
@@ -149,3 +152,10 @@ function payloadOf({ indexes, data }: Field, schema: Lookup | undefined): Payloa
   if (indexes === undefined || schema.type !== 'PROTOBUF') return { schema, bytes: data }
   return { schema, bytes: Buffer.concat([indexes.length > 0 ? indexes : Uint8Array.of(0), data]) }
 }
+
+function decodedOf(id: Field['id'], { type }: SchemaSource, result: Result): Decoded {
+  if (typeof result !== 'string') return failure(id, result.error)
+  return { json: result, schema: typeof id === 'number' ? { type, id } : { type, guid: id } }
+}
+
+const failure = (id: Field['id'], reason: string): Decoded => ({ error: `schema ${id}: ${reason}` })

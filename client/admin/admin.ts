@@ -575,7 +575,7 @@ export class Admin {
     records: readonly EncodedRecord[],
     options: AdminOptions = {},
   ): Promise<readonly DecodedFields[]> {
-    return decodeRecords(records, this.#connection.link?.limits.frameBytesMax, rows =>
+    return decodeRecords(records, this.#connection.link?.limits.writeFrameBytesMax, rows =>
       this.#list('decodeRecords', 'results', { topic, records: rows }, options),
     )
   }

@@ -1,4 +1,4 @@
-// Has the broker decode records with its schema registry, in as many requests as their size needs (protocol.md 6.6).
+// Has the broker decode records with its schema registry, in as many requests as their size needs (protocol.md 6.7).
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { wireLimits } from '../../wire/limits.ts'
@@ -41,7 +41,7 @@ export async function decodeRecords(
       if (id === undefined || data === null) continue
       const size = data.length + (id === data ? 0 : id.length)
       if (bytes + size > bytesMax) {
-        const error = `its ${size} bytes do not fit in a request of ${frameBytesMax} (frameBytesMax)`
+        const error = `its ${size} bytes do not fit in a request of ${frameBytesMax} (writeFrameBytesMax)`
         results[index] = { ...results[index], [field]: { error } }
         continue
       }

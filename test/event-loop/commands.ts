@@ -166,6 +166,12 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   ],
   listTopics: plain,
   describeTopic: [{ fields: () => ({ topic: 'wide' }) }],
+  decodeRecords: [
+    {
+      fields: () => ({ topic: 'wide', records: Array(1000).fill({ value: new Uint8Array(1000) }) }),
+      refused: 'INVALID_CONFIG',
+    },
+  ],
   searchRecords: [
     { what: 'newest', fields: () => ({ topic: 'wide', order: 'newest' }) },
     { what: 'text', fields: async world => ({ topic: (await deep(world)).topic, text: 'absent' }) },

@@ -3,7 +3,9 @@
 /** Decodes a payload and writes its JSON form. @throws if the payload does not match the schema */
 export type PayloadDecoder = (payload: Buffer, out: JsonWriter) => void
 
-const decodedLengthMax = 16 << 20
+/** Enough for the largest record as base64. */
+const decodedBytesMax = 24 << 20
+const chunksMax = 1 << 19
 const decimalDigitsMax = 1000
 
 export class JsonWriter {
@@ -12,15 +14,21 @@ export class JsonWriter {
 
   write(text: string): void {
     this.length += text.length
-    if (this.length > decodedLengthMax)
-      throw new Error(`its JSON has more than ${decodedLengthMax} characters (decodedLengthMax)`)
+    checkSize(this.length)
     this.chunks.push(text)
-    if (this.chunks.length > 1 << 18) this.chunks = [this.toString()]
+    if (this.chunks.length > chunksMax) this.chunks = [this.chunks.join('')]
   }
 
   toString(): string {
-    return this.chunks.join('')
+    const text = this.chunks.join('')
+    checkSize(Buffer.byteLength(text))
+    return text
   }
+}
+
+function checkSize(bytes: number): void {
+  if (bytes > decodedBytesMax)
+    throw new Error(`its JSON has more than ${decodedBytesMax} bytes (decodedBytesMax)`)
 }
 
 export const bytesJson = (bytes: Uint8Array): string =>

@@ -111,7 +111,7 @@ describe('Avro', () => {
     ['more than 64 bits', 'long', Array(11).fill(255)],
     ['no union branch 2', ['null', 'int'], [4]],
     ['too short for 1099511627776 items', arrayOf('null'), long(2 ** 40)],
-    ['decodedLengthMax', arrayOf(record('R', { ['x'.repeat(2000)]: 'null' })), long(9000)],
+    ['decodedBytesMax', arrayOf(record('R', { ['x'.repeat(3000)]: 'null' })), long(9000)],
     ['recordDepthMax', record('R', { self: 'R' }), []],
     ['decimalDigitsMax', fixed('decimal', 1, { scale: 1e9 }), [1]],
     ['the type Missing is not defined', arrayOf('Missing'), []],

@@ -132,10 +132,12 @@ describe('a broker with a registry', () => {
       const second = await (await get(`${path}?as=json&${from}=${next}`)).text()
       expect([numbersIn(first).length, ...numbersIn(first + second)]).toEqual([42, ...numbers])
     }
-    expect(await decode(framed(id, Buffer.alloc(40 << 20)), ...values.slice(0, 1))).toEqual([
-      expect.stringContaining('frameBytesMax'),
-      expect.stringMatching(/x":0}$/),
-    ])
+    const bytes = registry.register({ schema: '"bytes"' })
+    const [tooLarge, large] = await decode(
+      ...[20, 9].map(mib => framed(bytes, Buffer.alloc(mib << 20))),
+    )
+    expect(tooLarge).toContain('writeFrameBytesMax')
+    expect(large?.length).toBe((12 << 20) + 2)
   })
 
   it('confines bad records, bad schemas and random ids to their own results', async () => {
