@@ -186,6 +186,19 @@ describe.skipIf(isSkipped)(
       await expect(broker.connect(secret)).rejects.toMatchObject({ code: 'AUTHENTICATION_FAILED' })
     })
 
+    it('lists and deletes SCRAM users', async () => {
+      const key = Buffer.alloc(32)
+      await broker.running?.broker.propose({
+        type: 'setScramCredential',
+        principal: 'User:ann',
+        mechanism: 'SCRAM-SHA-256',
+        verifier: { iterations: 4096, salt: key, storedKey: key, serverKey: key },
+      })
+      await open('security/users')
+      await rows('SCRAM users').toEqual([like(/^User:ann\|SCRAM-SHA-256\|4,096\|/)])
+      await ui.act('Delete User:ann SCRAM-SHA-256', { typed: 'User:ann' }, 'No SCRAM users.')
+    })
+
     it('sets, edits and removes the quotas of users and client ids', async () => {
       await open('security/quotas')
       const limits = { principal: 'User:ann', producerByteRate: '1MiB', topics: '5' }

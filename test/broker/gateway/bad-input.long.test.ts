@@ -248,7 +248,8 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   subscribe: ['format', 'codecs', 'asOf'],
   createTopic: ['partitions', 'config', 'ifNotExists', 'producer'],
   deleteTopic: ['producer'],
-  alterTopic: ['config', 'partitions', 'producer'],
+  alterTopic: ['config', 'unset', 'partitions', 'producer'],
+  listGroups: ['topic'],
   searchRecords: [
     'text',
     'order',
