@@ -39,8 +39,12 @@ export function produceButton(context: ViewContext, topic: string): HTMLElement 
       // Producing to a topic that does not exist would create it.
       await context.client.admin().describeTopic(topic)
       const producer = context.client.producer()
-      const ack = await producer.send(topic, record, options).finally(() => producer.close())
-      return `Written to partition ${ack.partition} at offset ${ack.offset}.`
+      try {
+        const ack = await producer.send(topic, record, options)
+        return `Written to partition ${ack.partition} at offset ${ack.offset}.`
+      } finally {
+        await producer.close()
+      }
     },
   }
   return actionButton(context, 'Produce a record', () => action, { isMain: true })

@@ -287,7 +287,11 @@ describe('group offsets', () => {
     await a.call('createTopic', { topic: 'other' })
     await a.call('createTopic', { topic: 'unread' })
     await a.call('resetOffsets', { group: 'both', topics: ['t', 'other'], to: 'beginning' })
-    await a.call('openShareGroup', { group: 'queue', topics: ['t', 'other'], from: 'beginning' })
+    await a.call('openShareGroup', {
+      group: 'queue',
+      topics: ['t', 'other'],
+      autoOffsetReset: 'earliest',
+    })
     await a.call('joinGroup', { group: 'uncommitted', memberId: 'a', topics: ['other'] })
     const lags = async (topic: string): Promise<readonly string[]> => {
       const { groups } = await a.call('listGroups', { topic })
