@@ -202,7 +202,8 @@ export class ShareExchange {
       waitMs,
       signal,
       partitionsMax: Math.ceil(partitions / members),
-      topicIds: () => new Set([...topics.keys()].filter(mayRead)),
+      // As in Kafka, a limit of 0 does not even allow one batch.
+      topicIds: () => new Set(request.maxBytes > 0 ? [...topics.keys()].filter(mayRead) : []),
       includes: ({ partition, topicId }) => topics.get(topicId)?.partitions.has(partition) === true,
     })
     if (polled !== undefined) await this.deliver(polled.acquired, uncommitted)

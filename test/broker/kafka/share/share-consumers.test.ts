@@ -178,6 +178,7 @@ describe('fetches', () => {
     const { join, write } = await setUp({ partitions: 3 })
     for (const index of [0, 1, 2]) await write(1, index)
     const consumer = await join()
+    expect(acquiredIn(await consumer.fetch({ maxBytes: 0 }))).toEqual([])
     const [{ records = [] } = {}] = partitionsOf(await consumer.fetch({ maxBytes: 1 }))
     expect(describeBatches(records as Uint8Array)).toMatchObject([{ isCrcRight: true }])
     expect(acquiredIn(await consumer.fetch({ maxBytes: records.length * 1.5 }))).toHaveLength(1)
