@@ -16,7 +16,6 @@ import { makeTopic, write } from '../../../kafka/compare/steps.ts'
 import { until } from '../../../until.ts'
 import { storageBrokers } from '../../cluster/storage-brokers.ts'
 import { ThreeNodes } from '../../cluster/three-nodes.ts'
-import type { AnyApi } from '../codec/schemas.ts'
 import { sideOf } from '../side-of.ts'
 import { startKafkaBroker } from '../start-kafka-broker.ts'
 import { accept, acks, acquiredIn, partitionsOf, RawShareConsumer } from './raw-share-consumer.ts'
@@ -53,7 +52,7 @@ it('serves one member through several brokers, after an upgrade and through a fa
     rackId: null,
     subscribedTopicNames: [topic.name],
   }
-  const send = async (side: Side) => (await side.raw()).send(shareGroupHeartbeat as AnyApi, 1, beat)
+  const send = async (side: Side) => (await side.raw()).send(shareGroupHeartbeat, 1, beat)
   expect(await send(early)).toMatchObject({ answer: { errorMessage: expect.stringMatching(/n3/) } })
 
   await nodes.start('n3', options)

@@ -3,6 +3,7 @@
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
+import type { AckTopics } from '../../../../broker/kafka/share/acks.ts'
 import { type Client, connect } from '../../../../client/index.ts'
 import { apiVersions } from '../../../../wire/kafka/messages/cluster.ts'
 import { describeBatches, someTime } from '../../../kafka/compare/batches.ts'
@@ -179,8 +180,9 @@ describe('fetches', () => {
     for (const index of [0, 1, 2]) await write(1, index)
     const consumer = await join()
     expect(acquiredIn(await consumer.fetch({ maxBytes: 0 }))).toEqual([])
-    const [{ records = [] } = {}] = partitionsOf(await consumer.fetch({ maxBytes: 1 }))
-    expect(describeBatches(records as Uint8Array)).toMatchObject([{ isCrcRight: true }])
+    const [first] = partitionsOf(await consumer.fetch({ maxBytes: 1 }))
+    const records = first?.records as unknown as Uint8Array
+    expect(describeBatches(records)).toMatchObject([{ isCrcRight: true }])
     expect(acquiredIn(await consumer.fetch({ maxBytes: records.length * 1.5 }))).toHaveLength(1)
     expect(acquiredIn(await consumer.fetch())).toHaveLength(1)
   })
@@ -302,7 +304,7 @@ describe('share sessions', () => {
     const { join, topic } = await setUp()
     const consumer = await join()
     const { invalidRequest, invalidShareSessionEpoch, shareSessionNotFound } = kafkaError
-    const fetchAt = async (sessionEpoch: number, topics = acks(topic, 0, 0).slice(1)) =>
+    const fetchAt = async (sessionEpoch: number, topics: AckTopics = []) =>
       (await consumer.fetch({ sessionEpoch, topics })).errorCode
     expect(await fetchAt(1)).toBe(shareSessionNotFound)
     expect(await fetchAt(-1)).toBe(shareSessionNotFound)
