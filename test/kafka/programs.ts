@@ -15,6 +15,7 @@ import { mirror } from './mirror.ts'
 import { type ProcessResult, type RunOptions, run } from './process.ts'
 import { startRealKafka } from './real-kafka.ts'
 import { schemas } from './schemas.ts'
+import { shareQueueOnCluster, shareQueueOnOneBroker } from './share-queue.ts'
 
 export interface Environment {
   readonly bootstrap: string
@@ -32,7 +33,9 @@ function java(
   ...args: readonly string[]
 ): readonly string[] {
   const logging = `-Dlog4j2.configurationFile=file:${sources}../../bench/kafka/log4j2.properties`
-  const classes = `${tools}/classes:${tools}/lib/*`
+  // The clients and tools are those of the server's release. Connect and Streams are one release older (pom.xml).
+  const jars = program === 'WordCount' || program.includes('.connect.') ? 'lib' : 'server'
+  const classes = `${tools}/classes:${tools}/${jars}/*`
   return ['java', '-Xmx256M', ...quickStartOptions, logging, '-cp', classes, program, ...args]
 }
 
@@ -147,6 +150,67 @@ const groupAdmin =
     must(ended.out === groupAdminSteps, `the steps had other outcomes:\n${ended.out}`, ended)
     return `${groupAdminSteps.trim().split('\n').length} steps`
   }
+
+/** kafka-configs, kafka-console-share-consumer, kafka-share-groups, kafka-groups and kafka-metadata-quorum. */
+const shareTools: Program = async env => {
+  const name = `share-${process.pid}`
+  const expectOutput = async (program: string, args: string, expected: RegExp): Promise<void> => {
+    const command = [
+      `${tool}.${program}`,
+      '--bootstrap-server',
+      env.bootstrap,
+      ...args.split(' '),
+    ] as const
+    const ended = await run(java(env, ...command))
+    must(
+      ended.code === 0 && expected.test(ended.out),
+      `${program} ${args}: expected ${expected}`,
+      ended,
+    )
+  }
+  const input = Array.from({ length: 10 }, (_, i) => `job ${i}\n`).join('')
+  const sent = await run(['kcat', '-b', env.bootstrap, '-P', '-t', name], { input })
+  must(sent.code === 0, 'kcat could not send', sent)
+  const groups = 'consumer.group.ShareGroupCommand'
+  const [group, topic] = [`--group ${name}`, `--topic ${name}`]
+  const entity = `--entity-type groups --entity-name ${name}`
+  const steps: readonly (readonly [program: string, args: string, expected: RegExp])[] = [
+    [
+      'ConfigCommand',
+      `--alter ${entity} --add-config share.auto.offset.reset=earliest`,
+      /Completed/,
+    ],
+    ['consumer.ConsoleShareConsumer', `${group} ${topic} --max-messages 10`, new RegExp(input)],
+    ['GroupsCommand', '--list', new RegExp(`${name} +Share +share`)],
+    [groups, `--describe ${group} --state`, /Empty +0/],
+    [
+      groups,
+      `--reset-offsets ${group} ${topic} --to-earliest --execute`,
+      new RegExp(`${name} +0 +0`),
+    ],
+    [groups, `--describe ${group} --offsets`, new RegExp(`${name} +0 +0 +10`)],
+    [groups, `--delete-offsets ${group} ${topic}`, /Successful/],
+    [groups, `--delete ${group}`, /was successful/],
+    ['MetadataQuorumCommand', 'describe --status', /MaxFollowerLag: +0/],
+  ]
+  for (const step of steps) await expectOutput(...step)
+  return `${steps.length} commands`
+}
+
+const expectedPositions = `5@0: 5
+3@0: 3
+5@7: 5
+50@7: OffsetOutOfRangeException
+partitions: 10000
+`
+
+const positions: Program = async env => {
+  const ended = await run(java(env, 'Positions', env.bootstrap, `positions-${process.pid}`), {
+    timeoutMs: 120_000,
+  })
+  must(ended.out === expectedPositions, `the steps had other outcomes:\n${ended.out}`, ended)
+  return 'no false truncation; 10,000 partitions described'
+}
 
 /** Kafka Streams with exactly_once_v2 counts each word once, even if it is killed and restarted. */
 const wordCount: Program = async env => {
@@ -375,6 +439,10 @@ export const programs: Readonly<Record<string, Program>> = {
   ),
   'migration java': env => migration(java(env, 'Members')),
   'migration librdkafka': env => migration(python('tools/members.py')(env)),
+  'share tools': shareTools,
+  positions,
+  'share queue': env => shareQueueOnOneBroker(java(env, 'ShareWorker')),
+  'share queue cluster': env => shareQueueOnCluster(java(env, 'ShareWorker')),
   tables,
   schemas: env => schemas(python('clients/serializers.py')(env)),
   streams: wordCount,

@@ -13,9 +13,9 @@ if [ ! -e lib/.done ]; then
   mvn -q -f "$from/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/lib"
   touch lib/.done
 fi
-if [ ! -e server/.done ]; then
+if ! cmp -s "$from/server/pom.xml" server/.done; then
   mvn -q -f "$from/server/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/server"
-  touch server/.done
+  cp "$from/server/pom.xml" server/.done
 fi
 python_clients='confluent-kafka[avro,protobuf,json,schemaregistry]
   aiokafka[lz4,snappy,zstd] kafka-python[lz4,snappy,zstd]'
