@@ -85,7 +85,7 @@ async function shareQueue(
         topics: name,
         as: 'json',
         autoOffsetReset: 'earliest',
-        autoOffsetReset: lockMs,
+        recordLockDurationMs: lockMs,
       })
       .run(async ({ value }) => {
         await sleep(2)

@@ -20,6 +20,7 @@ import { groupGate } from './group-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
+import { groupConfigs, shareConsumers } from './share-gates.ts'
 
 it.each(['0.2.0', lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
@@ -31,7 +32,7 @@ it.each(['0.2.0', lastRelease] as const)(
         const clients = new Clients(cluster.urls)
         try {
           const gates =
-            version === '0.2.0' ? [tables, ...storageGates(directory)] : [securityGate, groupGate]
+            version === '0.2.0' ? [tables, ...storageGates(directory)] : [securityGate, groupGate, groupConfigs, shareConsumers]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])

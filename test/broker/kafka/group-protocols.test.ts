@@ -9,7 +9,6 @@ import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
 import { connect } from '../../../client/index.ts'
 import { metadata } from '../../../wire/kafka/messages/cluster.ts'
-import { incrementalAlterConfigs } from '../../../wire/kafka/messages/configs.ts'
 import {
   consumerGroupDescribe,
   consumerGroupHeartbeat,
@@ -390,17 +389,6 @@ describe('a member with group.protocol=consumer', () => {
 it('JoinGroup checks the group id before the session timeout', async () => {
   const request = { ...joinOf(side, ''), sessionTimeoutMs: 1 }
   expect(await side.request(joinGroup, request, 9)).toMatchObject({ errorCode: 24 })
-})
-
-it('altering a group config is rejected with a hint', async () => {
-  const configs = [{ name: 'consumer.session.timeout.ms', operation: 0, value: '50000' }]
-  const resources = [{ resourceType: 32, resourceName: 'g', configs }]
-  const response = await side.request(
-    incrementalAlterConfigs,
-    { resources, validateOnly: false },
-    1,
-  )
-  expect(response.resources[0]?.errorMessage).toMatch(/per-group .* groupConsumerSessionTimeoutMs/)
 })
 
 it.each(['__consumer_offsets', '__transaction_state', '__share_group_state', '__cluster_metadata'])(
