@@ -120,7 +120,7 @@ it('administers a queue that only SDK workers use', async () => {
   expect(await side.request(alterShareGroupOffsets, reset, 0)).toMatchObject(notEmpty)
   expect(await side.request(deleteShareGroupOffsets, removal, 0)).toMatchObject(notEmpty)
   await job?.ack()
-  await queue.close()
+  await queue.close({ timeoutMs: 30_000 })
   expect((await offsetsOf(side, groupId))?.topics[0]?.partitions[0]).toMatchObject({
     startOffset: 1,
     lag: 2,
