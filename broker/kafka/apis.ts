@@ -56,12 +56,15 @@ const finalized = {
 const apiVersions = defineHandler({
   api: apiVersionsApi,
   versions: [0, 4],
-  handle: ({ version }) => ({
-    errorCode: 0,
-    apiKeys: advertised,
-    supportedFeatures: version < featuresSinceVersion ? [] : supportedFeatures,
-    ...finalized,
-  }),
+  handle({ caller, version }, { clientSoftwareName }) {
+    caller.software = clientSoftwareName.slice(0, 100)
+    return {
+      errorCode: 0,
+      apiKeys: advertised,
+      supportedFeatures: version < featuresSinceVersion ? [] : supportedFeatures,
+      ...finalized,
+    }
+  },
   errorResponse: (_, errorCode) => ({ errorCode, apiKeys: advertised }),
 })
 

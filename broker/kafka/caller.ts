@@ -20,6 +20,8 @@ export class KafkaCaller implements Caller {
   readonly account: Account
   /** The client id of the latest request. */
   name = 'kafka'
+  /** The client library, from its ApiVersions request. */
+  software = ''
   access: Access | undefined
   isClosing = false
   /** Counts the group members that use this connection. */

@@ -32,7 +32,9 @@ it.each(['0.2.0', lastRelease] as const)(
         const clients = new Clients(cluster.urls)
         try {
           const gates =
-            version === '0.2.0' ? [tables, ...storageGates(directory)] : [securityGate, groupGate, groupConfigs, shareConsumers]
+            version === '0.2.0'
+              ? [tables, ...storageGates(directory)]
+              : [securityGate, groupGate, groupConfigs, shareConsumers]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])

@@ -214,11 +214,13 @@ async function offsetsOf(
     const topics = requested === null ? committedTopics(ctx, group) : requested
     // A consumer that resumed from an offset with a pending transactional commit would reprocess records.
     const isPending = requireStable ? broker.pendingOffsets(groupId) : () => false
+    // Java's consumer would wait forever for the partition to reach an epoch that was committed in another cluster.
+    const hidesForeignEpochs = requireStable && caller.software === 'apache-kafka-java'
     return {
       groupId,
       errorCode: 0,
       topics: await mapSliced(topics, ({ name, partitions }) =>
-        topicOffsets(ctx, group, { name, partitions, isPending }),
+        topicOffsets(ctx, group, { name, partitions, isPending, hidesForeignEpochs }),
       ),
     }
   } catch (error) {
@@ -257,12 +259,13 @@ interface TopicQuery {
   readonly name: string
   readonly partitions: readonly number[]
   readonly isPending: (topicId: number, partition: number) => boolean
+  readonly hidesForeignEpochs: boolean
 }
 
 function topicOffsets(
   { caller, context }: RequestContext,
   group: Group | undefined,
-  { isPending, name, partitions }: TopicQuery,
+  { hidesForeignEpochs, isPending, name, partitions }: TopicQuery,
 ): TopicOffsets {
   if (caller.access?.may('topic', name, 'describe') === false)
     return topicWithoutOffsets(name, partitions, kafkaError.topicAuthorizationFailed)
@@ -275,7 +278,8 @@ function topicOffsets(
         return { index, offset: -1, metadata: '', errorCode: kafkaError.unstableOffsetCommit }
       const commit = group === undefined ? undefined : committed(group, topic.id, index)
       const { leaderEpoch = -1, metadata = '', offset = -1 } = commit ?? {}
-      return { index, offset, leaderEpoch, metadata }
+      const isHidden = hidesForeignEpochs && leaderEpoch > 0
+      return { index, offset, leaderEpoch: isHidden ? -1 : leaderEpoch, metadata }
     }),
   }
 }
