@@ -170,7 +170,7 @@ describe('logloom topic', () => {
       expect(stderr).toContain('`logloom topic list`')
     }
     const config = await broker.run(['topic', 'create', 'a', '--config', 'retention=1'])
-    expect(config.stderr).toContain('use retention.ms, retention.bytes')
+    expect(config.stderr).toContain('use retention.bytes, retention.ms')
   })
 
   it('can be read as of a log position', async () => {
