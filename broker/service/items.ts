@@ -9,9 +9,6 @@ import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kaf
 import { walkStored } from '../batches/stored-batch.ts'
 import type { PastResult } from '../engine/past-read.ts'
 import type { GapItem, ReadResult } from '../engine/reader.ts'
-import type { TopicState } from '../state/topics.ts'
-import type { GatewayContext } from './context.ts'
-import { messageBytesMax } from './record-limits.ts'
 import type { FormatOptions } from './requests.ts'
 
 export interface ReadFormat {
@@ -39,16 +36,6 @@ export function readFormat(
     codecs: new Set(codecs),
     kafkaCodecs: unconverted,
   }
-}
-
-/** The format for reading this topic. */
-export function forTopic(
-  context: GatewayContext,
-  topic: TopicState | undefined,
-  format: ReadFormat,
-): ReadFormat {
-  if (!format.records || topic === undefined) return format
-  return { ...format, messageBytesMax: messageBytesMax(context, topic) }
 }
 
 const allCodecs = ['none', 'gzip', 'zstd'] as const satisfies readonly Codec[]

@@ -6,6 +6,7 @@ import { kafka4Level } from '../state/feature-level.ts'
 import { limitOf } from '../state/topic-policy.ts'
 import type { TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
+import type { ReadFormat } from './items.ts'
 
 type Configured = Pick<TopicState, 'config'>
 
@@ -48,6 +49,16 @@ export function checkBatchFor(
   const bytesMax = messageBytesMax(context, topic)
   if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
   return checkBatch(batch, { bytesMax })
+}
+
+/** The format for reading this topic. */
+export function forTopic(
+  context: GatewayContext,
+  topic: TopicState | undefined,
+  format: ReadFormat,
+): ReadFormat {
+  if (!format.records || topic === undefined) return format
+  return { ...format, messageBytesMax: messageBytesMax(context, topic) }
 }
 
 /** The timestamps `[min, max]` that a topic accepts at the broker's time `now`. */

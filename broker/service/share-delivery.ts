@@ -13,7 +13,8 @@ import { topicPartitionKey } from '../state/share/share-group.ts'
 import type { Acquired } from '../state/share/share-partition.ts'
 import type { Call } from './caller.ts'
 import type { GatewayContext } from './context.ts'
-import { batchBytesOf, formatItems, forTopic, type ReadFormat, RecordBudget } from './items.ts'
+import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from './items.ts'
+import { forTopic } from './record-limits.ts'
 
 /** The size limit of one read of a run. */
 const readBytesMax = 1 << 20
