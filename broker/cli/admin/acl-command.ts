@@ -233,7 +233,7 @@ function operations(text: string): readonly AclBinding['operation'][] {
     const found = allOperations.find(name => name.toLowerCase() === each.trim().toLowerCase())
     if (found !== undefined) return found
     throw new InvalidArgumentError(
-      `Use one or more of ${aclOperations.join(', ')}, describeConfigs, alterConfigs, or all.`,
+      `Use one or more of ${aclOperations.join(', ')}, or all. For settings: describeConfigs, alterConfigs.`,
     )
   })
 }

@@ -2,7 +2,6 @@
 
 import { describe, expect, it } from 'vitest'
 import type { KafkaAcl } from '../../../broker/kafka/acls.ts'
-import { openConnection } from '../../../client/connection/open-connection.ts'
 import { findCoordinator } from '../../../wire/kafka/messages/cluster.ts'
 import { describeConfigs, incrementalAlterConfigs } from '../../../wire/kafka/messages/configs.ts'
 import { createAcls, deleteAcls, describeAcls } from '../../../wire/kafka/messages/security.ts'
@@ -17,7 +16,7 @@ import {
 } from '../../../wire/kafka/messages/transactions.ts'
 import type { Side } from '../../kafka/compare/side.ts'
 import { type Producer, write } from '../../kafka/compare/steps.ts'
-import { secureCluster } from './secure-cluster.ts'
+import { connectionTo, secureCluster } from './secure-cluster.ts'
 
 const acl = (more: Partial<KafkaAcl> = {}): KafkaAcl => ({
   resourceType: 2,
@@ -174,9 +173,8 @@ it('enforces host rules on each protocol, on minted tokens and on open subscript
   await create(root, acl({ operation: 2, host: '127.0.0.0/8' }))
   expect(await writes()).toEqual([true, true, true, true])
   await create(root, acl({ resourceType: 3, resourceName: 'g' }))
-  const records = client
-    .consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
-    [Symbol.asyncIterator]()
+  const consumer = client.consumer({ groupId: 'g', topics: 't', autoOffsetReset: 'earliest' })
+  const records = consumer[Symbol.asyncIterator]()
   for (let i = 0; i < 4; i++) await records.next()
   const ended = expect(records.next()).rejects.toMatchObject(denied)
   await create(root, acl({ operation: 2, host: '::ffff:127.0.0.1', permissionType: 2 }))
@@ -283,12 +281,8 @@ describe('a transactional id', () => {
   it('is checked for the SDK, where a scoped token cannot fence its principal', async () => {
     const { alice, broker, root, token, tokenOf } = await setUp()
     await create(root, rule())
-    const initAs = async (credential: string): Promise<unknown> => {
-      const connection = await openConnection(broker.url, { token: credential })
-      return connection
-        .call('initProducer', { transactionalId: 'pay' })
-        .finally(() => connection.close())
-    }
+    const initAs = async (credential: string): Promise<unknown> =>
+      (await connectionTo(broker, credential)).call('initProducer', { transactionalId: 'pay' })
     await expect(initAs(await tokenOf('bob'))).rejects.toMatchObject(denied)
     const producer = await init(alice, 'pay')
     const grants = [

@@ -6,7 +6,6 @@ import { Kafka, logLevel } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
-import { openConnection } from '../../../client/connection/open-connection.ts'
 import {
   alterUserScramCredentials,
   describeUserScramCredentials,
@@ -14,7 +13,7 @@ import {
   saslHandshake,
 } from '../../../wire/kafka/messages/security.ts'
 import type { Side } from '../../kafka/compare/side.ts'
-import { type SecureCluster, secureCluster } from './secure-cluster.ts'
+import { connectionTo, type SecureCluster, secureCluster } from './secure-cluster.ts'
 import { sideOf } from './side-of.ts'
 import { withAdmin } from './start-kafka-broker.ts'
 
@@ -158,12 +157,8 @@ it('is restored from a snapshot, together with host rules and client quotas', as
   )
   await to.admin.deleteTopic('t')
   const file = join(from.broker.root, 'one.snapshot')
-  const [source, target] = await Promise.all(
-    [from, to].map(({ broker }) => openConnection(broker.url, { token: broker.adminToken })),
-  )
-  if (source === undefined || target === undefined) throw new Error('not connected')
-  await createSnapshot(source, file).finally(() => source.close())
-  await restoreSnapshot(target, file, { security: true }).finally(() => target.close())
+  await createSnapshot(await connectionTo(from.broker), file)
+  await restoreSnapshot(await connectionTo(to.broker), file, { security: true })
   const contents = ({ admin }: SecureCluster): Promise<unknown> =>
     Promise.all([admin.listAcls(), admin.listClientQuotas(), admin.listScramCredentials()])
   expect(await contents(to)).toEqual(await contents(from))

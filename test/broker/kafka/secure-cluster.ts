@@ -2,6 +2,8 @@
 
 import { expect, onTestFinished } from 'vitest'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
+import type { Connection } from '../../../client/connection/connection.ts'
+import { openConnection } from '../../../client/connection/open-connection.ts'
 import type { Admin } from '../../../client/index.ts'
 import { saslAuthenticate, saslHandshake } from '../../../wire/kafka/messages/security.ts'
 import type { Side } from '../../kafka/compare/side.ts'
@@ -36,4 +38,14 @@ export async function secureCluster(options: StartBrokerOptions = {}): Promise<S
   const tokenOf = async (user: string): Promise<string> =>
     (await admin.createToken({ principal: `User:${user}` })).token
   return { broker, port, admin, root: await login(broker.adminToken), tokenOf, login }
+}
+
+/** A raw connection of the native protocol, which is closed when the test finishes. */
+export async function connectionTo(
+  broker: SecureBroker,
+  token = broker.adminToken,
+): Promise<Connection> {
+  const connection = await openConnection(broker.url, { token })
+  onTestFinished(() => connection.close())
+  return connection
 }
