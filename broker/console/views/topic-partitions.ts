@@ -5,7 +5,7 @@ import { actionsColumn, numberColumn, pagedTable } from '../data-table.ts'
 import { field, h, note } from '../dom.ts'
 import { bytes, count } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
-import type { TopicContext } from './topic.ts'
+import type { TopicContext } from './topic-context.ts'
 
 type Partition = TopicDescription['partitions'][number]
 

@@ -6,7 +6,7 @@ import { badge, card, field, h, note, panel } from '../dom.ts'
 import { bytes, seconds } from '../format.ts'
 import { actionButton, type DialogAction, input } from '../forms.ts'
 import { href } from '../route.ts'
-import type { TopicContext } from './topic.ts'
+import type { TopicContext } from './topic-context.ts'
 
 export function settingsTab(context: TopicContext): HTMLElement {
   const list = pagedTable<TopicSetting>(

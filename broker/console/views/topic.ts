@@ -5,19 +5,13 @@ import { fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime, sum } from '../format.ts'
 import { RecordBrowser } from '../records/browser.ts'
 import { href, tabs } from '../route.ts'
-import { repeat, type View, type ViewContext } from '../view.ts'
+import { repeat, type View } from '../view.ts'
 import { aclList } from './acls.ts'
 import { groupList } from './groups.ts'
 import { produceButton } from './produce.ts'
+import type { TopicContext } from './topic-context.ts'
 import { partitionsTab } from './topic-partitions.ts'
 import { settingsTab } from './topic-settings.ts'
-
-/** What the tabs share. */
-export interface TopicContext extends ViewContext {
-  readonly topic: string
-  /** Calls `listener` with each new description of the topic. */
-  readonly watch: (listener: (description: TopicDescription) => void) => void
-}
 
 export const topicView: View = (view, [topic = '', tab]) => {
   const listeners: ((description: TopicDescription) => void)[] = []
