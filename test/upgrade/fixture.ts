@@ -25,6 +25,8 @@ export interface Expected {
   }
   /** The lease of the row `leased` in the table `stock`. */
   readonly lease?: string
+  /** From format 7 on: see kafka-state.ts. */
+  readonly kafkaState?: unknown
 }
 
 /** Written by write-bucket-fixture.ts. */

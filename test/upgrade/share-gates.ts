@@ -4,21 +4,15 @@ import { expect } from 'vitest'
 import { kafkaError } from '../../broker/kafka/errors.ts'
 import { findCoordinator } from '../../wire/kafka/messages/cluster.ts'
 import { shareGroupHeartbeat } from '../../wire/kafka/messages/share.ts'
-import { sideOf } from '../broker/kafka/side-of.ts'
+import { withSide } from '../broker/kafka/side-of.ts'
 import {
   groupConfigOf,
   setGroupConfig,
   shareBeatOf,
   shareMemberId,
 } from '../kafka/compare/share-steps.ts'
-import type { Side } from '../kafka/compare/side.ts'
 
 const config = { 'share.auto.offset.reset': 'earliest' }
-
-async function withSide<T>(url: string | undefined, work: (side: Side) => Promise<T>): Promise<T> {
-  const side = sideOf({ broker: { port: Number(new URL(url as string).port) } })
-  return work(side).finally(() => side.close())
-}
 
 export const groupConfigs = {
   async expectClosed([upgraded]: readonly string[]): Promise<void> {

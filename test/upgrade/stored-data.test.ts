@@ -15,6 +15,7 @@ import { connected } from '../broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../broker/snapshot/fixture.ts'
 import { type Contents, contentsOf } from './contents.ts'
 import { deliveries, type Expected } from './fixture.ts'
+import { kafkaStateOf } from './kafka-state.ts'
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url))
 const formats = readdirSync(fixtures).filter(name => name.startsWith('format-'))
@@ -40,6 +41,7 @@ describe.each(formats)('data of %s', format => {
       const { data, expected } = unpack(format, name)
       const first = await open(data)
       expect(await contentsOf(first.url)).toEqual(expected.contents)
+      await expectKafkaState(first.url, expected)
       await connected(first.url, async connection => {
         await resumeProducer(connection, expected)
         await resumeQueue(connection)
@@ -62,6 +64,7 @@ describe.each(formats)('data of %s', format => {
       rmSync(join(data, 'state/store'), { recursive: true })
       const { url } = await open(data)
       expect(await contentsOf(url)).toEqual(expected.contents)
+      await expectKafkaState(url, expected)
     })
 
     it('keeps its permissions', async () => {
@@ -79,7 +82,8 @@ describe.each(formats)('data of %s', format => {
   })
 
   it('restores its snapshot', async () => {
-    const { contents, producer } = expectedOf(format, 'closed')
+    const expected = expectedOf(format, 'closed')
+    const { contents, producer } = expected
     const { url } = await scene.broker({ loglet: 'memory', logRetentionMs: -1 })
     await connected(url, async connection => {
       const path = join(fixtures, format, 'whole.snapshot')
@@ -88,6 +92,7 @@ describe.each(formats)('data of %s', format => {
       // A snapshot omits aborted records; their offsets stay empty.
       const left = JSON.stringify(contents).replaceAll('[\\"aborted\\",', '[\\"compacted\\",')
       expect(await contentsOf(url)).toEqual(JSON.parse(left))
+      await expectKafkaState(url, expected)
       const { transactionalId, id, epoch } = producer
       const { producerId, producerEpoch } = await connection.call('initProducer', {
         transactionalId,
@@ -97,6 +102,10 @@ describe.each(formats)('data of %s', format => {
     })
   })
 })
+
+async function expectKafkaState(url: string, { kafkaState }: Expected): Promise<void> {
+  if (kafkaState !== undefined) expect(await kafkaStateOf(url)).toEqual(kafkaState)
+}
 
 /** A producer resends its last batch, gets the original response, and continues. */
 async function resumeProducer(connection: Connection, { producer }: Expected): Promise<void> {

@@ -17,6 +17,7 @@ import {
 import { contentsOf } from './contents.ts'
 import type { Expected } from './fixture.ts'
 import { forgetMachine, pastClock, tarOptions, writtenAt } from './fixture-clock.ts'
+import { kafkaStateOf, writeKafkaState } from './kafka-state.ts'
 import { type Release, releaseIn } from './release.ts'
 
 type Connection = Awaited<ReturnType<Release['openConnection']>>
@@ -161,7 +162,8 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
   await admin.setQuota('User:alice', { producerByteRate: 1_000_000, connections: 5 })
   await admin.setQuota('User:*', { requestRate: 10_000 })
   await sdk.close()
-  return { apiKey: token, producer }
+  await writeKafkaState(url)
+  return { apiKey: token, producer, kafkaState: await kafkaStateOf(url) }
 }
 
 /** Rows of each stored form: small, large, empty, overwritten, deleted and expiring. */

@@ -16,3 +16,12 @@ export function sideOf(
   const tested = { api: apiVersions as AnyApi, version: 4, own }
   return new Side(`127.0.0.1:${broker.port}`, tested, { full, fresh: { ...nowhere, index: 0 } })
 }
+
+/** Runs `work` with a raw client of the broker at `url`. */
+export async function withSide<T>(
+  url: string | undefined,
+  work: (side: Side) => Promise<T>,
+): Promise<T> {
+  const side = sideOf({ broker: { port: Number(new URL(url as string).port) } })
+  return work(side).finally(() => side.close())
+}
