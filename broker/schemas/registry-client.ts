@@ -107,26 +107,20 @@ export class RegistryClient {
     const path = `/subjects/${encodeURIComponent(reference.subject)}/versions/${reference.version}`
     try {
       // Old records still need a version that was soft-deleted.
-      return await this.get(path, budget, ['deleted=true'])
+      return await this.get(`${path}?deleted=true`, budget)
     } catch (error) {
       if (!(error instanceof RegistryError) || error.status !== 404) throw error
       throw unusable('a schema that it references is not in the registry')
     }
   }
 
-  /** Prefers Protobuf descriptors to text, but some registries reject that parameter. */
-  private async get(path: string, budget: Budget, query: string[] = []): Promise<SchemaResponse> {
-    const request = (...parameters: string[]): Promise<Response> =>
-      fetch(`${this.base}${path}?${parameters.join('&')}`.replace(/\?$/, ''), {
-        signal: budget.signal,
-        headers: this.headers,
-        redirect: 'manual',
-      })
-    let response = await request(...query, 'format=serialized')
-    if ([400, 422, 500, 501].includes(response.status)) {
-      await response.body?.cancel()
-      response = await request(...query)
-    }
+  /** Does not ask for `format=serialized`: Karapace's descriptors have invalid map fields. */
+  private async get(path: string, budget: Budget): Promise<SchemaResponse> {
+    const response = await fetch(this.base + path, {
+      signal: budget.signal,
+      headers: this.headers,
+      redirect: 'manual',
+    })
     if (response.status !== 200) {
       await response.body?.cancel()
       throw new RegistryError(describeStatus(response.status), response.status)

@@ -42,9 +42,9 @@ export function doubleJson(value: number): string {
 
 /** The shortest decimal that identifies a 32-bit float: 0.1 instead of 0.10000000149011612. */
 export function floatJson(value: number): string {
-  for (let digits = 1; digits <= 9 && value !== 0; digits++) {
+  for (let digits = 1; digits <= 9; digits++) {
     const rounded = Number(value.toPrecision(digits))
-    if (Math.fround(rounded) === value) return doubleJson(rounded)
+    if (Object.is(Math.fround(rounded), value)) return doubleJson(rounded)
   }
   return doubleJson(value)
 }

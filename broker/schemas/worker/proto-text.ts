@@ -1,4 +1,4 @@
-// Converts `.proto` text to a descriptor with what decoding needs, for registries that have no descriptors.
+// Converts `.proto` text to a descriptor with what decoding needs.
 
 import { create, fromJson, type MessageInitShape } from '@bufbuild/protobuf'
 import {

@@ -74,7 +74,7 @@ function link(earlier: FileRegistry, file: wkt.FileDescriptorProto): FileRegistr
   declare(file.package === '' ? '' : `.${file.package}`, file.messageType, file.enumType)
   const kindOf = (name: string): string | undefined =>
     kinds.get(name) ?? earlier.get(name.slice(1))?.kind
-  // Descriptors that a registry derives from text have relative type names too.
+  // Type names from text are relative, and do not say whether they are enums.
   for (const [scope, message] of messages) {
     message.extension = []
     for (const field of message.field.filter(({ typeName }) => typeName !== '')) {

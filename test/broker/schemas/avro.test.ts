@@ -1,7 +1,7 @@
 // The JSON forms of Avro in docs/schemas.md, and malformed data.
 
 import avro from 'avsc'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { compileAvro } from '../../../broker/schemas/worker/avro.ts'
 import { long, toJson } from './decode.ts'

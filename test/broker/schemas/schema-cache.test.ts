@@ -40,18 +40,8 @@ describe('the schema cache', () => {
     expect(await Promise.all([get(1), get(1)])).toEqual([int, int])
     expect(await get(1)).toEqual(int)
     expect(registry.requests.map(({ url, headers }) => [url, headers.authorization])).toEqual([
-      [
-        '/sr/schemas/ids/1?format=serialized',
-        `Basic ${Buffer.from('key:a/b+é').toString('base64')}`,
-      ],
+      ['/sr/schemas/ids/1', `Basic ${Buffer.from('key:a/b+é').toString('base64')}`],
     ])
-  })
-
-  it('retries without the format if the registry rejects it', async () => {
-    const { registry, get } = await setUp()
-    registry.intercept = ({ url = '' }, response) =>
-      url.includes('?') && !!response.writeHead(501).end()
-    expect(await get(1)).toEqual(int)
   })
 
   it('orders references before their users, and tolerates cycles', async () => {
