@@ -63,6 +63,7 @@ export class RecordBrowser {
   private readonly progress = h('progress', { 'aria-label': 'Search progress' })
   private readonly errors = h('div')
   private readonly gaps = new GapList()
+  private readonly empty = h('p', { class: 'dim' })
   private readonly body = h('tbody')
   private readonly list: HTMLElement
   private rows: { readonly record: FoundRecord; readonly element: HTMLElement }[] = []
@@ -119,6 +120,7 @@ export class RecordBrowser {
       followErrors,
       this.gaps.element,
       this.list,
+      this.empty,
       this.more,
     )
     context.signal.addEventListener('abort', () => {
@@ -284,6 +286,9 @@ export class RecordBrowser {
     refill(this.pause, this.isFollowing ? 'Pause' : 'Follow')
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
+    this.empty.hidden = !isComplete || isLoading || this.rows.length > 0
+    const none = isSearch ? 'No record contains this text.' : 'There are no records here yet.'
+    refill(this.empty, this.isFollowing ? `${none} New ones appear as they arrive.` : none)
     // Screen readers should not announce each step and each poll.
     this.status.setAttribute('aria-busy', String(isLoading || this.isFollowing))
     this.status.classList.toggle('live', this.isFollowing && listing !== undefined)

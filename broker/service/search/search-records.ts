@@ -4,6 +4,7 @@
 // time, memory and response are bounded, and the bytes that it reads count against the caller's consume quota.
 
 import { mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Decoded, DecodedFields } from '../../../wire/schemas.ts'
@@ -28,6 +29,8 @@ const windowBatchesMax = 8192
 const scanMsMax = 2000
 const matchesMax = 20_000
 const matchBytesMax = 8 << 20
+/** Decompressed records are in no other budget, so all callers together get four steps at a time. */
+const stepMemory = new WeightedSemaphore(4 * matchBytesMax)
 /** Counted for each record and header of a page, which bounds the number of elements in the frame. */
 const elementBytes = 16
 
@@ -52,9 +55,14 @@ export async function searchRecords(
   await caller.output.reserve(call, Math.min(windowBytesMax, context.settings.fetchBytesMax))
   const stopWatching = caller.onClosing(() => closing.abort(closingError()))
   try {
-    const matches = await scanWindow(context.broker, scans, options, caller, call)
-    const records = await pageOf(matches, options, request.recordBytesMax)
-    for (const match of matches.slice(records.length)) match.scan.rewind(match)
+    const step = async (): Promise<readonly FoundRecord[]> => {
+      if (caller.isClosing) throw closingError()
+      const matches = await scanWindow(context.broker, scans, options, caller, call)
+      const page = await pageOf(matches, options, request.recordBytesMax)
+      for (const match of matches.slice(page.length)) match.scan.rewind(match)
+      return page
+    }
+    const records = scans.length === 0 ? [] : await stepMemory.run(matchBytesMax, step)
     caller.access?.require('topic', topic.name, 'read')
     if (context.broker.topicById(topic.id) === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
