@@ -297,6 +297,9 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   auth: v => typeof v === 'object' && !Array.isArray(v) && !(v instanceof Uint8Array),
   security: v => v === true,
   batch: v => v instanceof Uint8Array,
+  'searchRecords.after': v => v instanceof Uint8Array,
+  cursor: v => v instanceof Uint8Array,
+  text: v => typeof v === 'string',
 }
 
 /** Error codes that identify an invalid field. */
@@ -340,7 +343,7 @@ describe('every operation', () => {
     for (const field of [...(required[op] ?? []), ...(optional[op] ?? [])])
       it(`${op} reports a wrong type for ${field}`, async () => {
         for (const value of wrongValues) {
-          if (accepts[field]?.(value) === true) continue
+          if ((accepts[`${op}.${field}`] ?? accepts[field])?.(value) === true) continue
           const error = await client.errorOf(op, { ...valid[op]?.(), [field]: value })
           expect(fieldCodes, `${op}.${field} ${JSON.stringify(value)}: ${error.code}`).toContain(
             error.code,
