@@ -24,7 +24,7 @@ interface SchemaObject {
   readonly scale?: number
   readonly size?: number
   readonly symbols?: readonly string[]
-  readonly fields?: readonly { readonly name: string; readonly type: Schema }[]
+  readonly fields?: readonly { readonly name: unknown; readonly type: Schema }[]
   readonly items?: Schema
   readonly values?: Schema
 }
