@@ -1,5 +1,5 @@
-// OffsetForLeaderEpoch (KIP-320), with which consumers detect log truncation after a leader change. Acknowledged records
-// are never truncated here, so each partition has a single epoch, 0, which ends at the end of the partition.
+// OffsetForLeaderEpoch (KIP-320), with which consumers detect log truncation after a leader change. Acknowledged
+// records are never truncated here, so each partition has a single epoch, 0, which ends at the end of the partition.
 
 import { offsetForLeaderEpoch as api } from '../../../wire/kafka/messages/records.ts'
 import { defineHandler, reportError } from '../api-handler.ts'

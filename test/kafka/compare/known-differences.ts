@@ -228,7 +228,7 @@ export const knownDifferences: readonly KnownDifference[] = [
   },
   {
     reason: 'A share fetch responds for each partition that it names, even without records.',
-    rows: [['Share*', 'topics[topic #1]', missing, there]],
+    rows: [['Share*', '*topics[topic #1]', missing, there]],
   },
   {
     reason: 'Acknowledging a record that was never delivered is INVALID_RECORD_STATE.',
