@@ -6,8 +6,7 @@
 
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { SummarizedBatch, WholeBatch } from './batch-summary.ts'
-import type { GroupCommand, GroupCommit } from './groups/commands.ts'
-import type { AlterGroupConfig } from './groups/group-configs.ts'
+import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
 import type { ProducerIdentity } from './producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'

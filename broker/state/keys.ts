@@ -32,8 +32,8 @@
 //
 // topic, partition, start, row: u32; base, producer, session, group, lsn, acl: u64.
 
-import { createHash } from 'node:crypto'
 import { getU32, putU32, putU64, readU64 } from '../../wire/bytes/u64.ts'
+import { ContentHash } from './checkpoints/content-hash.ts'
 
 export const metaKey = Uint8Array.of(1)
 export const migrationKey = Uint8Array.of(24)
@@ -70,7 +70,7 @@ export const groupOffsetKey = (groupId: number, topicId: number, partition: numb
 
 /** A name can be longer than a key. */
 export const groupConfigKey = (group: string): Uint8Array =>
-  Uint8Array.of(31, ...createHash('sha256').update(group).digest().subarray(0, 16))
+  Uint8Array.of(31, ...Buffer.from(new ContentHash().update(Buffer.from(group)).digest(), 'hex'))
 
 export const shareGroupKey = (groupId: number): Uint8Array => key(12, [], groupId)
 export const sharePartitionKey = (

@@ -23,7 +23,7 @@ const lockMs = 3000
 interface Brokers {
   readonly urls: readonly string[]
   /** Kills the broker with this port. Resolves once there is a broker to connect to. */
-  kill(port: number): Promise<unknown>
+  readonly kill: (port: number) => Promise<unknown>
 }
 
 /** `worker`: the command of tools/ShareWorker.java. @returns a summary @throws if a check fails */
@@ -35,7 +35,11 @@ export function shareQueueOnOneBroker(worker: readonly string[]): Promise<string
       await broker.kill('SIGKILL')
       broker = await startBrokerProcess(options)
     }
-    return shareQueue(worker, { urls: [broker.url], kill }).finally(() => broker.kill('SIGKILL'))
+    try {
+      return await shareQueue(worker, { urls: [broker.url], kill })
+    } finally {
+      await broker.kill('SIGKILL')
+    }
   })
 }
 
@@ -45,7 +49,11 @@ export function shareQueueOnCluster(worker: readonly string[]): Promise<string> 
     const cluster = await ClusterOfProcesses.start(directory)
     const { urls } = cluster
     const kill = (port: number) => cluster.kill(urls.findIndex(url => portOf(url) === port))
-    return shareQueue(worker, { urls, kill }).finally(() => cluster.close())
+    try {
+      return await shareQueue(worker, { urls, kill })
+    } finally {
+      await cluster.close()
+    }
   })
 }
 
@@ -73,7 +81,7 @@ async function shareQueue(
   let failure: string | undefined
   const java = spawn(program, [...args, urls.map(url => new URL(url).host).join(), name])
   let log = ''
-  java.stderr.on('data', (piece: Buffer) => void (log = `${log}${piece}`.slice(-2000)))
+  java.stderr.on('data', (piece: Buffer) => void (log = `${log}${piece.toString()}`.slice(-2000)))
   java.once('close', code => void (failure ??= `Java exited with ${code}: ${log}`))
   createInterface(java.stdout).on('line', line => {
     if (line.startsWith('done ')) done.java.push(Number(line.slice(5)))

@@ -118,3 +118,11 @@ export type GroupCommand =
       readonly type: 'deleteOffsets'
       readonly partitions: readonly (readonly [topicId: number, partition: number])[]
     } & Coordinated)
+
+/** Sets the keys of `config` and removes those in `remove`. The proposer validates them. */
+export interface AlterGroupConfig {
+  readonly type: 'alterGroupConfig'
+  readonly group: string
+  readonly config: Readonly<Record<string, string>>
+  readonly remove: readonly string[]
+}

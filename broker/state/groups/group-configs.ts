@@ -8,19 +8,12 @@ import type { ShareRegistry } from '../share/share-registry.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { StateStore, StoreOp } from '../store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
+import type { AlterGroupConfig } from './commands.ts'
 
 /** Groups with configs of their own. */
 export const groupConfigsMax = 10_000
 
 export type GroupConfig = Readonly<Record<string, string>>
-
-/** Sets the keys of `config` and removes those in `remove`. The proposer validates them. */
-export interface AlterGroupConfig {
-  readonly type: 'alterGroupConfig'
-  readonly group: string
-  readonly config: GroupConfig
-  readonly remove: readonly string[]
-}
 
 const limitKey = 'share.delivery.count.limit'
 export const deliveryCountLimitDefault = 5

@@ -231,10 +231,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     rows: [['Share*', '*topics[topic #1]', missing, there]],
   },
   {
-    reason: 'Acknowledging a record that was never delivered is INVALID_RECORD_STATE.',
-    rows: [['Share*records that it does not hold', '*rrorCode', 42, 121]],
-  },
-  {
     reason: 'An unknown topic id or partition gets its own result; Kafka fails or never responds.',
     rows: [
       ['ShareFetch: an unknown topic id', 'errorCode', -1, 0],
