@@ -7,14 +7,14 @@ import { sideOf } from '../broker/kafka/side-of.ts'
 import { connected } from '../broker/snapshot/dump.ts'
 
 const principal = 'User:gated'
-const read = { principal, resource: 'topic', name: 'in', operation: 'read' }
+export const read = { principal, resource: 'topic', name: 'in', operation: 'read' }
 const password = {
   iterations: 4096,
   salt: Buffer.alloc(16, 1),
   saltedPassword: Buffer.alloc(32, 2),
 }
 
-const gated: readonly (readonly [op: string, Frame])[] = [
+export const gated: readonly (readonly [op: string, Frame])[] = [
   ['createAcls', { bindings: [{ ...read, host: '10.0.0.1' }] }],
   ['createAcls', { bindings: [{ ...read, operation: 'alterConfigs' }] }],
   ['createAcls', { bindings: [{ ...read, resource: 'transactionalId', operation: 'write' }] }],
