@@ -166,7 +166,7 @@ export class Gateway {
       logDirs: options.logDirs ?? (() => []),
       startedAt: performance.now(),
       connections: () => this.connections,
-      authorizer: new Authorizer(broker.security, settings.superUsers, settings.strictAcls),
+      authorizer: new Authorizer(broker.security, settings.superUsers, settings),
       onDenied: denial => {
         options.stats.deny(denial.operation, denial.resource)
         this.denials.add(denial)

@@ -58,21 +58,10 @@ export interface AclFilter {
 /** A string that uniquely identifies a binding. */
 export function bindingKey(binding: AclBinding): string {
   const { principal, permission, resource, pattern, name, operation } = binding
-  if (!isLegacyBinding(binding)) {
-    const { host, separate } = binding
-    return JSON.stringify([
-      permission,
-      resource,
-      pattern,
-      name,
-      operation,
-      principal,
-      host,
-      separate,
-    ])
-  }
+  const fields = [permission, resource, pattern, name, operation, principal]
+  if (!isLegacyBinding(binding)) return JSON.stringify([...fields, binding.host, binding.separate])
   // The principal comes last, since only it may contain the separator.
-  return `${permission} ${resource} ${pattern} ${name} ${operation} ${principal}`
+  return fields.join(' ')
 }
 
 /** Whether brokers below feature level 18 can store and enforce the binding. */

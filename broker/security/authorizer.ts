@@ -1,6 +1,6 @@
 // Authorization (protocol.md 12.3). Access is denied by default, and super users bypass ACLs. A token's scope is an
-// additional restriction that applies to super users too. A transactional id is the exception: any principal that is
-// not denied may use it, until a binding allows some principal to write it.
+// additional restriction that applies to super users too. A transactional id is the exception: until a binding allows
+// some principal to write it, any principal may use it that is neither denied nor limited to describing it.
 //
 // `Access` holds one connection's permissions. It caches decisions until the ACLs change, so a request costs one
 // lookup. It knows nothing about protocol operations.
@@ -30,6 +30,11 @@ export interface AclSource {
   acls(): Iterable<AclBinding>
 }
 
+export interface AuthorizerSettings {
+  readonly strictAcls?: boolean
+  readonly tlsTerminatedUpstream?: boolean
+}
+
 /** Maximum number of cached decisions per connection. The cache is cleared when it is full. */
 const cachedDecisionsMax = 128
 /** No topic name is longer. Decisions about longer names are not cached. */
@@ -39,13 +44,16 @@ const shownNameLength = 100
 export class Authorizer {
   /** Whether ACLs have exactly Kafka's meaning (`strictAcls`). */
   readonly isStrict: boolean
+  /** Whether client addresses are unknown, because the peer of each connection is a proxy. */
+  readonly isBehindProxy: boolean
   private readonly source: AclSource
   private readonly superUsers: ReadonlySet<string>
   private index = new AclIndex([])
   private indexedVersion = -1
 
-  constructor(source: AclSource, superUsers: Iterable<string>, isStrict = false) {
-    this.isStrict = isStrict
+  constructor(source: AclSource, superUsers: Iterable<string>, settings: AuthorizerSettings = {}) {
+    this.isStrict = settings.strictAcls === true
+    this.isBehindProxy = settings.tlsTerminatedUpstream === true
     this.source = source
     this.superUsers = new Set(superUsers)
   }
@@ -56,18 +64,14 @@ export class Authorizer {
 
   /** The principal's permissions when it connects from `address`, or undefined if it is unrestricted. */
   accessOf(principal: Principal, address = ''): Access | undefined {
-    const isRestricted = principal.scope !== undefined || !this.isSuper(principal)
-    return isRestricted ? new Access(this, principal, parseAddress(address)) : undefined
+    if (principal.scope === undefined && this.isSuper(principal)) return undefined
+    return new Access(this, principal, this.isBehindProxy ? undefined : parseAddress(address))
   }
 
   allows(principal: Principal, permission: Permission, address?: bigint): boolean {
     // A scope cannot name transactional ids: scoped tokens have their own (service/producer-owner.ts).
-    if (permission.resource === 'transactionalId') {
-      const verdict = this.isSuper(principal)
-        ? 'allow'
-        : this.decide(principal, permission, address)
-      return verdict === 'none' ? !this.governs(permission.name) : verdict === 'allow'
-    }
+    if (permission.resource === 'transactionalId')
+      return this.isSuper(principal) || this.allowsTransactionalId(principal, permission, address)
     const { scope } = principal
     if (scope !== undefined && !allows(scope, permission)) return false
     return this.allowsUnscoped(principal, permission, address)
@@ -109,6 +113,17 @@ export class Authorizer {
       return false
     if (this.isSuper(principal)) return true
     return this.current().allowsAll(principal.name, resource, prefix, operation, address)
+  }
+
+  private allowsTransactionalId(
+    principal: Principal,
+    permission: Permission,
+    address: bigint | undefined,
+  ): boolean {
+    const verdict = this.decide(principal, permission, address)
+    if (verdict !== 'none') return verdict === 'allow'
+    if (this.governs(permission.name)) return false
+    return this.decide(principal, { ...permission, operation: 'describe' }, address) !== 'allow'
   }
 
   private decide(
@@ -153,35 +168,22 @@ export class Access {
     const slot = slots[resource] + slots[operation]
     const cached = this.cache[slot]?.get(name)
     if (cached !== undefined) return cached
-    const isAllowed = this.authorizer.allows(
-      this.principal,
-      { resource, name, operation },
-      this.address,
-    )
+    const permission: Permission = { resource, name, operation }
+    const isAllowed = this.authorizer.allows(this.principal, permission, this.address)
     if (name.length <= cachedNameLengthMax) this.remember(slot, name, isAllowed)
     return isAllowed
   }
 
   /** Checks `describe` without caching. Use it to filter long lists of names. */
   mayDescribe(resource: ResourceType, name: string): boolean {
-    return this.authorizer.allows(
-      this.principal,
-      { resource, name, operation: 'describe' },
-      this.address,
-    )
+    const permission: Permission = { resource, name, operation: 'describe' }
+    return this.authorizer.allows(this.principal, permission, this.address)
   }
 
   /** Ignores the token's scope. Use it only after finding a `row` grant, which stands in for a grant on the topic. */
   mayUnscoped(topic: string, operation: AclOperation): boolean {
-    return this.authorizer.allowsUnscoped(
-      this.principal,
-      {
-        resource: 'topic',
-        name: topic,
-        operation,
-      },
-      this.address,
-    )
+    const permission: Permission = { resource: 'topic', name: topic, operation }
+    return this.authorizer.allowsUnscoped(this.principal, permission, this.address)
   }
 
   /** See {@link Authorizer.governs}. */

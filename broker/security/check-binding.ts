@@ -21,8 +21,6 @@ import {
 import { parseRange } from './ip-range.ts'
 import { checkPrincipal } from './principal-name.ts'
 
-export { operationsOn }
-
 /** The operations that are checked on each resource type. */
 export const checkedOn: Readonly<Partial<Record<ResourceType, readonly AclOperation[]>>> = {
   topic: [...operationsOn.topic, 'describeConfigs', 'alterConfigs'],

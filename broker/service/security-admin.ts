@@ -115,6 +115,12 @@ export async function createAcls(
       `has ${bindings.length} entries: use 1 to ${aclsPerCommandMax} (aclsPerCommandMax)`,
       { limit: aclsPerCommandMax, actual: bindings.length },
     )
+  const host = bindings.find(each => each.host !== undefined)?.host
+  if (host !== undefined && context.authorizer.isBehindProxy)
+    throw invalid(
+      'bindings',
+      `host ${host} cannot be enforced behind a proxy (tlsTerminatedUpstream): use *, and filter in the proxy`,
+    )
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'createAcls', ...producer, bindings })
     return resultOf(decision, { required: ['created'] })

@@ -122,7 +122,9 @@ export async function alterTopic(
       required: ['config'],
       optional: ['partitions'],
     })
-    const config = settableConfig(result.config as Record<string, string>)
+    const all = settableConfig(result.config as Record<string, string>)
+    const mayReadConfig = caller.access?.may('topic', topic, 'describeConfigs') !== false
+    const config = mayReadConfig ? all : command.config
     return { ...result, config, ...configWarnings(context, config) }
   })
 }

@@ -124,7 +124,11 @@ describe('permissions on settings', () => {
     expect(await codes(kafka)).toEqual([29, 29])
     await expect(sdk.alterTopic('t', { 'retention.ms': '1' })).rejects.toMatchObject(denied)
     expect(JSON.stringify(await sdk.describeTopic('t'))).not.toContain('retention')
-    await sdk.createPartitions('t', 2)
+    const grown = await (await connectionTo(broker, token)).call('alterTopic', {
+      topic: 't',
+      partitions: 2,
+    })
+    expect([grown['partitions'], grown['config']]).toEqual([2, {}])
   })
 
   it.each([
@@ -180,6 +184,22 @@ it('enforces host rules on each protocol, on minted tokens and on open subscript
   await create(root, acl({ operation: 2, host: '::ffff:127.0.0.1', permissionType: 2 }))
   await ended
   expect(await writes()).toEqual([false, false, false, false])
+})
+
+it('rejects host rules behind a proxy, where stored ones deny all addresses and allow none', async () => {
+  const { broker, login, root, tokenOf } = await secureCluster({ tlsTerminatedUpstream: true })
+  const alice = await login(await tokenOf('alice'))
+  const store = (permission: 'allow' | 'deny', host: string): unknown => {
+    const on = { resource: 'topic', pattern: 'literal', name: 't', operation: 'write' } as const
+    const bindings = [{ ...on, principal: 'User:alice', permission, host }]
+    return broker.running?.broker.propose({ type: 'createAcls', bindings })
+  }
+  await store('allow', '127.0.0.1')
+  expect(await write(alice, { name: 't', index: 0 })).toBe(29)
+  expect(await create(root, acl({ operation: 4 }), acl({ host: '10.0.0.1' }))).toEqual([0, 42])
+  expect(await write(alice, { name: 't', index: 0 })).toBe(0)
+  await store('deny', '10.0.0.1')
+  expect(await write(alice, { name: 't', index: 0 })).toBe(29)
 })
 
 describe('a transactional id', () => {

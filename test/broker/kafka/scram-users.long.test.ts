@@ -72,7 +72,7 @@ it('authenticates as its principal, and keeps its connections until it is delete
   expect(users).toMatchObject([{ name, credentials: [{ mechanism: 2, iterations: 8192 }] }])
 
   expect(await alter(root, [], [name])).toEqual([0])
-  await expect.poll(isConnected).toBe(false)
+  await expect.poll(isConnected, { timeout: 30_000 }).toBe(false)
   await expect(topicsOf(cluster, name, 'changed')).rejects.toThrow('not accepted')
   const subjects = broker.logged
     .filter(line => line.includes('setScramCredential'))

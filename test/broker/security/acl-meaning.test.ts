@@ -15,8 +15,12 @@ import { testSeed } from '../../seed.ts'
 
 const alice = { name: 'User:alice', mechanism: 'api-key', superUser: false } as const
 
-function accessOf(bindings: readonly AclBinding[], address = '10.0.0.1', isStrict = false): Access {
-  const authorizer = new Authorizer({ aclVersion: 1, acls: () => bindings }, [], isStrict)
+function accessOf(
+  bindings: readonly AclBinding[],
+  address = '10.0.0.1',
+  strictAcls = false,
+): Access {
+  const authorizer = new Authorizer({ aclVersion: 1, acls: () => bindings }, [], { strictAcls })
   return authorizer.accessOf(alice, address) as Access
 }
 
@@ -144,6 +148,29 @@ describe('operations on settings', () => {
     expect(allowed(bindings, false)).toBe(byDefault)
     expect(allowed(bindings, true)).toBe(ifStrict ?? byDefault)
   })
+})
+
+it.each([
+  ['no rule', [], 'write describe'],
+  ['a rule to describe it', [{ operation: 'describe' }], 'describe'],
+  ['a rule to write it', [{}], 'write describe'],
+  ['a rule to write it from another host', [{ host: '10.0.0.2' }], ''],
+  ['a denial', [{ permission: 'deny' }], 'describe'],
+  [
+    "another's rule to describe it",
+    [{ principal: 'User:bob', operation: 'describe' }],
+    'write describe',
+  ],
+  ["another's rule to write it", [{ principal: 'User:bob' }], ''],
+  ["another's denial", [{ principal: 'User:bob', permission: 'deny' }], 'write describe'],
+] as const)('the permissions on a transactional id follow from %s', (_, rules, expected) => {
+  const access = accessOf(
+    rules.map(each => rule({ resource: 'transactionalId', operation: 'write', ...each })),
+  )
+  const allowed = operationsOn.transactionalId.filter(each =>
+    access.may('transactionalId', 'a', each),
+  )
+  expect(allowed.join(' ')).toBe(expected)
 })
 
 describe('a host rule', () => {

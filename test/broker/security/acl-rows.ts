@@ -1,7 +1,7 @@
 // The ACL matrix: every protocol operation against every way of having or lacking a permission. The required
 // permissions are restated here independently, from protocol.md 12.3. acl-matrix.ts runs the cells.
 
-import { operationsOn } from '../../../broker/security/check-binding.ts'
+import { operationsOn } from '../../../broker/security/acl.ts'
 import {
   type AclOperation,
   aclOperations,
