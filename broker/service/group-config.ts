@@ -14,12 +14,9 @@ export interface GroupSettings {
   readonly shareSessionTimeoutMs: number
   readonly shareHeartbeatIntervalMs: number
   readonly lockMs: number
-  /** Undefined unless configured. */
-  readonly deliveryCountLimit: number | undefined
   readonly recordLocksMax: number
   readonly autoOffsetReset: 'earliest' | 'latest' | { readonly durationMs: number }
-  /** Undefined unless configured. */
-  readonly isolationLevel: 'read_committed' | 'read_uncommitted' | undefined
+  readonly uncommitted: boolean
   readonly allowsRenew: boolean
 }
 
@@ -145,17 +142,15 @@ export function groupSettings({ broker, settings }: GatewayContext, group: strin
 function settingsOf(config: GroupConfig, settings: Settings): GroupSettings {
   const get = (name: GroupConfigName): string =>
     config[name] ?? defaultOf(groupConfigDefs[name], settings)
-  const limit = config['share.delivery.count.limit']
   return {
     consumerSessionTimeoutMs: Number(get('consumer.session.timeout.ms')),
     consumerHeartbeatIntervalMs: Number(get('consumer.heartbeat.interval.ms')),
     shareSessionTimeoutMs: Number(get('share.session.timeout.ms')),
     shareHeartbeatIntervalMs: Number(get('share.heartbeat.interval.ms')),
     lockMs: Number(get('share.record.lock.duration.ms')),
-    deliveryCountLimit: limit === undefined ? undefined : Number(limit),
     recordLocksMax: Math.min(Number(get('share.partition.max.record.locks')), recordLocksMax),
     autoOffsetReset: parseOffsetReset(get('share.auto.offset.reset')) ?? 'latest',
-    isolationLevel: config['share.isolation.level'] as GroupSettings['isolationLevel'],
+    uncommitted: get('share.isolation.level') === 'read_uncommitted',
     allowsRenew: get('share.renew.acknowledge.enable').toLowerCase() === 'true',
   }
 }

@@ -21,6 +21,20 @@ const readBytesMax = 1 << 20
 
 export type AcquiredRun = readonly [...OffsetRun, deliveryCount: number]
 
+/** The runs of one partition, in offset order. */
+export type PartitionRuns = readonly [AcquiredRun, ...AcquiredRun[]]
+
+export function byPartition(acquired: readonly AcquiredRun[]): readonly PartitionRuns[] {
+  const partitions = new Map<string, [AcquiredRun, ...AcquiredRun[]]>()
+  for (const run of acquired) {
+    const key = topicPartitionKey(run[0], run[1])
+    const runs = partitions.get(key)
+    if (runs === undefined) partitions.set(key, [run])
+    else runs.push(run)
+  }
+  return [...partitions.values()]
+}
+
 interface Member {
   readonly group: string
   readonly memberId: string
@@ -44,23 +58,17 @@ export async function deliver(
   format: ReadFormat,
   call: Call,
 ): Promise<readonly Frame[]> {
-  const byPartition = new Map<string, [topicId: number, partition: number, runs: Acquired[]]>()
-  for (const [topicId, partition, ...run] of acquiredRuns) {
-    const key = topicPartitionKey(topicId, partition)
-    const found = byPartition.get(key)
-    if (found === undefined) byPartition.set(key, [topicId, partition, [run]])
-    else found[2].push(run)
-  }
   const reply: Reply = { format, call, budget: new RecordBudget(), undelivered: [] }
   try {
-    const partitions = [...byPartition.values()]
+    const partitions = byPartition(acquiredRuns)
     const rows: (Frame | undefined)[] = []
     // Reads that start together are joined. The `records` format fills one budget, in order.
     const concurrency = format.records ? 1 : partitions.length
-    await forEachConcurrent(partitions, concurrency, async ([topicId, partition, runs], i) => {
+    await forEachConcurrent(partitions, concurrency, async (runs, i) => {
+      const [[topicId, partition]] = runs
       const topic = context.broker.topicById(topicId)
       if (topic === undefined) return
-      const { acquired, items } = await itemsOf(context, reply, topicId, partition, runs)
+      const { acquired, items } = await itemsOf(context, reply, runs)
       if (acquired.length === 0) return
       rows[i] = { topic: topic.name, partition, acquired, items }
       const acquiredRecords = acquired.reduce((sum, [, count]) => sum + count, 0)
@@ -90,10 +98,9 @@ export async function deliver(
 async function itemsOf(
   context: GatewayContext,
   reply: Reply,
-  topicId: number,
-  partition: number,
-  runs: readonly Acquired[],
+  runs: PartitionRuns,
 ): Promise<{ readonly items: readonly Frame[]; readonly acquired: readonly Acquired[] }> {
+  const [[topicId, partition]] = runs
   const { broker, converter, stats } = context
   const { call, undelivered, budget } = reply
   const format = forTopic(context, broker.topicById(topicId), reply.format)
@@ -101,7 +108,7 @@ async function itemsOf(
   const acquired: Acquired[] = []
   const traffic = stats.topic(broker.topicById(topicId)?.name ?? '')
   let covered = 0
-  for (const [first, count, deliveryCount] of runs) {
+  for (const [, , first, count, deliveryCount] of runs) {
     const end = first + count
     /** Start of the current run of records in the reply. */
     let begin = first

@@ -142,7 +142,8 @@ function hasNewGroupFields(command: Command): boolean {
 }
 
 function hasKafkaShareFields(command: Command): boolean {
-  if (command.type === 'openShareGroup') return command.offsets !== undefined
+  if (command.type === 'openShareGroup')
+    return (command.offsets ?? command.keepsRules) !== undefined
   if (command.type === 'acquireRecords') return command.kafka !== undefined
   return command.type === 'acknowledgeRecords' && command.acks.some(ack => ack[4] > ackTypes.renew)
 }

@@ -10,7 +10,7 @@ import type { shareFetch } from '../../../wire/kafka/messages/share.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
-import type { AcquiredRun } from '../../service/share-delivery.ts'
+import { type AcquiredRun, byPartition, type PartitionRuns } from '../../service/share-delivery.ts'
 import { pollShareGroup } from '../../service/share-poll.ts'
 import { type AckRun, ackTypes, internalAckTypes } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
@@ -20,7 +20,7 @@ import { type RequestContext, reportError } from '../api-handler.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { AckParser, type AckTopics, notLocked, proposeAcks } from './acks.ts'
 import { addTopics } from './open-group.ts'
-import { type AcquiredRange, readAcquired } from './records.ts'
+import { type AcquiredRange, type AcquiredRecords, readAcquired } from './records.ts'
 import type { SessionTopic, ShareSession } from './sessions.ts'
 
 type FetchRequest = RequestOf<typeof shareFetch>
@@ -183,8 +183,7 @@ export class ShareExchange {
   private async poll(request: FetchRequest, waitMs: number): Promise<boolean> {
     const { call, caller, context } = this.ctx
     const { group, memberId, signal, topics } = this.session
-    const { isolationLevel, lockMs, recordLocksMax: locksMax } = groupSettings(context, group)
-    const uncommitted = isolationLevel === 'read_uncommitted'
+    const { lockMs, recordLocksMax: locksMax, uncommitted } = groupSettings(context, group)
     // Like an assignment, this spreads a burst of records over the members. Only the coordinator knows their number.
     const members = this.ctx.groups.shareMembers.group(group)?.members.size ?? 1
     const partitions = [...topics.values()].reduce((sum, each) => sum + each.partitions.size, 0)
@@ -211,55 +210,46 @@ export class ShareExchange {
   }
 
   private async deliver(acquired: readonly AcquiredRun[], uncommitted: boolean): Promise<void> {
-    const { context } = this.ctx
-    const byPartition = new Map<string, [AcquiredRun, ...AcquiredRun[]]>()
-    for (const run of acquired) {
-      const key = topicPartitionKey(run[0], run[1])
-      const runs = byPartition.get(key)
-      if (runs === undefined) byPartition.set(key, [run])
-      else runs.push(run)
-    }
+    const { ctx, session } = this
+    session.unsent.add(acquired)
     // Reads that start together are joined.
-    const unsent = await allSliced([...byPartition.values()], runs =>
-      this.deliverPartition(runs, uncommitted),
-    )
+    const reads = await allSliced(byPartition(acquired), async runs => ({
+      runs,
+      records: await readAcquired(ctx.context, runs, uncommitted).catch((error: unknown) => ({
+        error,
+      })),
+    }))
+    session.unsent.delete(acquired)
+    const acks = reads.flatMap(({ records, runs }) => this.addRecords(runs, records))
     // If this fails, the offsets are acquired again when their locks expire.
-    await proposeAcks(context, this.session, unsent.flat()).catch(() => {})
+    await proposeAcks(ctx.context, session, acks).catch(() => {})
   }
 
   /** @returns the acknowledgments for the offsets that the member does not get */
-  private async deliverPartition(
-    runs: readonly [AcquiredRun, ...AcquiredRun[]],
-    uncommitted: boolean,
-  ): Promise<readonly AckRun[]> {
+  private addRecords(
+    runs: PartitionRuns,
+    records: AcquiredRecords | { readonly error: unknown },
+  ): readonly AckRun[] {
     const { call, caller, context, metadata } = this.ctx
     const [[topicId, index]] = runs
     const topic = context.broker.topicById(topicId)
     if (topic === undefined) return []
     const result = this.resultOf(metadata.topicId(topic), index)
-    try {
-      const { chunks, gaps, ranges } = await readAcquired(context, runs, uncommitted)
-      if (!this.session.signal.aborted && !caller.isClosing) {
-        const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
-        const count = ranges.reduce((sum, each) => sum + each.lastOffset - each.firstOffset + 1, 0)
-        result.records = chunks
-        result.acquiredRecords = ranges
-        call.readBytes += bytes
-        context.stats.fetched(topic.name, count, bytes)
-        return gaps.map(gap => [...gap, ackTypes.gap, 0])
-      }
-    } catch (error) {
-      result.fetchError = this.describe(error)
+    if ('error' in records) {
+      result.fetchError = this.describe(records.error)
       this.hasFetchErrors = true
+    } else if (!this.session.signal.aborted && !caller.isClosing) {
+      const { chunks, gaps, ranges } = records
+      const bytes = chunks.reduce((sum, { length }) => sum + length, 0)
+      const count = ranges.reduce((sum, each) => sum + each.lastOffset - each.firstOffset + 1, 0)
+      result.records = chunks
+      result.acquiredRecords = ranges
+      call.readBytes += bytes
+      context.stats.fetched(topic.name, count, bytes)
+      return gaps.map(gap => [...gap, ackTypes.gap, 0])
     }
-    return runs.map(([, , first, count]) => [
-      topicId,
-      index,
-      first,
-      count,
-      internalAckTypes.undo,
-      0,
-    ])
+    const { undo } = internalAckTypes
+    return runs.map(([, , first, count]) => [topicId, index, first, count, undo, 0])
   }
 
   /** @throws AUTHORIZATION_FAILED */

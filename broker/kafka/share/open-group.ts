@@ -7,6 +7,7 @@ import { allSliced } from '../../../wire/async/time-slice.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
+import { kafka4Level } from '../../state/feature-level.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
 import type { ShareCommand } from '../../state/share/commands.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
@@ -45,15 +46,15 @@ export async function addTopics(
 }
 
 async function open(context: GatewayContext, name: string, start: Start): Promise<void> {
-  const group = context.broker.shareGroup(name)
+  const { broker } = context
+  const group = broker.shareGroup(name)
   await proposeOrThrow(context, {
     type: 'openShareGroup',
     group: name,
     ...start,
-    deliveryCountLimit:
-      group?.deliveryCountLimit ??
-      groupSettings(context, name).deliveryCountLimit ??
-      deliveryCountLimitDefault,
+    deliveryCountLimit: group?.deliveryCountLimit ?? deliveryCountLimitDefault,
     keepsDead: group?.keepsDead ?? false,
+    // An SDK worker may open the group concurrently.
+    ...(broker.levels.has(kafka4Level) && { keepsRules: true }),
   })
 }

@@ -4,7 +4,7 @@ import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { detachFromCache, type ReadItem } from '../../engine/reader.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import type { AcquiredRun } from '../../service/share-delivery.ts'
+import type { PartitionRuns } from '../../service/share-delivery.ts'
 import type { OffsetRun } from '../../state/share/commands.ts'
 
 type BatchItem = ReadItem & { readonly kind: 'batch' }
@@ -23,10 +23,10 @@ export interface AcquiredRecords {
   readonly gaps: readonly OffsetRun[]
 }
 
-/** `runs` are of one partition, in offset order. @throws the errors of the log, BATCH_CORRUPT, UNKNOWN_TOPIC */
+/** @throws the errors of the log, BATCH_CORRUPT, UNKNOWN_TOPIC */
 export async function readAcquired(
   context: GatewayContext,
-  runs: readonly AcquiredRun[],
+  runs: PartitionRuns,
   uncommitted: boolean,
 ): Promise<AcquiredRecords> {
   const chunks: Uint8Array[] = []

@@ -4,6 +4,7 @@
 // released. The number of sessions and of their partitions is bounded.
 
 import type { GatewayContext } from '../../service/context.ts'
+import type { AcquiredRun } from '../../service/share-delivery.ts'
 import { ackTypes } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { KafkaCaller } from '../caller.ts'
@@ -20,6 +21,8 @@ const shareSessionsPerConnectionMax = 100
 const budgetBytesPerPartition = 512
 /** A topic uses as much memory as this many partitions. */
 const topicWeight = 8
+/** This many characters of the group name, which is stored twice, use as much memory as a partition. */
+const charactersPerWeight = 10
 
 export interface SessionTopic {
   /** Kafka's topic id. */
@@ -30,6 +33,8 @@ export interface SessionTopic {
 export interface ShareSession extends Holder {
   /** By Logloom's topic id. */
   readonly topics: Map<number, SessionTopic>
+  /** The acquisitions that are being read. Their fetch releases them itself if the session ends. */
+  readonly unsent: Set<readonly AcquiredRun[]>
   /** Aborted when the session ends. */
   readonly signal: AbortSignal
 }
@@ -38,7 +43,7 @@ interface Entry {
   readonly session: ShareSession
   readonly abort: AbortController
   nextEpoch: number
-  /** Its partitions and topics, as counted in `ShareSessions.weight`. */
+  /** Its name, partitions and topics, as counted in `ShareSessions.weight`. */
   weight: number
 }
 
@@ -54,6 +59,9 @@ export class ShareSessions {
 
   /** Replaces the member's previous session, whose records stay locked. @throws ApiError */
   open(caller: KafkaCaller, holder: Holder): ShareSession {
+    // Nothing would end the session.
+    if (caller.isClosing)
+      throw new ApiError(kafkaError.shareSessionNotFound, 'the connection is closing')
     const previous = this.entries.get(keyOf(holder))
     if (previous !== undefined) this.remove(previous.session)
     const own = this.perConnection.get(caller) ?? { count: 0 }
@@ -65,7 +73,12 @@ export class ShareSessions {
         `the connection has ${own.count} share sessions (shareSessionsPerConnectionMax)`,
       )
     const abort = new AbortController()
-    const session = { ...holder, topics: new Map(), signal: abort.signal }
+    const session: ShareSession = {
+      ...holder,
+      topics: new Map(),
+      unsent: new Set(),
+      signal: abort.signal,
+    }
     this.entries.set(keyOf(holder), { session, abort, nextEpoch: 1, weight: 0 })
     own.count++
     const unsubscribe = caller.onClosing(() => void this.close(session))
@@ -95,7 +108,7 @@ export class ShareSessions {
     const entry = this.entries.get(keyOf(session))
     if (entry?.session !== session) return
     this.weight -= entry.weight
-    entry.weight = 0
+    entry.weight = Math.ceil(session.group.length / charactersPerWeight)
     for (const [id, { partitions }] of session.topics)
       if (partitions.size === 0) session.topics.delete(id)
       else entry.weight += topicWeight + partitions.size
@@ -109,12 +122,17 @@ export class ShareSessions {
     if (session.signal.aborted) return
     this.remove(session)
     const group = this.context.broker.shareGroup(session.group)
+    const unsent = new Set<string>()
+    for (const [topicId, partition, first, count] of [...session.unsent].flat())
+      for (let i = 0; i < count; i++)
+        unsent.add(`${topicPartitionKey(topicId, partition)}/${first + i}`)
     const held = new AckRuns()
     for (const [topicId, { partitions }] of session.topics)
       for (const partition of partitions) {
-        const share = group?.partitions.get(topicPartitionKey(topicId, partition))
-        for (const offset of share?.heldBy(session.memberId) ?? [])
-          held.add([topicId, partition, offset, 1, ackTypes.release, 0])
+        const key = topicPartitionKey(topicId, partition)
+        for (const offset of group?.partitions.get(key)?.heldBy(session.memberId) ?? [])
+          if (!unsent.has(`${key}/${offset}`))
+            held.add([topicId, partition, offset, 1, ackTypes.release, 0])
       }
     // If this fails, the records are redelivered when their locks expire.
     await proposeAcks(this.context, session, held.runs).catch(() => {})

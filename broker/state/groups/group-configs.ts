@@ -72,7 +72,8 @@ export class GroupConfigs {
 
   private setDeliveryCountLimit(name: string, limit: number): void {
     const group = this.shares.byName.get(name)
-    if (group === undefined) return
+    // Workers that write dead letters recognize a dead record by their own limit, which the count must be able to pass.
+    if (group === undefined || group.keepsDead) return
     group.deliveryCountLimit = limit
     this.shares.changed(group)
   }

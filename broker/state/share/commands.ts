@@ -51,6 +51,8 @@ export type ShareCommand =
        * accepts or rejects it. Otherwise it is archived.
        */
       readonly keepsDead: boolean
+      /** If true, an existing group keeps its `deliveryCountLimit` and `keepsDead`. */
+      readonly keepsRules?: true
     }
   /** Locks records for a member, taking from these partitions in order. */
   | {

@@ -148,14 +148,17 @@ export class ShareMachine {
 
   private open(command: ShareCommand & { type: 'openShareGroup' }, time: number): Outcome {
     const { group: name, topics, reset, deliveryCountLimit, keepsDead } = command
+    const setsRules = command.keepsRules !== true || !this.has(name)
     for (const id of topics) if (!this.topics.byId.has(id)) return unknownTopic(id)
     const known = this.registry.byName.get(name)
     if (known === undefined && this.registry.byName.size >= shareGroupsMax)
       return limitReached('share groups', shareGroupsMax, 'shareGroupsMax')
     const group = known ?? this.registry.create(name, time)
     this.markUsed(group, time)
-    group.deliveryCountLimit = deliveryCountLimit
-    group.keepsDead = keepsDead
+    if (setsRules) {
+      group.deliveryCountLimit = deliveryCountLimit
+      group.keepsDead = keepsDead
+    }
     this.hash.string(name)
     for (const id of topics) {
       if (group.topics.has(id)) continue
@@ -195,17 +198,27 @@ export class ShareMachine {
             ? this.topics.entriesFrom(state, offset)
             : this.topics.stableEntriesFrom(state, offset),
       }
-      const isStrict = kafka !== undefined && taken.length > 0
-      const lease = { memberId, time, lockMs, maxRecords, maxBytes, isStrict, unfinishedMax, kafka }
+      const hasOthers = kafka !== undefined && taken.length > 0
+      const lease = {
+        memberId,
+        time,
+        lockMs,
+        maxRecords,
+        maxBytes,
+        hasOthers,
+        unfinishedMax,
+        kafka,
+      }
       // Only the very first batch may exceed the requested size.
       if (taken.length > 0 && maxBytes <= 0) break
-      const { runs, records, bytes } = partition.acquire(lease, group, log)
+      const { runs, records, bytes, isIsolated } = partition.acquire(lease, group, log)
       this.registry.partitionChanged(group, partition)
       for (const [first, count, deliveryCount] of runs) {
         taken.push([topicId, number, first, count, deliveryCount])
         this.hash.number(first)
         this.hash.number(count)
       }
+      if (isIsolated) break
       maxRecords -= records
       maxBytes -= bytes
     }

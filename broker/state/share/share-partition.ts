@@ -70,9 +70,10 @@ export interface AcquireRequest {
   readonly time: number
   readonly lockMs: number
   readonly maxRecords: number
-  /** Limit on the total batch size. The first batch always fits, unless `isStrict` is set. */
+  /** Limit on the total batch size. The first batch always fits, unless `hasOthers` is set. */
   readonly maxBytes: number
-  readonly isStrict?: boolean
+  /** Whether a Kafka consumer's request has already acquired records in other partitions. */
+  readonly hasOthers?: boolean
   /** Limit on unfinished records. Undefined means `recordLocksMax`, including delayed records. */
   readonly unfinishedMax: number | undefined
   readonly kafka?: KafkaAcquireOptions | undefined
@@ -83,6 +84,8 @@ export interface AcquireResult {
   readonly runs: readonly Acquired[]
   readonly records: number
   readonly bytes: number
+  /** Whether this is a record that must be delivered alone. */
+  readonly isIsolated: boolean
 }
 
 class Acquisition implements AcquireResult {
@@ -90,6 +93,7 @@ class Acquisition implements AcquireResult {
   records = 0
   redelivered = 0
   bytes = 0
+  isIsolated = false
   readonly until: number
   readonly request: AcquireRequest
   private readonly countMax: number
@@ -101,13 +105,16 @@ class Acquisition implements AcquireResult {
   }
 
   get isFull(): boolean {
-    return this.records >= this.request.maxRecords
+    return this.isIsolated || this.records >= this.request.maxRecords
+  }
+
+  get isEmpty(): boolean {
+    return this.records === 0 && this.request.hasOthers !== true
   }
 
   /** Adds the batch's size if it fits in the request. @returns whether it fits */
   tryAddBatch({ length }: BatchSpan): boolean {
-    const { isStrict = false, maxBytes } = this.request
-    if ((isStrict || this.records > 0) && this.bytes + length > maxBytes) return false
+    if (!this.isEmpty && this.bytes + length > this.request.maxBytes) return false
     this.bytes += length
     return true
   }
@@ -241,6 +248,14 @@ export class SharePartition {
     return keepsDead && (this.records.get(offset) as Delivery).count >= deliveryCountLimit
   }
 
+  /**
+   * As in Kafka, a record's last delivery contains no other record, unless the limit is 2 or less. Otherwise one that
+   * crashes its consumer would have the rest of its batch archived too.
+   */
+  private isLastAttempt(offset: number, { deliveryCountLimit: limit }: DeliveryRules): boolean {
+    return limit > 2 && (this.records.get(offset) as Delivery).count >= limit - 1
+  }
+
   /** Loads one stored record. Must be called in offset order. */
   restore(offset: number, delivery: Delivery): void {
     this.add(offset, delivery)
@@ -323,6 +338,8 @@ export class SharePartition {
         passed++
         continue
       }
+      const isIsolated = kafka !== undefined && this.isLastAttempt(offset, rules)
+      if (isIsolated && !acquisition.isEmpty) break
       if (batch === undefined || offset >= batch.base + batch.span) {
         batch = first(log.batchesFrom(offset))
         if (batch !== undefined && batch.base <= offset && !acquisition.tryAddBatch(batch)) break
@@ -330,7 +347,10 @@ export class SharePartition {
       passed++
       // The record was removed by compaction.
       if (batch === undefined || offset < batch.base) this.finish(offset, 'archived')
-      else this.deliver(acquisition, offset, this.records.get(offset) as Delivery)
+      else {
+        this.deliver(acquisition, offset, this.records.get(offset) as Delivery)
+        acquisition.isIsolated = isIsolated
+      }
     }
     if (passed > skipped.length) this.ready = skipped.concat(this.ready.slice(passed))
     return this.ready.length === skipped.length

@@ -1,7 +1,8 @@
 // ShareGroupHeartbeat, ShareFetch and ShareAcknowledge on one broker. The compatibility table covers batch formats,
 // compaction and lost records.
 
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { detachFromCache } from '../../../../broker/engine/reader.ts'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import type { AckTopics } from '../../../../broker/kafka/share/acks.ts'
 import { type Client, connect } from '../../../../client/index.ts'
@@ -187,6 +188,18 @@ describe('fetches', () => {
     expect(acquiredIn(await consumer.fetch())).toHaveLength(1)
   })
 
+  it('return a record of 10 MiB', async () => {
+    const { join, topic } = await setUp()
+    const bytes = 10 << 20
+    await client.admin().alterTopic(topic.name, { 'max.message.bytes': String(2 * bytes) })
+    const producer = client.producer()
+    await producer.send(topic.name, { value: Buffer.alloc(bytes) })
+    await producer.close()
+    const response = await (await join()).fetch(long)
+    expect(acquiredIn(response)).toEqual(['0:0-0#1'])
+    expect(partitionsOf(response)[0]?.records?.length).toBeGreaterThan(bytes)
+  })
+
   it('take from many partitions at once, but only from those of their session', async () => {
     const { join, topic, write } = await setUp({ partitions: 40 })
     await Promise.all(Array.from({ length: 40 }, (_, index) => write(1, index)))
@@ -238,6 +251,21 @@ describe('acknowledgments', () => {
     expect(acquiredIn(await consumer.fetch({ ...long, topics }))).toEqual(['0:1-1#2'])
     expect(await consumer.acknowledge(acks(topic, 1, 1, release))).toEqual([0])
     expect(await describePartition()).toMatchObject({ acknowledged: 1, archived: 2, lag: 0 })
+  })
+
+  it('do not archive a whole batch for one record: each has its last delivery alone', async () => {
+    const config = { 'share.delivery.count.limit': '3' }
+    const { join, topic, write } = await setUp({ config, partitions: 2 })
+    await write(2)
+    const consumer = await join()
+    for (const count of [1, 2]) {
+      expect(acquiredIn(await consumer.fetch())).toEqual([`0:0-1#${count}`])
+      await consumer.acknowledge(acks(topic, 0, 1, release))
+    }
+    for (const index of [0, 1]) await write(1, index)
+    const responses: (readonly string[])[] = []
+    while (responses.flat().length < 4) responses.push(acquiredIn(await consumer.fetch(long)))
+    expect(responses).toEqual(expect.arrayContaining([['0:0-0#3'], ['0:1-1#3']]))
   })
 
   it('take effect for a partition only if all are valid', async () => {
@@ -329,6 +357,21 @@ describe('share sessions', () => {
     expect(acquiredIn(await c.fetch(long))).toEqual(['0:0-0#3', '0:2-2#3'])
   })
 
+  it('do not count a delivery if they are closed while its records are being read', async () => {
+    const { broker, join, side, write } = await setUp()
+    await write(2)
+    const [a, b] = [await join(), await join()]
+    const read = broker.read.bind(broker)
+    vi.spyOn(broker, 'read').mockImplementationOnce(async (...args) => {
+      a.side = side
+      await a.acknowledge([], close)
+      return detachFromCache(read(...args))
+    })
+    onTestFinished(() => void vi.restoreAllMocks())
+    expect(acquiredIn(await a.fetch())).toEqual([])
+    expect(acquiredIn(await b.fetch(long))).toEqual(['0:0-1#1'])
+  })
+
   it('end a waiting fetch when they are closed on another connection', async () => {
     const { join, side, topic, write } = await setUp()
     await write(1)
@@ -400,8 +443,24 @@ describe('a queue with SDK workers', () => {
     expect(seen).toEqual([0, 1])
   })
 
+  it('keeps the rules of a worker that opens it at the same time as a consumer', async () => {
+    const { broker, group, join } = await setUp()
+    const rules = { deliveryCountLimit: 9, keepsDead: true }
+    const propose = broker.propose.bind(broker)
+    vi.spyOn(broker, 'propose').mockImplementation(async (...args) => {
+      if (args[0].type === 'openShareGroup')
+        await propose({ type: 'openShareGroup', group, topics: [], reset: 'latest', ...rules })
+      return propose(...args)
+    })
+    onTestFinished(() => void vi.restoreAllMocks())
+    await join()
+    expect(broker.shareGroup(group)).toMatchObject(rules)
+  })
+
   it('leaves rejected and exhausted records to the workers that write dead letters', async () => {
-    const { broker, describePartition, group, join, topic, write } = await setUp()
+    // The workers' limit applies.
+    const config = { 'share.delivery.count.limit': '2' }
+    const { broker, describePartition, group, join, topic, write } = await setUp({ config })
     const deadLetter = `${group}-dead`
     const options = { group, topics: topic.name, deliveryCountLimit: 1, deadLetter }
     const handled: number[] = []
