@@ -104,7 +104,8 @@ it('administers a queue that only SDK workers use', async () => {
   const client = await fixture.clientOf(running.url)
   await setGroupConfig(side, groupId, { 'share.delivery.count.limit': '9' })
   const queue = client.queue({ group: groupId, topics: name, autoOffsetReset: 'earliest' })
-  const job = (await queue[Symbol.asyncIterator]().next()).value
+  const jobs = queue[Symbol.asyncIterator]()
+  const job = (await jobs.next()).value
   expect(await client.admin().describeShareGroup(groupId)).toMatchObject({ deliveryCountLimit: 9 })
   const described = await side.request(
     shareGroupDescribe,
@@ -120,6 +121,8 @@ it('administers a queue that only SDK workers use', async () => {
   expect(await side.request(alterShareGroupOffsets, reset, 0)).toMatchObject(notEmpty)
   expect(await side.request(deleteShareGroupOffsets, removal, 0)).toMatchObject(notEmpty)
   await job?.ack()
+  // Otherwise, closing waits for the loop until its timeout.
+  await jobs.return?.()
   await queue.close({ timeoutMs: 30_000 })
   expect((await offsetsOf(side, groupId))?.topics[0]?.partitions[0]).toMatchObject({
     startOffset: 1,
