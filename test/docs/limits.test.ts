@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
+import { longGroupNamesLengthMax } from '../../broker/state/groups/group-map.ts'
 import { groupsMax } from '../../broker/state/groups/registry.ts'
 import { transactionalIdsMax } from '../../broker/state/producers.ts'
 import { aclBindingsMax, apiKeysMax } from '../../broker/state/security/security-registry.ts'
@@ -53,6 +54,8 @@ it('docs/limits.md has the values that the broker enforces', () => {
     "characters in a member or instance id with Kafka's `group.protocol=consumer`":
       groups.kafkaIdLengthMax,
     'bytes in a group name (UTF-8)': groupNameBytesMax,
+    'total characters of names longer than 249, each for groups, queues and group settings':
+      longGroupNamesLengthMax,
     'characters in a member, instance or transactional id': groups.memberIdLengthMax,
     'partitions per commit or reset': groups.offsetsPerCommitMax,
     'characters of offset metadata': groups.offsetMetadataLengthMax,

@@ -3,14 +3,7 @@
 // A generation never decreases. Commits are accepted only from members of the current generation, or from any client
 // while the group is empty. state-machine.ts has already checked that the sender is the group's coordinator.
 
-import {
-  type ApplyContext,
-  done,
-  limitReached,
-  type Outcome,
-  type Rejection,
-  rejected,
-} from '../decisions.ts'
+import { type ApplyContext, done, type Outcome, type Rejection, rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import type { BalancedGroup } from './balance.ts'
@@ -19,7 +12,7 @@ import type { ClassicOffset, GroupCommand } from './commands.ts'
 import { committed } from './group.ts'
 import { mayCommitWith } from './member-epoch.ts'
 import { canDowngrade, downgrade } from './migration.ts'
-import { type GroupRegistry, groupsMax } from './registry.ts'
+import { type GroupRegistry } from './registry.ts'
 
 type Of<T extends GroupCommand['type']> = GroupCommand & { readonly type: T }
 export type ClassicCommand = Of<'arrangeClassicGroup' | 'commitClassicOffsets' | 'deleteOffsets'>
@@ -63,7 +56,8 @@ export class ClassicMachine {
     const { registry, hash, changed } = this.deps
     const { group: name, generation, protocolType, protocol, leader } = command
     const known = registry.byName.get(name)
-    if (known === undefined && registry.byName.size >= groupsMax) return tooManyGroups()
+    const rejection = registry.byName.checkCapacity(name)
+    if (rejection !== undefined) return rejection
     const isDowngrade = this.deps.migrates() && leader === '' && command.members.length > 0
     if (known !== undefined && isDowngrade) {
       if (!canDowngrade(known, generation, command.members)) return nativeProtocolConflict(known)
@@ -112,9 +106,7 @@ export class ClassicMachine {
             `member ${memberId} of group ${name} is not at epoch ${epoch}`,
             { group: name, memberId, actual: epoch },
           )
-    const rejection = checkCommitter(known, commit)
-    if (rejection !== undefined) return rejection
-    return known === undefined && registry.byName.size >= groupsMax ? tooManyGroups() : undefined
+    return checkCommitter(known, commit) ?? registry.byName.checkCapacity(name)
   }
 
   /** Like {@link checkCommit}, for a transaction's offsets. Older clients send no member id. */
@@ -211,8 +203,4 @@ function nativeProtocolConflict({ name }: BalancedGroup): Rejection {
 /** The rejection for a command from a broker that is not the group's coordinator in the current term. */
 export function notCoordinator(group: string): Rejection {
   return rejected('NOT_COORDINATOR', `another broker coordinates group ${group}`, { group })
-}
-
-export function tooManyGroups(): Rejection {
-  return limitReached('consumer groups', groupsMax, 'groupsMax')
 }

@@ -2,13 +2,14 @@
 // are independent of the group: they can be set before it exists, and remain after it is deleted.
 
 import { packFrame } from '../../../wire/frames/frame.ts'
-import { done, limitReached, type Outcome } from '../decisions.ts'
+import { done, type Outcome } from '../decisions.ts'
 import { groupConfigKey, prefixRange } from '../keys.ts'
 import type { ShareRegistry } from '../share/share-registry.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { StateStore, StoreOp } from '../store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { AlterGroupConfig } from './commands.ts'
+import { GroupMap } from './group-map.ts'
 
 /** Groups with configs of their own. */
 export const groupConfigsMax = 10_000
@@ -19,7 +20,11 @@ const limitKey = 'share.delivery.count.limit'
 export const deliveryCountLimitDefault = 5
 
 export class GroupConfigs {
-  readonly byName = new Map<string, GroupConfig>()
+  readonly byName = new GroupMap<GroupConfig>(
+    'groups with configs',
+    groupConfigsMax,
+    'groupConfigsMax',
+  )
   private readonly store: StateStore
   private readonly shares: ShareRegistry
   private readonly hash: StateHash
@@ -42,9 +47,10 @@ export class GroupConfigs {
     const before = this.byName.get(group)
     const kept = Object.entries(before ?? {}).filter(([key]) => !remove.includes(key))
     const after: GroupConfig = { ...Object.fromEntries(kept), ...config }
-    if (Object.keys(after).length === 0) this.byName.delete(group)
-    else if (before === undefined && this.byName.size >= groupConfigsMax)
-      return limitReached('groups with configs', groupConfigsMax, 'groupConfigsMax')
+    const isEmpty = Object.keys(after).length === 0
+    const rejection = isEmpty ? undefined : this.byName.checkCapacity(group)
+    if (rejection !== undefined) return rejection
+    if (isEmpty) this.byName.delete(group)
     else this.byName.set(group, after)
     this.dirty.add(group)
     this.hash.string(group)

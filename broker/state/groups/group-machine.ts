@@ -19,14 +19,14 @@ import type { TopicState } from '../topics.ts'
 import type { BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { memberCount } from './classic.ts'
-import { ClassicMachine, tooManyGroups } from './classic-machine.ts'
+import { ClassicMachine } from './classic-machine.ts'
 import type { ClassicOffset, GroupCommand, GroupCommit } from './commands.ts'
 import { committed, isExpired, type Member } from './group.ts'
 import { groupEpochOf } from './member-epoch.ts'
 import { canUpgrade, upgrade } from './migration.ts'
 import { reachesEnd, readablePartitions } from './reading-epoch.ts'
 import { rebalance, reconcile, sortedClaims } from './rebalance.ts'
-import { GroupRegistry, groupsMax } from './registry.ts'
+import type { GroupRegistry } from './registry.ts'
 import { patternsMax } from './subscribed-patterns.ts'
 
 export const groupMembersMax = 1000
@@ -227,7 +227,8 @@ export class GroupMachine {
         `group ${name} has ${members} members, so only members can commit its offsets`,
         { group: name, actual: members },
       )
-    if (group === undefined && this.registry.byName.size >= groupsMax) return tooManyGroups()
+    const rejection = group === undefined ? this.registry.byName.checkCapacity(name) : undefined
+    if (rejection !== undefined) return rejection
     for (const [topicId, partition, offset, generation] of offsets) {
       const found = this.topics.byId.get(topicId)
       const state = found?.partitions[partition]
@@ -396,8 +397,7 @@ export class GroupMachine {
     const details = { group: name, memberId }
     if (isClassic === true && (known?.members.size ?? 0) === 0)
       return rejected('STALE_GENERATION', `group ${name} is no longer a consumer group`, details)
-    if (known === undefined)
-      return this.registry.byName.size >= groupsMax ? tooManyGroups() : undefined
+    if (known === undefined) return this.registry.byName.checkCapacity(name)
     const holder = this.registry.instance(known, instanceId)
     const isTaken = holder !== undefined && holder.id !== memberId && holder.hasLeft !== true
     if (isTaken && releasesInstanceId(holder) && releasesInstanceId(command))

@@ -15,6 +15,7 @@ import type { BalancedGroup } from './balance.ts'
 import type { ClassicArrangement } from './classic.ts'
 import type { GroupCommit } from './commands.ts'
 import { type Assignor, type CommittedOffset, committed, type Member } from './group.ts'
+import { GroupMap } from './group-map.ts'
 import { decodeGroup, encodeGroup } from './group-rows.ts'
 import { Holdings } from './holdings.ts'
 import { SubscribedPatterns } from './subscribed-patterns.ts'
@@ -23,7 +24,7 @@ import { SubscribedPatterns } from './subscribed-patterns.ts'
 export const groupsMax = 100_000
 
 export class GroupRegistry {
-  readonly byName = new Map<string, BalancedGroup>()
+  readonly byName = new GroupMap<BalancedGroup>('consumer groups', groupsMax, 'groupsMax')
   nextGroupId = 1
   /** Groups with members that use Kafka's classic protocol. */
   readonly classic = new Set<BalancedGroup>()

@@ -3,14 +3,7 @@
 //
 // There is no member list. A lock ends by acknowledgment or timeout, so members need no heartbeats.
 
-import {
-  done,
-  limitReached,
-  type Outcome,
-  type Rejection,
-  rejected,
-  unknownTopic,
-} from '../decisions.ts'
+import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topic-registry.ts'
 import { lastStableOffset, type TopicState } from '../topics.ts'
@@ -24,7 +17,7 @@ import {
 } from './commands.ts'
 import { holdersIn, type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { type PartitionLog, SharePartition } from './share-partition.ts'
-import { ShareRegistry, shareGroupsMax } from './share-registry.ts'
+import { ShareRegistry } from './share-registry.ts'
 
 export class ShareMachine {
   readonly registry: ShareRegistry
@@ -150,10 +143,9 @@ export class ShareMachine {
     const { group: name, topics, reset, deliveryCountLimit, keepsDead } = command
     const setsRules = command.keepsRules !== true || !this.has(name)
     for (const id of topics) if (!this.topics.byId.has(id)) return unknownTopic(id)
-    const known = this.registry.byName.get(name)
-    if (known === undefined && this.registry.byName.size >= shareGroupsMax)
-      return limitReached('share groups', shareGroupsMax, 'shareGroupsMax')
-    const group = known ?? this.registry.create(name, time)
+    const rejection = this.registry.byName.checkCapacity(name)
+    if (rejection !== undefined) return rejection
+    const group = this.registry.byName.get(name) ?? this.registry.create(name, time)
     this.markUsed(group, time)
     if (setsRules) {
       group.deliveryCountLimit = deliveryCountLimit

@@ -1,6 +1,7 @@
 // All share groups, in memory, backed by one state store row per group and one per partition.
 
 import { packFrame } from '../../../wire/frames/frame.ts'
+import { GroupMap } from '../groups/group-map.ts'
 import {
   prefixRange,
   shareGroupKey,
@@ -20,7 +21,7 @@ import { type Delivery, offsetsPerPage, recordLocksMax, SharePartition } from '.
 export const shareGroupsMax = 10_000
 
 export class ShareRegistry {
-  readonly byName = new Map<string, ShareGroup>()
+  readonly byName = new GroupMap<ShareGroup>('share groups', shareGroupsMax, 'shareGroupsMax')
   nextShareGroupId = 1
   private readonly store: StateStore
   private readonly dirtyGroups = new Set<ShareGroup>()
