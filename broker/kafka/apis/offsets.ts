@@ -88,9 +88,11 @@ export async function handleCommit(
     if (code !== 0) return commitErrorResponse(request, code)
   }
   if (rows.length === 0) return { topics }
+  // A rebalance that was interrupted before its assignment has a generation that is not in the log.
+  const stored = classic?.isStoring === false ? context.broker.group(group) : undefined
   const committer = isStandalone
     ? { memberId: '', generation: -1 }
-    : { memberId, generation: generationId }
+    : { memberId, generation: stored?.generation ?? generationId }
   try {
     await propose({ group, term: groups.term, ...committer, offsets: rows })
   } catch (error) {

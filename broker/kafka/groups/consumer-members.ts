@@ -150,10 +150,7 @@ export class ConsumerMembers {
             ? (before?.rebalanceTimeoutMs ?? rebalanceTimeoutMsDefault)
             : Math.min(rebalanceTimeoutMs, rebalanceTimeoutMsMax),
       })
-      .catch(error => {
-        const isUnreleased = error instanceof LogloomError && 'holder' in error.details
-        throw isUnreleased ? new ApiError(kafkaError.unreleasedInstanceId, error.message) : error
-      })
+      .catch(rethrowJoinError)
     session.mayOwn = mayOwn
   }
 
@@ -214,6 +211,14 @@ export class ConsumerMembers {
       assignment: sendsAssignment ? { topics: assignedTopics } : null,
     }
   }
+}
+
+/** Rethrows the error, with the code that Kafka uses for it in ConsumerGroupHeartbeat. */
+function rethrowJoinError(error: unknown): never {
+  if (!(error instanceof LogloomError)) throw error
+  if ('holder' in error.details) throw new ApiError(kafkaError.unreleasedInstanceId, error.message)
+  const isOtherKind = error.code === 'INCONSISTENT_GROUP_PROTOCOL'
+  throw isOtherKind ? new ApiError(kafkaError.groupIdNotFound, error.message) : error
 }
 
 /** @throws ApiError with INVALID_REQUEST */

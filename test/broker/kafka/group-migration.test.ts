@@ -12,6 +12,7 @@ import {
   allPartitions,
   ClassicMember,
   ConsumerMember,
+  commitInInterruptedRebalance,
   memberTypes,
 } from '../../kafka/compare/cases/migration.ts'
 import type { Side, Topic } from '../../kafka/compare/side.ts'
@@ -93,6 +94,10 @@ it('does not wait for a member that left the classic group before its rebalance 
   await expect.poll(() => memberTypes(side)).toEqual([0, 1])
 })
 
+it('accepts a commit with the generation of a classic rebalance that was interrupted', async () => {
+  expect(await commitInInterruptedRebalance(side)).toBe(0)
+})
+
 it('lets a static member change its protocol in both directions without a rebalance', async () => {
   const classic = new ClassicMember(side, 'one')
   const consumer = new ConsumerMember(side, 'A', 'one')
@@ -120,7 +125,7 @@ it('rejects a second member with an instance id until the first has left', async
 it('does not convert a group whose assignor sends data of its own', async () => {
   const classic = new ClassicMember(side)
   await classic.rebalance([], { protocol: 'stream', userData: 'tasks' })
-  expect(await new ConsumerMember(side).heartbeat()).toBe(kafkaError.inconsistentGroupProtocol)
+  expect(await new ConsumerMember(side).heartbeat()).toBe(groupIdNotFound)
   expect(await classic.heartbeat()).toBe(0)
 })
 

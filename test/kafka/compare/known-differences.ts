@@ -258,11 +258,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     rows: [['JoinGroup: a group of the other kind', 'generationId', 2, 3]],
   },
   {
-    reason:
-      'A classic group that cannot be converted exists, so the error is not GROUP_ID_NOT_FOUND.',
-    rows: [['ConsumerGroupHeartbeat: a migration from a custom assignor', '*joined', 69, 23]],
-  },
-  {
     reason: 'DescribeGroups shows groups of both kinds.',
     rows: [['DescribeGroups: a group of the other kind', '*', any, any]],
   },

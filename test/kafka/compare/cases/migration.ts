@@ -14,7 +14,7 @@ import { heartbeat, joinGroup, syncGroup } from '../../../../wire/kafka/messages
 import { offsetCommit } from '../../../../wire/kafka/messages/offsets.ts'
 import { beatOf } from '../members.ts'
 import type { Side } from '../side.ts'
-import { coordinatorOf } from '../steps.ts'
+import { coordinatorOf, untilRebalancing } from '../steps.ts'
 import { suite } from '../suite.ts'
 
 export const allPartitions = [0, 1, 2, 3]
@@ -38,11 +38,8 @@ export class ClassicMember {
     return { generationId, groupId, instanceId, memberId }
   }
 
-  /** Joins and syncs. `owned` is what a cooperative member reports. @returns the assigned partitions */
-  async rebalance(
-    owned: readonly number[] = [],
-    { assigned = allPartitions, protocol = 'range', userData = '' } = {},
-  ): Promise<readonly number[]> {
+  /** `owned` is what a cooperative member reports. @returns the ids of the members, if this one is the leader */
+  async join(owned: readonly number[] = [], protocol = 'range'): Promise<readonly string[]> {
     const { side } = this
     const topic = side.found.full.name
     await coordinatorOf(side, this.groupId)
@@ -60,11 +57,22 @@ export class ClassicMember {
     if (joined.errorCode !== 0) throw new Error(`JoinGroup failed with ${joined.errorCode}`)
     this.memberId = joined.memberId
     this.generationId = joined.generationId
+    return joined.members.map(({ memberId }) => memberId)
+  }
+
+  /** Joins and syncs. @returns the assigned partitions */
+  async rebalance(
+    owned: readonly number[] = [],
+    { assigned = allPartitions, protocol = 'range', userData = '' } = {},
+  ): Promise<readonly number[]> {
+    const { side } = this
+    const topic = side.found.full.name
+    const memberIds = await this.join(owned, protocol)
     const assignment = Buffer.concat([
       writeAssignment([{ topic, partitions: assigned }]).subarray(0, -4),
       Buffer.from([0, 0, 0, userData.length, ...Buffer.from(userData)]),
     ])
-    const assignments = joined.members.map(({ memberId }) => ({ memberId, assignment }))
+    const assignments = memberIds.map(memberId => ({ memberId, assignment }))
     const synced = await side.prepare(syncGroup, { ...this.identity, assignments }, 3)
     return readAssignment(synced.assignment).flatMap(({ partitions }) => partitions)
   }
@@ -120,7 +128,22 @@ export async function memberTypes(side: Side): Promise<readonly number[] | numbe
   return group.members.map(({ memberType }) => memberType).sort((a, b) => a - b)
 }
 
+/** A classic member commits after another one has interrupted the rebalance. @returns the error code */
+export async function commitInInterruptedRebalance(side: Side): Promise<number | undefined> {
+  const [first, second] = [new ClassicMember(side), new ClassicMember(side.other())]
+  await first.rebalance()
+  await first.join(allPartitions)
+  const joining = second.join()
+  await untilRebalancing(side, first.groupId, first.identity)
+  const errorCode = await first.commit(0)
+  await Promise.all([first.join(), joining])
+  return errorCode
+}
+
 export const migrationSuite = suite(consumerGroupHeartbeat, {
+  'a classic commit in an interrupted rebalance': async side => {
+    side.note('commit', { errorCode: await commitInInterruptedRebalance(side) })
+  },
   'a migration in both directions': async side => {
     const [classic, consumer] = [new ClassicMember(side), new ConsumerMember(side)]
     await classic.rebalance()
