@@ -28,11 +28,13 @@ class GroupLog {
 
   add(member: string, event: string, value: string): void {
     const owner = this.owners.get(value)
+    const isOwnOrFree = (owner ?? member) === member
     if (event === 'record') {
       if (this.records.has(value)) this.duplicates++
       this.records.add(value)
-    } else if (event === 'assigned' && (owner ?? member) === member) this.owners.set(value, member)
-    else if (event === 'revoked' && owner === member) this.owners.delete(value)
+    } else if (event === 'assigned' && isOwnOrFree) this.owners.set(value, member)
+    // A consumer that closes during a rebalance may revoke partitions that it has not reported as assigned.
+    else if (event === 'revoked' && isOwnOrFree) this.owners.delete(value)
     else this.faults.push(`${this.name}: ${member} ${event} ${value}, owned by ${owner}`)
   }
 

@@ -14,7 +14,7 @@ import { groupEpochOf } from '../../state/groups/member-epoch.ts'
 import type { MemberView } from '../../state/groups/member-view.ts'
 import { subscribedTopics } from '../../state/groups/migration.ts'
 import { byTopic } from '../by-topic.ts'
-import { kafkaCodeOf, kafkaError } from '../errors.ts'
+import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
 import {
   findMember,
   type MemberSession,
@@ -74,7 +74,10 @@ export class MigratingMembers {
       ...request,
       id: memberId,
       instanceId: instanceId ?? before?.instanceId,
-      topics: subscribedTopics(metadata),
+      // An assignment would reveal a topic and its partitions.
+      topics: subscribedTopics(metadata).filter(
+        topic => sender.caller.access?.mayDescribe('topic', topic) !== false,
+      ),
     })
     if (session === undefined) return joinError(request, kafkaError.rebalanceInProgress)
     const { revoking } = this.current(group, memberId).view
@@ -211,6 +214,8 @@ export class MigratingMembers {
 
   /** @throws ApiError */
   private current(group: Group, memberId: string): { member: Member; view: MemberView } {
+    if (group.classic !== undefined)
+      throw new ApiError(kafkaError.rebalanceInProgress, 'the group has become a classic group')
     const member = group.members.get(memberId)
     const view = this.context.broker.memberView(group.name, memberId)
     if (member === undefined || view === undefined) throw notMember(memberId)

@@ -19,6 +19,7 @@ import { leaveGroup } from '../../../wire/kafka/messages/groups.ts'
 import { saslAuthenticate, saslHandshake } from '../../../wire/kafka/messages/security.ts'
 import { createTopics } from '../../../wire/kafka/messages/topics.ts'
 import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
+import { ClassicMember, ConsumerMember } from '../../kafka/compare/cases/migration.ts'
 import { beatOf, groupProtocols, joinWith } from '../../kafka/compare/members.ts'
 import type { Side, Topic } from '../../kafka/compare/side.ts'
 import { makeTopic, write } from '../../kafka/compare/steps.ts'
@@ -48,6 +49,7 @@ describe('a Kafka client with authentication required', () => {
     await admin.createAcls([
       { ...topic, operation: 'create' },
       { ...topic, operation: 'write' },
+      { ...topic, resource: 'group', name: 'mixed-group', operation: 'read' },
       ...groupProtocols.map(
         protocol =>
           ({
@@ -65,6 +67,13 @@ describe('a Kafka client with authentication required', () => {
     await listener.close()
     await rm(folder, { recursive: true })
   })
+
+  async function authenticated(token: string, own: string, full?: Topic): Promise<Side> {
+    const side = sideOf(listener, { own, ...(full && { full }) })
+    onTestFinished(() => side.close())
+    await authenticate(side, token)
+    return side
+  }
 
   const passwords = (): readonly (readonly [string, object])[] => [
     ['plain, user by name', { mechanism: 'plain', username: 'alice', password: key.token }],
@@ -96,16 +105,10 @@ describe('a Kafka client with authentication required', () => {
   it.each(groupProtocols)(
     'needs permissions for a group with group.protocol=%s',
     async protocol => {
-      const authenticated = async (token: string, full?: Topic): Promise<Side> => {
-        const side = sideOf(listener, { own: protocol, ...(full && { full }) })
-        onTestFinished(() => side.close())
-        await authenticate(side, token)
-        return side
-      }
-      const full = await makeTopic(await authenticated(adminToken), 'secret', 2)
-      const member = await joinWith(await authenticated(adminToken, full), protocol)
+      const full = await makeTopic(await authenticated(adminToken, protocol), 'secret', 2)
+      const member = await joinWith(await authenticated(adminToken, protocol, full), protocol)
       const { groupId } = member
-      const alice = await authenticated(key.token)
+      const alice = await authenticated(key.token, protocol)
       const responses = [
         await alice.request(leaveGroup, { groupId, members: [member] }, 5),
         await alice.request(consumerGroupHeartbeat, beatOf(member, member.generationOrEpoch), 1),
@@ -116,6 +119,16 @@ describe('a Kafka client with authentication required', () => {
       expect(groups).toMatchObject([{ errorCode: protocol === 'consumer' ? 29 : 69, members: [] }])
     },
   )
+
+  it('gets no partitions of a hidden topic as a classic member of a consumer group', async () => {
+    const full = await makeTopic(await authenticated(adminToken, 'mixed'), 'secret', 2)
+    const consumer = new ConsumerMember(await authenticated(adminToken, 'mixed', full))
+    const classic = new ClassicMember(await authenticated(key.token, 'mixed', full))
+    await consumer.heartbeat()
+    await classic.rebalance()
+    await consumer.heartbeat()
+    expect(consumer.owned).toEqual([0, 1])
+  })
 
   it('is rejected with a wrong password, a wrong user, or no credentials', async () => {
     const wrong = [
