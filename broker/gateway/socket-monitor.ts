@@ -36,9 +36,12 @@ export class SocketMonitor {
     this.rejected = true
   }
 
-  /** Sends a ping, or disconnects a client that missed the last one. A paused socket cannot receive pongs. */
+  /**
+   * Sends a ping, or disconnects a client that missed the last one. A paused socket cannot receive pongs, and they are
+   * queued behind a large message, which has its own timeout.
+   */
   ping(isReading: boolean): void {
-    if (!isReading) this.gotPong = true
+    if (!isReading || this.partialBytes > this.context.settings.frameBytesMax) this.gotPong = true
     else if (this.gotPong) {
       this.gotPong = false
       this.socket.ping()

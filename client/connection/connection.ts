@@ -347,13 +347,12 @@ export class Connection {
           arm()
           return
         }
-        const { received } = channel
         cancel = clock.schedule(readMs, () => {
-          if (channel.received > received) arm()
-          else
-            channel.abandon(
-              `nothing received from the broker for ${Math.round(quietMs + timeoutMs)} ms`,
-            )
+          quietMs += timeoutMs
+          // The ping is queued behind large requests, which get `brokerTimeoutMs` per MiB.
+          const uploadMs = (brokerTimeoutMs * channel.largeRequestBytes) / 2 ** 20
+          if (channel.received > seen || quietMs < uploadMs) arm()
+          else channel.abandon(`nothing received from the broker for ${Math.round(quietMs)} ms`)
         })
       })
     }

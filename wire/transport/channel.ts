@@ -35,6 +35,7 @@ interface PendingRequest {
   readonly reject: (error: Error) => void
   readonly deadline: number
   readonly op: string
+  readonly bytes: number
 }
 
 const sweepMs = 100
@@ -49,8 +50,6 @@ const responseLimits = { elementsMax: wireLimits.replyElementsMax }
 /** Sends requests over one socket, which it owns from now on. */
 export class RequestChannel {
   readonly closed: Promise<{ readonly code: number; readonly reason: string }>
-  /** Number of messages received, for detecting an unresponsive peer. */
-  received = 0
   /** The peer's request size limit, if known. It is enforced locally, because the peer would close the connection. */
   frameBytesMax: number | undefined
   /** The same for `largeFrameOps`, if it is higher. */
@@ -61,6 +60,7 @@ export class RequestChannel {
   private readonly pending = new InFlightMap<PendingRequest>()
   private markClosed: (code: number, reason: string) => void = () => {}
   private nextId = 1
+  private messages = 0
   private sweeper: ReturnType<typeof setInterval> | undefined
   private closeError: LogloomError | undefined
   private lastError: LogloomError | undefined
@@ -88,6 +88,19 @@ export class RequestChannel {
     return this.pending.size
   }
 
+  /** Increases whenever something arrives, for detecting an unresponsive peer. */
+  get received(): number {
+    return this.socket.bytesRead ?? this.messages
+  }
+
+  /** The total size of the pending requests above the default `frameBytesMax`. */
+  get largeRequestBytes(): number {
+    let total = 0
+    for (const { bytes } of this.pending.values())
+      if (bytes > wireLimits.frameBytesMax) total += bytes
+    return total
+  }
+
   get bufferedAmount(): number {
     return this.socket.bufferedAmount
   }
@@ -112,7 +125,7 @@ export class RequestChannel {
       if (bytesMax !== undefined) checkRequestLimits(op, chunks, bytesMax)
       const deadline =
         timeoutMs === undefined ? Number.POSITIVE_INFINITY : performance.now() + timeoutMs
-      const pending: PendingRequest = { resolve, reject, deadline, op }
+      const pending: PendingRequest = { resolve, reject, deadline, op, bytes: sizeOf(chunks) }
       this.pending.set(id, pending)
       if (timeoutMs !== undefined) this.startSweeping()
       if (signal !== undefined) this.watch(signal, id, pending)
@@ -154,7 +167,7 @@ export class RequestChannel {
   }
 
   private receive(bytes: Uint8Array): void {
-    this.received++
+    this.messages++
     let frame: Frame
     try {
       frame = unpackFrame(bytes, responseLimits)
@@ -248,10 +261,14 @@ export class RequestChannel {
   }
 }
 
+function sizeOf([bytes, payload]: Chunks): number {
+  return bytes.length + (payload?.length ?? 0)
+}
+
 /** @throws MESSAGE_TOO_LARGE, INVALID_REQUEST */
 function checkRequestLimits(op: string, chunks: Chunks, bytesMax: number): void {
   const [bytes, payload] = chunks
-  const actual = bytes.length + (payload?.length ?? 0)
+  const actual = sizeOf(chunks)
   if (actual > bytesMax)
     throw new LogloomError(
       'MESSAGE_TOO_LARGE',

@@ -197,9 +197,7 @@ export function openSocket(url: string, options: OpenSocketOptions = {}): Promis
     ws.once('open', () => {
       signal?.removeEventListener('abort', abort)
       ws.off('error', onError)
-      resolve(
-        new NodeSocket(ws, stream !== undefined && canSkipMasking(stream) ? stream : undefined),
-      )
+      resolve(new NodeSocket(ws, stream))
     })
     ws.once('unexpected-response', (request, response) => {
       request.destroy()
@@ -265,11 +263,14 @@ class NodeSocket implements FrameSocket {
   /** Writes a message without the copy that ws would make. Undefined if the connection requires masking. */
   readonly sendChunks: ((chunks: readonly Uint8Array[]) => void) | undefined
   private readonly ws: WebSocket
+  private readonly stream: Socket | undefined
   private handler: ((bytes: Uint8Array) => void) | undefined
 
-  constructor(ws: WebSocket, rawStream: Socket | undefined) {
+  constructor(ws: WebSocket, stream: Socket | undefined) {
     this.ws = ws
-    this.sendChunks = rawStream === undefined ? undefined : chunks => this.write(rawStream, chunks)
+    this.stream = stream
+    const isRaw = stream !== undefined && canSkipMasking(stream)
+    this.sendChunks = isRaw ? chunks => this.write(stream, chunks) : undefined
     ws.binaryType = 'nodebuffer'
     ws.pause()
     ws.on('message', (data, isBinary) => {
@@ -292,6 +293,10 @@ class NodeSocket implements FrameSocket {
 
   get bufferedAmount(): number {
     return this.ws.bufferedAmount
+  }
+
+  get bytesRead(): number | undefined {
+    return this.stream?.bytesRead
   }
 
   send(bytes: Uint8Array): void {

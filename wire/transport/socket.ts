@@ -11,6 +11,8 @@ export interface FrameSocket {
   readonly sendChunks?: ((chunks: readonly Uint8Array[]) => void) | undefined
   /** Bytes that `send` has accepted but not sent yet. */
   readonly bufferedAmount: number
+  /** Bytes received so far, including those of an incomplete message. Not available in browsers. */
+  readonly bytesRead?: number | undefined
   /** The reason is shortened to fit a close frame. Browsers send 1000 instead of codes below 3000. */
   close(code?: number, reason?: string): void
   /** Set `onClose` first, then `onMessage`. Messages are delivered from then on; earlier ones are not lost. */
