@@ -47,7 +47,10 @@ export class Admission {
   saturatingBytes: () => number = () => 0
   private readonly options: AdmissionOptions
   private window: number
-  /** Bytes in flight that an earlier, larger window admitted. They do not count against clients below their share. */
+  /**
+   * Bytes in flight that an earlier, larger window admitted, or by which a write exceeds the window. They do not count
+   * against clients below their share.
+   */
   private excess = 0
   /** Number of accounts with writes in flight. */
   private activeAccounts = 0
@@ -93,6 +96,7 @@ export class Admission {
     if (account.admittedBytes === 0) this.activeAccounts++
     account.admittedBytes += bytes
     this.admittedBytes += bytes
+    this.excess += Math.max(0, bytes - this.window)
     return undefined
   }
 
@@ -153,6 +157,8 @@ export class Admission {
     if (this.options.budget.isOverSoftLimit) return 'memory'
     const after = this.admittedBytes + bytes
     if (after <= this.window || this.admittedBytes === 0) return undefined
+    // Otherwise, any steady load would starve a write that is too large for the limit below.
+    if (bytes > this.window && this.admittedBytes < this.window) return undefined
     const sharers = this.activeAccounts + (account.admittedBytes === 0 ? 1 : 0)
     const share = Math.max(shareBytesMin, this.window / sharers)
     const isBelowShare = account.admittedBytes === 0 || account.admittedBytes + bytes <= share

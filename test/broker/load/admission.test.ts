@@ -72,6 +72,20 @@ describe('the admission window', () => {
     expect((completed * write) / (10 * rate)).toBeGreaterThan(0.95)
   })
 
+  it('admits one write above its size beside small ones, and keeps admitting those', () => {
+    const world = new World()
+    const { admission } = world
+    const [small, large] = [new Account('small'), new Account('large')]
+    // A light load that keeps the queue from emptying.
+    world.offer(small)
+    for (let t = 0; t < seconds(2); t++) world.tick(0, () => {})
+    expect(admission.windowBytes).toBe(mib)
+    expect(admission.admit(large, 10 * mib)).toBeUndefined()
+    for (let t = 0; t < seconds(1); t++) world.tick(0, () => {})
+    expect(world.offer(small)).toBe(true)
+    expect(admission.admit(new Account('next'), 10 * mib)).toMatchObject({ code: 'THROTTLED' })
+  })
+
   it('does not shrink when the broker is mostly idle', () => {
     const world = new World()
     const account = new Account('a')
