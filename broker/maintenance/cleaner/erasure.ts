@@ -14,7 +14,7 @@ export interface ErasureOptions extends Pick<MoverOptions, 'log' | 'now'> {
   readonly trim: (before: number) => Promise<unknown>
 }
 
-/** Takes the next step toward deleting the segments that are due. */
+/** Deletes the segments that are due. */
 export async function eraseOldSegments(
   { eraseIntervalMs, log, now, trim }: ErasureOptions,
   relocation: Relocation,
@@ -25,5 +25,7 @@ export async function eraseOldSegments(
   const last = log.chain.segments.findLast(isDue)
   if (last === undefined) return
   if (last.end === undefined) await log.reconfigure(last.index, last.spec, 'erasure')
-  else if (await relocation.evacuate(last.end, signal)) await trim(last.end)
+  // Continue at once, because the new segment may already be due at the next check.
+  const end = log.chain.segments.find(({ index }) => index === last.index)?.end
+  if (end !== undefined && (await relocation.evacuate(end, signal))) await trim(end)
 }
