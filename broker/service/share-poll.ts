@@ -98,6 +98,11 @@ export async function pollShareGroup(
       }
       const waitedMs = Math.floor(performance.now() - startMs)
       const { acquired, skipped } = await acquire(context, group, lease, chosen)
+      const batchBytes = oversizedBatchBytes(context, acquired)
+      if (batchBytes > maxBytes) {
+        caller.output.release(call)
+        await caller.output.reserve(call, batchBytes)
+      }
       if (acquired.length > 0 || skipped.length > 0) return { waitedMs, acquired, skipped }
       caller.output.release(call)
     }
@@ -138,6 +143,17 @@ async function acquire(
   const { result = {} } = acceptedOrThrow(decision)
   const acquired = result['taken'] as readonly AcquiredRun[]
   return { acquired, skipped: skippedBy(acquired) }
+}
+
+/** The size of an acquired batch above `batchBytesMax`, or 0. Only the first or last run can exceed `maxBytes`. */
+function oversizedBatchBytes(
+  { broker, settings }: GatewayContext,
+  acquired: readonly AcquiredRun[],
+): number {
+  const sizeAt = (run: AcquiredRun | undefined): number =>
+    run === undefined ? 0 : broker.batchBytesAt(run[0], run[1], run[2])
+  const bytes = Math.max(sizeAt(acquired[0]), sizeAt(acquired.at(-1)))
+  return bytes > settings.batchBytesMax ? bytes : 0
 }
 
 function existingShareGroup({ broker }: GatewayContext, name: string): ShareGroup {
