@@ -21,6 +21,7 @@ import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
+import { largeBatches } from './topic-gates.ts'
 
 it.each(['0.2.0', lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
@@ -34,7 +35,7 @@ it.each(['0.2.0', lastRelease] as const)(
           const gates =
             version === '0.2.0'
               ? [tables, ...storageGates(directory)]
-              : [securityGate, groupGate, groupConfigs, shareConsumers]
+              : [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])
