@@ -87,6 +87,7 @@ class PartWriter {
   private partialBytes = 0
   /** Held while a line above `frameBytesMax` is being received. */
   private permit: LargeRequestPermit | undefined
+  private permitDeadline = 0
   /** Number of lines parsed. */
   private lines = 0
   private part: PublishedRecord[] = []
@@ -168,8 +169,15 @@ class PartWriter {
     this.partialBytes += bytes.length
     if (this.partialBytes > bytesMax)
       throw invalid(`line ${this.lines + 1} has more than ${bytesMax} bytes (${name})`)
-    if (this.partialBytes > this.http.context.settings.frameBytesMax)
-      this.permit ??= await this.http.reserveLarge(bytesMax)
+    const { frameBytesMax, messageTimeoutMs } = this.http.context.settings
+    if (this.partialBytes <= frameBytesMax) return
+    if (this.permit === undefined) {
+      this.permit = await this.http.reserveLarge(bytesMax)
+      this.permitDeadline = performance.now() + messageTimeoutMs
+    } else if (performance.now() > this.permitDeadline)
+      throw invalid(
+        `line ${this.lines + 1} was not complete within ${messageTimeoutMs} ms (messageTimeoutMs)`,
+      )
   }
 
   private async endLine(): Promise<void> {

@@ -1,7 +1,10 @@
 // Records of 10 MiB, on a topic that allows them, with default broker settings.
 
 import { randomBytes } from 'node:crypto'
+import { once } from 'node:events'
+import { request as httpRequest } from 'node:http'
 import { join } from 'node:path'
+import { text as textOf } from 'node:stream/consumers'
 import { Kafka, logLevel, Partitioners } from 'kafkajs'
 import { expect, it, onTestFinished } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
@@ -132,6 +135,19 @@ it('dead-letters one, and restores both topics from a snapshot', async () => {
     })
   })
   for (const topic of ['jobs', 'jobs.dlq']) expect(await matches(restored, topic)).toEqual([true])
+})
+
+it('ends an NDJSON request whose large line keeps arriving beyond messageTimeoutMs', async () => {
+  const [{ port }, client] = await start({ messageTimeoutMs: 500 })
+  await client.admin().createTopic({ topic: 'large', config })
+  const path = '/topics/large/records?atomic=false'
+  const headers = { 'content-type': 'application/json' }
+  const request = httpRequest({ host: '127.0.0.1', port, path, method: 'POST', headers })
+  request.on('error', () => {}).write(Buffer.alloc(3 * mib, ' '))
+  const trickle = setInterval(() => request.write(' '), 20)
+  const [response] = await once(request, 'response').finally(() => clearInterval(trickle))
+  expect(await textOf(response)).toContain('(messageTimeoutMs)')
+  request.destroy()
 })
 
 it('rejects them elsewhere, and names the limit', async () => {
