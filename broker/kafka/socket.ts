@@ -4,6 +4,7 @@
 import type { Socket } from 'node:net'
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
+import { LargeRequestPermit } from '../load/large-request-permit.ts'
 
 /** Larger requests must first reserve memory for their declared length. */
 const largeRequestBytes = 2 << 20
@@ -42,7 +43,7 @@ export class KafkaSocket implements ServerSocket {
   private isDiscarding = false
   /** The bytes received so far of a large request that is waiting for memory. */
   private pending: Buffer | undefined
-  private releaseMemory: (() => void) | undefined
+  private permit: LargeRequestPermit | undefined
   private isPaused = false
 
   constructor(stream: Socket, requestBytesMax: number, receiveMemory: WeightedSemaphore) {
@@ -126,8 +127,8 @@ export class KafkaSocket implements ServerSocket {
   private endRequest(): void {
     this.request = undefined
     this.filled = 0
-    this.releaseMemory?.()
-    this.releaseMemory = undefined
+    this.permit?.release()
+    this.permit = undefined
   }
 
   /** A chunk may contain thousands of requests. If reading is paused, the rest is pushed back onto the stream. */
@@ -206,21 +207,14 @@ export class KafkaSocket implements ServerSocket {
   private waitForMemory(rest: Buffer): void {
     this.pending = rest
     this.stream.pause()
-    void this.receiveMemory.run(
-      this.size,
-      () =>
-        new Promise<void>(end => {
-          const { pending } = this
-          this.pending = undefined
-          if (this.isDiscarding || pending === undefined) {
-            end()
-            return
-          }
-          this.releaseMemory = end
-          this.allocate()
-          this.onData(pending)
-          if (!this.isPaused && this.pending === undefined) this.stream.resume()
-        }),
-    )
+    this.permit = new LargeRequestPermit(this.receiveMemory, this.size)
+    void this.permit.granted.then(() => {
+      const { pending } = this
+      this.pending = undefined
+      if (pending === undefined) return
+      this.allocate()
+      this.onData(pending)
+      if (!this.isPaused && this.pending === undefined) this.stream.resume()
+    })
   }
 }
