@@ -8,7 +8,9 @@ const config = { 'max.message.bytes': '10485760', 'message.timestamp.after.max.m
 const call = (url = '', op: string, fields: object): Promise<unknown> =>
   connected(url, connection => connection.call(op, { ...fields }))
 const publish = (url: string | undefined, count: number, bytes: number): Promise<unknown> =>
-  call(url, 'publish', { records: Array(count).fill({ topic, value: new Uint8Array(bytes) }) })
+  call(url, 'publish', {
+    records: Array.from({ length: count }, () => ({ topic, value: new Uint8Array(bytes) })),
+  })
 const expectRecord = async (url: string | undefined, from: number): Promise<void> => {
   const request = { topic, partition: 0, from, maxBytes: 1 }
   await expect
