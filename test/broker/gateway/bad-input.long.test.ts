@@ -300,6 +300,7 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   'searchRecords.after': v => v instanceof Uint8Array,
   cursor: v => v instanceof Uint8Array,
   text: v => typeof v === 'string',
+  group: v => typeof v === 'string',
 }
 
 /** Error codes that identify an invalid field. */
