@@ -1,5 +1,7 @@
 // Reads the primitives of Avro's binary encoding. Protobuf's message indexes are the same zigzag varints.
 
+import { isUtf8 } from 'node:buffer'
+
 export class AvroReader {
   private readonly buffer: Buffer
   private readonly hasLengths: boolean
@@ -33,6 +35,22 @@ export class AvroReader {
     throw new Error('an integer has more than 64 bits')
   }
 
+  int(): number {
+    const value = Number(this.long())
+    if (value !== (value | 0)) throw new Error('an int has more than 32 bits')
+    return value
+  }
+
+  boolean(): boolean {
+    const byte = this.byte()
+    if (byte > 1) throw new Error(`a boolean has the value ${byte}`)
+    return byte === 1
+  }
+
+  double(): number {
+    return this.buffer.readDoubleLE(this.advance(8))
+  }
+
   /** An index into `choices`. */
   choose<T>(choices: readonly T[], what: string): T {
     const index = this.long()
@@ -41,17 +59,21 @@ export class AvroReader {
     return chosen
   }
 
-  byte(): number {
-    return this.buffer[this.advance(1)] as number
-  }
-
   /** By default, the length precedes the bytes, or they extend to the end without `hasLengths`. */
   bytes(length = this.hasLengths ? Number(this.long()) : this.remaining): Buffer {
     return this.buffer.subarray(this.advance(length), this.at)
   }
 
   string(): string {
-    return this.buffer.toString('utf8', this.advance(Number(this.long())), this.at)
+    const start = this.advance(Number(this.long()))
+    const text = this.buffer.toString('utf8', start, this.at)
+    if (text.includes('\ufffd') && !isUtf8(this.buffer.subarray(start, this.at)))
+      throw new Error('a string is not UTF-8')
+    return text
+  }
+
+  private byte(): number {
+    return this.buffer[this.advance(1)] as number
   }
 
   /** @returns the previous position */

@@ -44,11 +44,11 @@ const emptyItemsMax = 10_000
 
 const primitives = new Map<string, (input: AvroReader) => string>([
   ['null', () => 'null'],
-  ['boolean', input => String(input.byte() !== 0)],
-  ['int', input => longJson(input.long())],
+  ['boolean', input => String(input.boolean())],
+  ['int', input => String(input.int())],
   ['long', input => longJson(input.long())],
   ['float', input => floatJson(input.bytes(4).readFloatLE())],
-  ['double', input => doubleJson(input.bytes(8).readDoubleLE())],
+  ['double', input => doubleJson(input.double())],
   ['bytes', input => bytesJson(input.bytes())],
   ['string', input => JSON.stringify(input.string())],
 ])
@@ -87,9 +87,9 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
   const name = fullName(schema.name ?? '', schema.namespace ?? enclosing)
   const { size = 0, symbols = [] } = schema
   const fields: { readonly prefix: string; readonly type: Type }[] = []
+  const quoted = symbols.map(symbol => JSON.stringify(symbol))
   let type: Type
-  if (schema.type === 'enum')
-    type = scalar(name, input => JSON.stringify(input.choose(symbols, 'enum symbol')))
+  if (schema.type === 'enum') type = scalar(name, input => input.choose(quoted, 'enum symbol'))
   else if (schema.type === 'fixed')
     type = scalar(name, logicalType(schema) ?? (input => bytesJson(input.bytes(size))))
   else
@@ -176,17 +176,21 @@ function logicalType(schema: SchemaObject): ((input: AvroReader) => string) | un
   if (kind === undefined || (kind !== 'date' && unit === '')) return undefined
   const digits = ['', 'millis', 'micros', 'nanos'].indexOf(unit) * 3
   return input => {
-    const value = input.long()
-    const text = isoText(kind, BigInt(value), digits)
+    const value = type === 'int' ? input.int() : input.long()
+    const text = isoText(kind, value, digits)
     return text === undefined ? longJson(value) : `"${text}"`
   }
 }
 
 /** `value` counts days for a date, otherwise 10^-`digits` seconds. Undefined if it is out of range. */
-function isoText(kind: string, value: bigint, digits: number): string | undefined {
-  const perSecond = 10n ** BigInt(digits)
-  const fraction = ((value % perSecond) + perSecond) % perSecond
-  const seconds = Number((value - fraction) / perSecond) * (kind === 'date' ? 86_400 : 1)
+function isoText(kind: string, value: number | bigint, digits: number): string | undefined {
+  const perSecond = 10 ** digits
+  const [quotient, remainder] =
+    typeof value === 'number'
+      ? [(value - (value % perSecond)) / perSecond, value % perSecond]
+      : [Number(value / BigInt(perSecond)), Number(value % BigInt(perSecond))]
+  const fraction = remainder < 0 ? remainder + perSecond : remainder
+  const seconds = (remainder < 0 ? quotient - 1 : quotient) * (kind === 'date' ? 86_400 : 1)
   const iso = new Date(seconds * 1000).toJSON() as string | null
   if (iso === null) return undefined
   if (kind === 'date') return iso.slice(0, -'T00:00:00.000Z'.length)

@@ -5,24 +5,24 @@ export type PayloadDecoder = (payload: Buffer, out: JsonWriter) => void
 
 /** Enough for the largest record as base64. */
 const decodedBytesMax = 24 << 20
-const chunksMax = 1 << 19
+const writesPerFlatten = 1 << 19
 const decimalDigitsMax = 1000
 
 export class JsonWriter {
-  private chunks: string[] = []
-  private length = 0
+  private text = ''
+  private writes = 0
 
   write(text: string): void {
-    this.length += text.length
-    checkSize(this.length)
-    this.chunks.push(text)
-    if (this.chunks.length > chunksMax) this.chunks = [this.chunks.join('')]
+    this.text += text
+    // Measuring the bytes also flattens V8's rope, which takes 32 bytes per write.
+    checkSize(
+      ++this.writes % writesPerFlatten === 0 ? Buffer.byteLength(this.text) : this.text.length,
+    )
   }
 
   toString(): string {
-    const text = this.chunks.join('')
-    checkSize(Buffer.byteLength(text))
-    return text
+    checkSize(Buffer.byteLength(this.text))
+    return this.text
   }
 }
 

@@ -10,6 +10,7 @@ import {
   toJsonString,
 } from '@bufbuild/protobuf'
 import { type ReflectMessage, reflect } from '@bufbuild/protobuf/reflect'
+import { BinaryReader } from '@bufbuild/protobuf/wire'
 import {
   type Any,
   FeatureSet_FieldPresence,
@@ -17,6 +18,7 @@ import {
   isWrapperDesc,
 } from '@bufbuild/protobuf/wkt'
 import { bytesJson, decimalJson, doubleJson, floatJson, type JsonWriter } from './json-writer.ts'
+import { checkFields } from './protobuf-check.ts'
 
 /** `registry` has the types that an `Any` may contain. @throws if `bytes` are not such a message */
 export function writeProtobuf(
@@ -28,8 +30,11 @@ export function writeProtobuf(
   new ProtoJsonWriter(registry, out).message(parse(type, bytes))
 }
 
-const parse = (type: DescMessage, bytes: Uint8Array): ReflectMessage =>
-  reflect(type, fromBinary(type, bytes, { readUnknownFields: false }), false)
+function parse(type: DescMessage, bytes: Uint8Array): ReflectMessage {
+  const message = fromBinary(type, bytes, { readUnknownFields: false })
+  checkFields(type.fields, new BinaryReader(bytes), bytes.length)
+  return reflect(type, message, false)
+}
 
 class ProtoJsonWriter {
   private readonly registry: Registry

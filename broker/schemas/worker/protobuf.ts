@@ -57,6 +57,11 @@ function wellKnownTypes(): FileRegistry {
 function link(earlier: FileRegistry, file: wkt.FileDescriptorProto): FileRegistry {
   const last = lastFile(earlier)
   Object.assign(file, { name: `${[...earlier.files].length}.proto`, dependency: [last.proto.name] })
+  // As in proto3, keep unknown enum values and reject invalid UTF-8.
+  file.options ??= create(wkt.FileOptionsSchema)
+  file.options.features ??= create(wkt.FeatureSetSchema)
+  file.options.features.enumType = wkt.FeatureSet_EnumType.OPEN
+  file.options.features.utf8Validation = wkt.FeatureSet_Utf8Validation.VERIFY
   const kinds = new Map<string, 'message' | 'enum'>()
   const messages = new Map<string, wkt.DescriptorProto>()
   const declare = (

@@ -104,6 +104,24 @@ describe('Protobuf', () => {
     expect(decode([text], [8, 0, 27, 8, 2, 28])).toBe('{"a":0,"g":{"c":2},"m":{}}')
   })
 
+  it('keeps unknown enum values and rejects invalid UTF-8 in proto2', () => {
+    const text = 'message M { enum E { A = 1; } optional E e = 1; optional string s = 2; }'
+    expect(decode([text], message([1, 7]))).toBe('{"e":7}')
+    expect(() => decode([text], message([2, Uint8Array.of(0xff)]))).toThrow(/utf-?8/i)
+  })
+
+  it.each<[string, Iterable<number>]>([
+    ['int32 f = 1;', message([1, ''])],
+    ['string f = 1;', message([1, 0])],
+    ['M f = 1;', message([1, 0])],
+    ['map<string, int32> f = 1;', message([1, message([2, ''])])],
+    ['M m = 1; bool f = 2;', message([1, message([2, ''])])],
+    ['M f = 1; int32 n = 2;', [10, 1, 16, 16, 16, 1]],
+    ['repeated fixed32 f = 1;', [10, 2, 1, 0, 16, 1]],
+  ])('rejects data of another type for { %s }', (body, payload) => {
+    expect(() => decode(fields(body), payload)).toThrow('the field f does not match its type')
+  })
+
   it('follows the features of an edition', () => {
     const text = `edition = "2023"; option features.message_encoding = DELIMITED;
       message M { int32 a = 1; int32 b = 2 [features.field_presence = IMPLICIT]; M m = 3; }`
