@@ -35,6 +35,7 @@ const crashed = `the decoder process crashed or exceeded its heap limit of ${dec
 export class DecoderProcess {
   private readonly onCrash: (reason: string) => void
   private readonly queue = new SerialQueue()
+  private readonly topicQueues = new Map<string, SerialQueue>()
   private readonly invalid = new WeakMap<SchemaSource, { error: string; expiresAt: number }>()
   /** The schemas that the current process has parsed, with their handles. */
   private readonly loaded = new Map<SchemaSource, number>()
@@ -47,20 +48,28 @@ export class DecoderProcess {
     this.onCrash = onCrash
   }
 
-  /** Decodes the first payloads, at least one. Never rejects. */
-  decode(payloads: readonly Payload[]): Promise<readonly Result[]> {
-    return this.queue.run(async () => {
-      clearTimeout(this.idleTimer)
-      if (this.loadedBytes > loadedBytesMax) this.stop()
-      const results = (await this.tryDecode(payloads)) ?? (await this.isolateCrash(payloads))
-      this.idleTimer = setTimeout(() => this.stop(), idleMs).unref()
-      return results
-    })
+  /** Decodes the first payloads, at least one. Topics take turns, however many requests each has. Never rejects. */
+  async decode(topic: string, payloads: readonly Payload[]): Promise<readonly Result[]> {
+    const queue = this.topicQueues.get(topic) ?? new SerialQueue()
+    this.topicQueues.set(topic, queue)
+    const decoding = queue.run(() => this.queue.run(() => this.decodeNow(payloads)))
+    const last = queue.settled()
+    const results = await decoding
+    if (queue.settled() === last) this.topicQueues.delete(topic)
+    return results
   }
 
   close(): void {
     this.isClosed = true
     this.stop()
+  }
+
+  private async decodeNow(payloads: readonly Payload[]): Promise<readonly Result[]> {
+    clearTimeout(this.idleTimer)
+    if (this.loadedBytes > loadedBytesMax) this.stop()
+    const results = (await this.tryDecode(payloads)) ?? (await this.isolateCrash(payloads))
+    this.idleTimer = setTimeout(() => this.stop(), idleMs).unref()
+    return results
   }
 
   /** Decodes one payload at a time, up to the one that crashes the process. */

@@ -25,7 +25,7 @@ const entriesMax = 10_000
 const cachedBytesMax = 32 << 20
 const lookupsInFlightMax = 4
 const failedLookupsPerSecond = 10
-const rateLimited = `not looked up, because over ${failedLookupsPerSecond} lookups per second failed`
+const rateLimited = 'not looked up, because too many lookups failed (failedLookupsPerSecond)'
 
 export class SchemaCache {
   private readonly registry: RegistryClient
@@ -84,10 +84,12 @@ export class SchemaCache {
         this.outage = { value: message, expiresAt: now + errorTtlMs + (now - startedAt) }
         return message
       }
+      this.outage = undefined
       const expiresAt = now + (status === 404 ? notFoundTtlMs : errorTtlMs)
       setRecent(this.failures, id, { value: message, expiresAt }, entriesMax)
       const budget = this.failureBudgets.get(scope) ?? new TokenBucket(failedLookupsPerSecond, now)
-      budget.take(1, now)
+      // Tokens that accrue during the lookup are taken too, or a slow registry would never reach the limit.
+      budget.take(1 + (failedLookupsPerSecond * (now - startedAt)) / 1000, now)
       setRecent(this.failureBudgets, scope, budget, entriesMax)
       return message
     }

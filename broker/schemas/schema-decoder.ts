@@ -23,14 +23,15 @@ import type { Result } from './worker/messages.ts'
 
 /** A key or value that names a schema. */
 interface Field {
+  /** The index of its record. */
+  readonly index: number
+  readonly name: RecordField
   /** The schema's id or GUID. */
   readonly id: number | string
   /** What follows the id in a header: Protobuf's message indexes. */
-  readonly indexes?: Uint8Array
+  readonly indexes: Uint8Array | undefined
   readonly data: Uint8Array
 }
-
-type Fields = Readonly<Record<RecordField, Field | undefined>>
 
 const chunkRecords = 1000
 const chunkBytes = 1 << 20
@@ -61,26 +62,26 @@ export class SchemaDecoder {
     for (let from = 0; from < records.length; ) {
       const chunk = chunkAt(records, from)
       from += chunk.length
-      const fields = chunk.map(fieldsOf)
+      const fields = fieldsOf(chunk)
       const schemas = await abortable(this.lookUp(topic, fields), signal)
-      const payloads = fields.flatMap(({ key, value }) =>
-        [key, value].flatMap(field => (field && payloadOf(field, schemas.get(field.id))) ?? []),
-      )
+      const payloads = fields
+        .map(field => payloadOf(field, schemas.get(field.id)))
+        .filter(payload => payload !== undefined)
       /** The results of `payloads` that have arrived but are not used yet, in reverse order. */
       let results: Result[] = []
       let received = 0
-      for (const [i, record] of chunk.entries()) {
+      let next = 0
+      for (const [index, record] of chunk.entries()) {
         const decoded: { key?: Decoded; value?: Decoded } = {}
-        for (const name of recordFields) {
-          const id = fields[i]?.[name]?.id
-          if (id === undefined) continue
+        while (fields[next]?.index === index) {
+          const { id, name } = fields[next++] as Field
           const schema = schemas.get(id) as Lookup
           if (typeof schema === 'string') {
             decoded[name] = failure(id, schema)
             continue
           }
           if (results.length === 0) {
-            const decoding = this.process.decode(payloads.slice(received))
+            const decoding = this.process.decode(topic, payloads.slice(received))
             results = (await abortable(decoding, signal)).toReversed()
             received += results.length
           }
@@ -94,7 +95,7 @@ export class SchemaDecoder {
 
   /** Looks up the schemas of records, so that decoding them soon after does not wait for the registry. */
   async prefetch(topic: string, records: readonly EncodedRecord[]): Promise<void> {
-    await this.lookUp(topic, records.map(fieldsOf))
+    await this.lookUp(topic, fieldsOf(records))
   }
 
   close(): void {
@@ -102,15 +103,12 @@ export class SchemaDecoder {
     this.process.close()
   }
 
-  private async lookUp(
-    topic: string,
-    fields: readonly Fields[],
-  ): Promise<Map<Field['id'], Lookup>> {
+  private async lookUp(topic: string, fields: readonly Field[]): Promise<Map<Field['id'], Lookup>> {
     const schemas = new Map<Field['id'], Lookup>()
     for (const name of recordFields) {
       const counts = new Map<Field['id'], number>()
-      for (const { [name]: field } of fields)
-        if (field !== undefined) counts.set(field.id, (counts.get(field.id) ?? 0) + 1)
+      for (const field of fields)
+        if (field.name === name) counts.set(field.id, (counts.get(field.id) ?? 0) + 1)
       // Real ids are frequent or small, so they come before other data exhausts the rate limit.
       const ids = [...counts].sort(([a, m], [b, n]) => n - m || Number(a) - Number(b) || 0)
       for (const [id] of ids) {
@@ -132,19 +130,20 @@ function chunkAt<R extends EncodedRecord>(records: readonly R[], from: number): 
   return last < 0 ? chunk : chunk.slice(0, last + 1)
 }
 
-const fieldsOf = (record: EncodedRecord): Fields => ({
-  key: fieldOf(record, 'key'),
-  value: fieldOf(record, 'value'),
-})
-
-function fieldOf(record: EncodedRecord, name: RecordField): Field | undefined {
-  const data = record[name]
-  const source = schemaIdOf(record, name)
-  if (source === undefined || data === null) return undefined
-  const [id, end] =
-    source[0] === 0 ? [getU32(source, 1), 5] : [uuidText(source.subarray(1, 17)), 17]
-  const rest = source.subarray(end)
-  return source === data ? { id, data: rest } : { id, indexes: rest, data }
+function fieldsOf(records: readonly EncodedRecord[]): readonly Field[] {
+  const fields: Field[] = []
+  for (const [index, record] of records.entries())
+    for (const name of recordFields) {
+      const data = record[name]
+      const source = schemaIdOf(record, name)
+      if (source === undefined || data === null) continue
+      const isGuid = source[0] !== 0
+      const id = isGuid ? uuidText(source.subarray(1, 17)) : getU32(source, 1)
+      const rest = source.subarray(isGuid ? 17 : 5)
+      if (source === data) fields.push({ index, name, id, indexes: undefined, data: rest })
+      else fields.push({ index, name, id, indexes: rest, data })
+    }
+  return fields
 }
 
 function payloadOf({ indexes, data }: Field, schema: Lookup | undefined): Payload | undefined {

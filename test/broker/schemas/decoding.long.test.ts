@@ -169,7 +169,7 @@ describe('a broker with a registry', () => {
   }, 180_000)
 
   it('outlasts a hanging registry and a killed decoder, which ends with the broker', async () => {
-    const { registry, broker, client, note, decode, write } = await setUp()
+    const { registry, broker, client, note, decode } = await setUp()
     expect(await decode(note('a'))).toEqual(['{"text":"a"}'])
     const pid = decoderPid(broker.pid)
     if (existsSync('/proc'))
@@ -181,7 +181,6 @@ describe('a broker with a registry', () => {
     const hanging = decode(other).finally(() => {
       hasFailed = true
     })
-    await write('t', [{ key: null, value: other }])
     expect([await decode(note('b')), hasFailed]).toEqual([['{"text":"b"}'], false])
     process.kill(pid, 'SIGKILL')
     expect(await decode(note('c'))).toEqual(['{"text":"c"}'])

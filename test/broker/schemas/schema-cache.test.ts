@@ -106,6 +106,16 @@ describe('the schema cache', () => {
     expect(await get(1, 'numbers')).toContain('not looked up')
     expect(await get(1, 'orders')).toEqual(int)
   })
+
+  it('limits failing lookups also if the registry is slower than the limit', async () => {
+    const { registry, get, advance } = await setUp()
+    registry.intercept = () => {
+      advance(200)
+      return false
+    }
+    for (let id = 2; id < 100; id++) await get(id)
+    expect(registry.requests.length).toBeLessThanOrEqual(11)
+  })
 })
 
 it.each([
