@@ -18,6 +18,7 @@ export interface WindowOptions {
   readonly isReverse: boolean
   readonly bytesMax: number
   readonly batchesMax: number
+  /** A batch counts as at most `rangeRecordsMax` records, so that large ones leave room for the other ranges. */
   readonly recordsMax: number
   readonly rangeRecordsMax: number
 }
@@ -73,7 +74,7 @@ export function* selectWindow<R extends OffsetRange>(
     const mayBeAborted = entry.base < (range.state.transactions?.abortedTo ?? 0)
     const outside = Math.max(0, range.from - entry.base) + Math.max(0, endOf(entry) - range.to)
     const count = mayBeAborted ? 0 : Math.max(0, entry.count - outside)
-    records += count
+    records += Math.min(count, rangeRecordsMax)
     if (next !== undefined && head.records + count < rangeRecordsMax)
       insert({ range, rest, entry: next, records: head.records + count })
     if (batches.length % 32 === 0) yield

@@ -35,6 +35,9 @@ export interface ScanOptions {
 /** A stored batch, or the reason why it has no records. */
 export type BatchSource = Uint8Array | 'trimmed' | 'compacted' | 'aborted' | 'lost'
 
+/** A step scans only this many offsets of a larger batch. A compressed one may hold millions of records. */
+const batchRecordsMax = 50_000
+
 export class PartitionScan implements OffsetRange {
   readonly state: PartitionState
   /** The offsets that are left. */
@@ -47,6 +50,7 @@ export class PartitionScan implements OffsetRange {
   private matches = 0
   private rank = Number.NEGATIVE_INFINITY
   private isRewound = false
+  private isWithinBatch = false
 
   constructor(range: OffsetRange, options: ScanOptions) {
     this.range = range
@@ -58,7 +62,7 @@ export class PartitionScan implements OffsetRange {
 
   /** True if further matches could not be in the page. */
   get isFull(): boolean {
-    return this.matches > this.options.limit
+    return this.isWithinBatch || this.matches > this.options.limit
   }
 
   /** Scans the next batch in the direction of the search. `read` gets the first offset that is wanted. */
@@ -68,10 +72,15 @@ export class PartitionScan implements OffsetRange {
   ): Promise<readonly Match[]> {
     const { isReverse } = this.options
     if (!isReverse) this.skipTrimmed()
-    const from = Math.max(this.from, entry.base, this.state.start)
-    const to = Math.min(this.to, endOf(entry))
+    let from = Math.max(this.from, entry.base, this.state.start)
+    let to = Math.min(this.to, endOf(entry))
     if (from >= to) return []
     const batch = await read(from)
+    if (batch instanceof Uint8Array && Math.min(entry.count, to - from) > batchRecordsMax) {
+      this.isWithinBatch = true
+      if (isReverse) from = to - batchRecordsMax
+      else to = from + batchRecordsMax
+    }
     let matches: readonly Match[] = []
     if (batch === 'lost' || batch === 'trimmed') this.addGap(batch, from, to)
     else if (batch instanceof Uint8Array)

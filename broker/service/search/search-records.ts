@@ -156,11 +156,12 @@ async function scanWindow(
       matches.push(match)
       bytes += match.bytes
     }
-    if (isLast) scan.finish()
+    if (isLast && !scan.isFull) scan.finish()
     if (matches.length >= matchesMax || bytes >= matchBytesMax || performance.now() > deadline)
       break
   }
-  return matches.sort((a, b) => a.rank - b.rank)
+  // Partitions alternate within a millisecond, so that one partition's part of a burst does not fill the page.
+  return matches.sort((a, b) => a.rank - b.rank || a.index - b.index)
 }
 
 async function load(

@@ -1,5 +1,6 @@
 // Finds plain text in records. It ignores case and Unicode normalization, and sees through JSON escapes, so "müller"
-// matches `MÜLLER` and `M\u00fcller`.
+// matches `MÜLLER` and `M\u00fcller`. The space after the colon of a JSON member is optional, so text that was copied
+// from indented JSON matches compact JSON.
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { type BatchRecord, utf8 } from '../../../wire/batches/batch-body.ts'
@@ -7,17 +8,23 @@ import type { DecodedFields } from '../../../wire/schemas.ts'
 
 /** The most that is searched without yielding to the event loop. */
 export const chunkLength = 64 << 10
+/** JSON may be nested in JSON strings, which escapes it again. */
+const escapeDepthMax = 3
 /** Bounds the stored length of a character of the search text, decomposed and escaped. */
-const bytesPerCharacterMax = 18
+const bytesPerCharacterMax = 27
 
 type Fields = Pick<BatchRecord, 'key' | 'value' | 'headers'>
 type Field = Uint8Array | string | null
 
 export class TextMatcher {
-  private readonly text: string
+  private readonly variants: readonly string[]
+  private readonly overlap: number
 
   constructor(text: string) {
-    this.text = fold(text)
+    const folded = fold(text)
+    const respaced = ['":', '": '].map(colon => folded.replace(/":\s*/g, colon))
+    this.variants = [...new Set([folded, ...respaced])]
+    this.overlap = folded.length * bytesPerCharacterMax
   }
 
   /** For records of up to {@link chunkLength} bytes. A field that was decoded is searched as its JSON text. */
@@ -29,7 +36,6 @@ export class TextMatcher {
 
   /** Like {@link matches}, for records of any size. */
   async matchesSliced({ headers, key, value }: Fields, decoded?: DecodedFields): Promise<boolean> {
-    const overlap = this.text.length * bytesPerCharacterMax
     const fields: Field[] = [decoded?.value?.json ?? value, decoded?.key?.json ?? key]
     for (const header of headers) fields.push(...header)
     for (const field of fields.filter(each => each !== null))
@@ -37,16 +43,21 @@ export class TextMatcher {
         const wait = yieldIfNeeded()
         if (wait !== undefined) await wait
         const isWhole = field.length <= chunkLength
-        if (this.isIn(isWhole ? field : field.slice(at, at + chunkLength + overlap))) return true
+        if (this.isIn(isWhole ? field : field.slice(at, at + chunkLength + this.overlap)))
+          return true
       }
     return false
   }
 
   private isIn(field: Field): boolean {
     if (field === null) return false
-    const text = typeof field === 'string' ? field : utf8.decode(field)
-    if (fold(text).includes(this.text)) return true
-    return text.includes('\\') && fold(unescapeJson(text)).includes(this.text)
+    let text = typeof field === 'string' ? field : utf8.decode(field)
+    for (let depth = 0; ; depth++) {
+      const folded = fold(text)
+      if (this.variants.some(variant => folded.includes(variant))) return true
+      if (depth === escapeDepthMax || !text.includes('\\')) return false
+      text = unescapeJson(text)
+    }
   }
 }
 

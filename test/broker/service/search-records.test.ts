@@ -37,6 +37,19 @@ async function fill(topic: string, partitions: number, values: readonly string[]
   await producer.close()
 }
 
+/** Writes one batch for each partition, with one timestamp. */
+async function sendAtOnce(
+  topic: string,
+  partitions: number,
+  values: readonly string[],
+): Promise<void> {
+  await client.admin().createTopic(topic, { partitions })
+  const producer = client.producer({ batchSize: 1_000_000 })
+  for (const [i, value] of values.entries())
+    producer.enqueue(topic, { value, timestamp: 1000 }, { partition: i % partitions })
+  await producer.close()
+}
+
 async function search(topic: string, options: SearchOptions = {}): Promise<SearchPage[]> {
   const pages: SearchPage[] = []
   for await (const page of client.admin().searchRecords(topic, options)) pages.push(page)
@@ -63,6 +76,33 @@ it.each([
   expect([total(pages, 'scanned'), total(pages, 'covered')]).toEqual([300, 300])
 })
 
+it('shows the newest record of each partition after a burst in one millisecond', async () => {
+  await sendAtOnce(
+    'burst',
+    3,
+    Array.from({ length: 36_000 }, (_, i) => `n${i}`),
+  )
+  const { value } = await client
+    .admin()
+    .searchRecords('burst', { order: 'newest', limit: 3 })
+    .next()
+  expect(numbersIn([value as SearchPage]).sort((a, b) => a - b)).toEqual([35_997, 35_998, 35_999])
+})
+
+it('takes several steps for a batch of very many records, and misses none', async () => {
+  const hits = [0, 9_999, 10_000, 49_999, 50_000, 59_999]
+  await sendAtOnce(
+    'dense',
+    1,
+    Array.from({ length: 60_000 }, (_, i) => (hits.includes(i) ? `n${i}` : '')),
+  )
+  for (const order of ['oldest', 'newest'] as const) {
+    const pages = await search('dense', { order, text: 'n' })
+    expect(pages.map(page => page.scanned)).toEqual([50_000, 10_000])
+    expect(numbersIn(pages)).toEqual(order === 'oldest' ? hits : hits.toReversed())
+  }
+})
+
 it('starts at a time or a clamped offset, in one partition or all', async () => {
   expect(numbersIn(await search('numbers', { from: { timestamp: 1297 } }))).toEqual([297, 298, 299])
   expect(numbersIn(await search('numbers', { from: 58, partition: 1 }))).toEqual([291, 296])
@@ -80,6 +120,9 @@ it('ignores case, normalization and JSON escapes, and treats patterns as text', 
     ['😀', String.raw`"\ud83d\ude00"`],
     ['a/b', String.raw`"a\/b"`],
     ['.*', 'a.*b'],
+    ['"city":"Genève"', JSON.stringify({ data: String.raw`{"city":"Gen\u00e8ve"}` })],
+    ['"id": 7', '{"id":7}'],
+    ['"id":8', '{"id": 8}'],
   ] as const
   await fill(
     'texts',
