@@ -120,11 +120,12 @@ export function pagedTable<T>(
     page = Math.min(page, lastPage)
     const start = page * pageRowsMax
     const shown = found.slice(start, start + pageRowsMax)
+    filter.hidden = rows.length < 2 && filter.value === ''
     previous.disabled = page === 0
     next.disabled = page === lastPage
     for (const button of [previous, next]) button.hidden = lastPage === 0
     const range = `${count(start + 1)}–${count(start + shown.length)} of ${count(found.length)}`
-    refill(position, found.length > 0 && range)
+    refill(position, found.length > 0 && !filter.hidden && range)
     const message = rows.length === 0 ? empty : `Nothing matches ${filter.value}.`
     refill(body, table(caption, columns, shown, message, header))
   }

@@ -7,6 +7,8 @@ const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFraction
 const dateMsMax = Date.UTC(10_000, 0) - 1
 
 export const count = (n: number): string => plain.format(n)
+export const counted = (n: number, singular: string, plural = `${singular}s`): string =>
+  `${count(n)} ${n === 1 ? singular : plural}`
 export const compactCount = (n: number): string => short.format(n)
 
 export function bytes(n: number): string {
@@ -54,32 +56,45 @@ export const sum = <T>(rows: readonly T[], pick: (row: T) => number | null): num
 
 export const utf8 = (value: string): Uint8Array => new TextEncoder().encode(value)
 
-const text = new TextDecoder('utf-8', { fatal: true })
+const newDecoder = (): TextDecoder => new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
+const decoder = newDecoder()
+
+/** Decodes valid UTF-8, keeping a byte order mark. With `isTruncated`, the last character may be incomplete. */
+export function utf8Of(bytes: Uint8Array, isTruncated = false): string | undefined {
+  try {
+    return isTruncated ? newDecoder().decode(bytes, { stream: true }) : decoder.decode(bytes)
+  } catch {
+    return undefined
+  }
+}
+
+const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
+
+export const hexOf = (bytes: Uint8Array, separator = ''): string =>
+  Array.from(bytes, byte => hexDigits[byte]).join(separator)
+
 /** Tab, line feed and carriage return count as text. */
 const isControl = (byte: number): boolean => byte < 32 && ![9, 10, 13].includes(byte)
 
 /** Formats bytes as text if they are printable UTF-8, otherwise as hex. */
-export function displayBytes(value: Uint8Array | null): string {
-  if (value === null) return 'null'
+export const displayBytes = (value: Uint8Array): string =>
+  (value.some(isControl) ? undefined : utf8Of(value)) ?? `0x${hexOf(value)}`
+
+/** True for a valid JSON object or array. */
+export function isJsonContainer(text: string): boolean {
   try {
-    if (!value.some(isControl)) return text.decode(value)
+    return /^\s*[[{]/.test(text) && typeof JSON.parse(text) === 'object'
   } catch {
-    // Not UTF-8.
+    return false
   }
-  return `0x${Array.from(value, byte => byte.toString(16).padStart(2, '0')).join('')}`
 }
 
 /**
  * Indents JSON without changing its numbers; other text is returned as is. The output may be cut off after `length`
  * characters.
  */
-export function pretty(value: string, length: number): string {
-  try {
-    return typeof JSON.parse(value) === 'object' ? indentJson(value, length) : value
-  } catch {
-    return value
-  }
-}
+export const pretty = (value: string, length: number): string =>
+  isJsonContainer(value) ? indentJson(value, length) : value
 
 export const truncate = (value: string, length: number): string =>
   value.length > length ? `${value.slice(0, length)}…` : value

@@ -7,7 +7,8 @@
 import type { FoundRecord, SearchOptions, SearchPage } from '../../../client/index.ts'
 import { searchLimits } from '../../../wire/search.ts'
 import { field, fill, form, h, refill } from '../dom.ts'
-import { count } from '../format.ts'
+import { count, counted } from '../format.ts'
+import { input, select } from '../forms.ts'
 import { placeholders } from '../start-position.ts'
 import { repeat, showError, type ViewContext } from '../view.ts'
 import { wholeDecodedRecord } from './content.ts'
@@ -41,12 +42,8 @@ export class RecordBrowser {
   readonly element: HTMLElement
   private readonly context: ViewContext
   private readonly topic: string
-  private readonly from = h(
-    'select',
-    { name: 'from' },
-    ...Object.entries(startLabels).map(([value, label]) => h('option', { value }, label)),
-  )
-  private readonly at = h('input', { name: 'at', size: 22, autocomplete: 'off' })
+  private readonly from = select('from', startLabels)
+  private readonly at = input('at', { size: 22 })
   private readonly atField = field('Position', this.at)
   private readonly partition = h('select', { name: 'partition' })
   private readonly text = h('input', {
@@ -287,7 +284,7 @@ export class RecordBrowser {
     const direction = isNewestFirst ? 'Load older' : 'Load newer'
     refill(this.more, isSearch && !isComplete ? 'Continue search' : direction)
     this.empty.hidden = !isComplete || isLoading || this.rows.length > 0
-    const none = isSearch ? 'No record contains this text.' : 'There are no records here yet.'
+    const none = isSearch ? 'No match was found.' : 'There are no records here yet.'
     refill(this.empty, this.isFollowing ? `${none} New ones appear as they arrive.` : none)
     // Screen readers should not announce each step and each poll.
     this.status.setAttribute('aria-busy', String(isLoading || this.isFollowing))
@@ -297,7 +294,7 @@ export class RecordBrowser {
     const share = covered / (covered + remaining || 1)
     this.progress.value = share
     const extent = isComplete
-      ? `all ${counted(scanned, 'record')}`
+      ? `${this.gaps.element.hidden ? 'all ' : ''}${counted(scanned, 'record')}`
       : `${counted(scanned, 'record')} (${Math.floor(share * 100)}%)`
     const result = isSearch
       ? `${counted(found, 'match', 'matches')} in ${extent}`
@@ -306,6 +303,7 @@ export class RecordBrowser {
       isLoading ? (isSearch ? 'Searching' : 'Loading') : this.isFollowing && 'Following',
       !isLoading && !this.isFollowing && isNewestFirst && !isSearch && 'Paused',
       listing.end !== undefined && result,
+      !this.gaps.element.hidden && 'incomplete',
       found > this.rows.length && `the last ${count(this.rows.length)} shown`,
       found > 1 && (isNewestFirst ? 'newest first' : 'oldest first'),
       unstable > 0 && `${counted(unstable, 'record')} hidden by open transactions`,
@@ -323,9 +321,6 @@ export class RecordBrowser {
 
 const button = (label: string, onclick: () => void): HTMLButtonElement =>
   h('button', { type: 'button', onclick }, label)
-
-const counted = (n: number, singular: string, plural = `${singular}s`): string =>
-  `${count(n)} ${n === 1 ? singular : plural}`
 
 function newListing(options: SearchOptions): Listing {
   return { options, scanned: 0, covered: 0, remaining: 0, unstable: 0, found: 0 }

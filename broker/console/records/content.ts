@@ -2,19 +2,7 @@
 
 import type { Client, FoundRecord, SearchGap } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
-import { count, time } from '../format.ts'
-
-const newDecoder = (): TextDecoder => new TextDecoder('utf-8', { fatal: true, ignoreBOM: true })
-const decoder = newDecoder()
-
-/** Decodes valid UTF-8, keeping a byte order mark. With `isTruncated`, the last character may be incomplete. */
-export function utf8Of(bytes: Uint8Array, isTruncated = false): string | undefined {
-  try {
-    return isTruncated ? newDecoder().decode(bytes, { stream: true }) : decoder.decode(bytes)
-  } catch {
-    return undefined
-  }
-}
+import { counted, time, utf8Of } from '../format.ts'
 
 /** The field as decoded JSON or as text; undefined if it is binary. */
 export function textOf(
@@ -27,13 +15,9 @@ export function textOf(
   return bytes.some(byte => byte < 9) ? undefined : utf8Of(bytes, isTruncated)
 }
 
-const hexDigits = Array.from({ length: 256 }, (_, byte) => byte.toString(16).padStart(2, '0'))
-
-export const hexOf = (bytes: Uint8Array, separator = ''): string =>
-  Array.from(bytes, byte => hexDigits[byte]).join(separator)
-
 /** A producer may set a timestamp that no date can hold. */
-export const timeOf = (ms: number): string => (ms < Date.UTC(10_000) ? time(ms) : `${ms} ms`)
+export const timeOf = (ms: number): string =>
+  Math.abs(ms) < Date.UTC(10_000) ? time(ms) : `${ms} ms`
 
 export function describeGap({ next, offset, partition, reason, records, type }: SearchGap): string {
   const offsets = next - offset === 1 ? `offset ${offset}` : `offsets ${offset} to ${next - 1}`
@@ -42,7 +26,7 @@ export function describeGap({ next, offset, partition, reason, records, type }: 
     lost: 'lost',
     corrupt: 'corrupt',
     unsupported: 'unreadable',
-    undecodable: `${count(records ?? 0)} could not be decoded, and were searched as bytes`,
+    undecodable: `${counted(records ?? 0, 'record')} searched only as bytes, because decoding failed`,
   }[type]
   return `Partition ${partition}, ${offsets}: ${problem}${reason ? ` (${reason})` : ''}`
 }

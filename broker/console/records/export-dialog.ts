@@ -2,8 +2,9 @@
 
 import type { FoundRecord, SearchOptions, SearchPage } from '../../../client/index.ts'
 import { searchLimits } from '../../../wire/search.ts'
-import { buttons, field, fill, h, modal } from '../dom.ts'
-import { bytes, count } from '../format.ts'
+import { buttons, field, fill, h, modal, note } from '../dom.ts'
+import { bytes, count, counted } from '../format.ts'
+import { select } from '../forms.ts'
 import { showError, type ViewContext } from '../view.ts'
 import { wholeDecodedRecord, wholeRecord } from './content.ts'
 import { type FileFormat, fileFormats } from './file-formats.ts'
@@ -21,16 +22,14 @@ export async function exportDialog(
   search: SearchOptions,
   shown: readonly FoundRecord[],
 ): Promise<void> {
-  const scope = h(
-    'select',
-    { name: 'scope' },
-    h('option', { value: 'shown' }, `The ${count(shown.length)} shown`),
-    h('option', { value: 'all' }, search.text ? 'All matches' : 'All, from the start position'),
-  )
-  const formats = Object.entries(fileFormats).map(([value, { label }]) =>
-    h('option', { value }, label),
-  )
-  const extension = h('select', { name: 'format' }, ...formats)
+  const scope = select('scope', {
+    shown: `The ${count(shown.length)} shown`,
+    all: search.text ? 'All matches' : 'All that the query selects',
+  })
+  const extension = select('format', {
+    jsonl: 'JSON lines: exact bytes',
+    csv: 'CSV: decoded, for spreadsheets',
+  })
   const progress = h('progress', { 'aria-label': 'Export progress', hidden: true })
   const outcome = h('div', { role: 'status' })
   const gaps = new GapList()
@@ -88,7 +87,7 @@ export async function exportDialog(
       signal.throwIfAborted()
       const file = new Blob(parts, { type: format.mediaType })
       download(name, file)
-      const saved = `Saved ${count(records)} ${records === 1 ? 'record' : 'records'} as ${name} (${bytes(file.size)}).`
+      const saved = `Saved ${counted(records, 'record')} as ${name} (${bytes(file.size)}).`
       const rest = 'The export stopped at its limit: narrow the query, or use logloom consume.'
       fill(
         outcome,
@@ -114,7 +113,7 @@ export async function exportDialog(
         field('Records', scope, true),
         field('Format', extension, true),
       ),
-      h('p', { class: 'dim note' }, bound),
+      note(bound),
       progress,
       outcome,
       gaps.element,

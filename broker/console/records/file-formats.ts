@@ -3,10 +3,10 @@
 
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
-import { hexOf, textOf, timeOf, utf8Of } from './content.ts'
+import { hexOf, isJsonContainer, utf8Of } from '../format.ts'
+import { textOf, timeOf } from './content.ts'
 
 export interface FileFormat {
-  readonly label: string
   readonly mediaType: string
   readonly isDecoded: boolean
   readonly head: string
@@ -16,14 +16,12 @@ export interface FileFormat {
 /** By file extension. */
 export const fileFormats = {
   jsonl: {
-    label: 'JSON lines: exact bytes',
     mediaType: 'application/jsonl',
     isDecoded: false,
     head: '',
     line: jsonLine,
   },
   csv: {
-    label: 'CSV: decoded, for spreadsheets',
     mediaType: 'text/csv;charset=utf-8',
     isDecoded: true,
     // Without the byte order mark, Excel assumes a legacy encoding.
@@ -66,18 +64,25 @@ function csvLine(_topic: string, record: FoundRecord): string {
   return `${[partition, offset, timeOf(timestamp), ...contents.map(csvField), value === null].join()}\r\n`
 }
 
-/**
- * Quotes a field, and puts an apostrophe before each formula in it. A spreadsheet that splits at semicolons or tabs
- * ignores these quotes, so a cell may also begin after such a character or a line break.
- */
+/** A spreadsheet evaluates a cell that begins with one of these, unless the cell is a number. */
+const formulaStart = '[=+\\-@＝＋－＠]'
+/** One that splits at semicolons or tabs ignores the quotes, so a cell may also begin there, or after a line break. */
+const cellStart = new RegExp(
+  `((?:^|[;\\t\\r\\n])[\\s"]*)(?:(-\\d+(?:\\.\\d+)?(?=$|[;\\t\\r\\n]))|(${formulaStart}))?`,
+  'g',
+)
+const semicolonBeforeFormula = new RegExp(`;(?=[\\s"]*${formulaStart})`, 'g')
+
+/** Quotes a field, with an apostrophe before each formula, and before a number that would lose digits. */
 export function csvField(text: string): string {
-  const guarded = text.replace(
-    /((?:^|[;\t\r\n])[\s"]*)([=+\-@＝＋－＠])?/g,
-    (_, start: string, formula?: string) => (formula === undefined ? start : `${start}'${formula}`),
-  )
-  // Digits with punctuation would be rounded, or become a date. Short integers are safe.
-  const isConverted =
-    /^[\s(]*[\d.,][\s\d.,:/%()eET+-]*$/.test(text) && !/^(0|[1-9]\d{0,10})$/.test(text)
-  const prefix = isConverted || /^[\t\r]/.test(text) ? "'" : ''
-  return `"${prefix}${guarded.replaceAll('"', '""')}"`
+  // JSON needs no apostrophes: without line breaks and with escapes, it has the same value.
+  const guarded = isJsonContainer(text)
+    ? text.replace(/[\t\r\n]\s*/g, ' ').replace(semicolonBeforeFormula, '\\u003b')
+    : text.replace(cellStart, (whole, start: string, _number, formula?: string) =>
+        formula === undefined ? whole : `${start}'${formula}`,
+      )
+  // Spreadsheets keep 15 digits, and no leading zeros.
+  const digits = /^-?\d+(\.\d+)?$/.test(text) ? text.replace(/\D/g, '').length : 0
+  const isRounded = digits > 15 || (digits > 0 && /^-?0\d/.test(text))
+  return `"${isRounded || /^[\t\r]/.test(guarded) ? "'" : ''}${guarded.replaceAll('"', '""')}"`
 }

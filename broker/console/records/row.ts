@@ -4,9 +4,9 @@
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
 import { fill, h } from '../dom.ts'
-import { bytes, count, pretty, truncate } from '../format.ts'
+import { bytes, count, hexOf, pretty, truncate } from '../format.ts'
 import { showError } from '../view.ts'
-import { hexOf, textOf, timeOf } from './content.ts'
+import { textOf, timeOf } from './content.ts'
 import { urlOf } from './query.ts'
 
 export const recordColumns = ['Time (UTC)', 'Partition', 'Offset', 'Key', 'Value']
@@ -34,7 +34,7 @@ export interface RowOptions {
 
 export function recordRow(record: FoundRecord, options: RowOptions): HTMLElement {
   const { offset, partition, timestamp, truncated } = record
-  const escaped = options.text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&')
+  const escaped = options.text.replace(/[\\^$.*+?()[\]{}|/]/g, '\\$&').replace(/":\s*/g, '": ?')
   const pattern = escaped === '' ? undefined : new RegExp(`(${escaped})`, 'iu')
   let details: HTMLElement | undefined
   const toggle = (event: Event): void => {
@@ -119,6 +119,14 @@ function detailsOf(record: FoundRecord, options: RowOptions, pattern?: RegExp): 
       ),
       decoded?.error !== undefined &&
         h('p', { class: 'warn' }, visibleText(`Not decoded: ${decoded.error}`)),
+      decoded === undefined &&
+        content[0] === 0 &&
+        content.length > 5 &&
+        h(
+          'p',
+          { class: 'dim' },
+          'To decode records with a schema, set schemaRegistryUrl on the broker.',
+        ),
       shown !== '' &&
         h('pre', { tabindex: 0, class: text === undefined && 'hex' }, visibleText(shown, pattern)),
       shown.length >= detailLengthMax &&
