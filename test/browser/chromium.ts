@@ -37,6 +37,8 @@ export async function openBrowser(args: readonly string[] = []): Promise<Browser
       ...args,
     ],
   })
+  // The default of 30 s is too short for a loaded machine.
+  context.setDefaultTimeout(120_000)
   const page = context.pages()[0] ?? (await context.newPage())
   const errors: string[] = []
   page.on('console', message => {

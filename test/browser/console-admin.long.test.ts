@@ -12,7 +12,6 @@ import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium
 import { ConsolePage } from './console-page.ts'
 import { produceFlights } from './flights.ts'
 
-const soon = { timeout: 30_000 }
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 const topicTabs = ['partitions', 'settings', 'groups', 'acls'].map(tab => `topics/flights/${tab}`)
 const securityTabs = ['acls', 'keys', 'users', 'quotas'].map(tab => `security/${tab}`)
@@ -46,7 +45,7 @@ describe.skipIf(isSkipped)(
 
     const open = (view: string, token = broker.adminToken): Promise<void> =>
       ui.open(broker.url, view, token)
-    const rows = (table: string) => expect.poll(() => ui.rows(table), soon)
+    const rows = (table: string) => expect.poll(() => ui.rows(table))
     const like = (pattern: RegExp): unknown => expect.stringMatching(pattern)
 
     it('creates a topic, produces to it, deletes records, adds partitions and deletes it', async () => {
@@ -258,12 +257,12 @@ describe.skipIf(isSkipped)(
       await page.getByText('51–100 of 10,000').waitFor()
       await ui.button('Records').click()
       const first = (): Promise<string | undefined> => ui.rows('Partitions').then(all => all[0])
-      await expect.poll(first, soon).toMatch(/^9876\|0\|1\|1\|/)
+      await expect.poll(first).toMatch(/^9876\|0\|1\|1\|/)
       await ui.button('Delete records of partition 9876').focus()
       await page.evaluate('getSelection().selectAllChildren(document.querySelector("tbody td"))')
       // Another row moves above the focused one.
       for (const value of ['a', 'b']) await producer.send('wide', { value }, { partition: 5 })
-      await expect.poll(first, soon).toMatch(/^5\|0\|2\|2\|/)
+      await expect.poll(first).toMatch(/^5\|0\|2\|2\|/)
       expect(
         await page.evaluate('[document.activeElement.ariaLabel, String(getSelection())]'),
       ).toEqual(['Delete records of partition 9876', '9876'])
@@ -343,6 +342,12 @@ describe.skipIf(isSkipped)(
       const live = [like(new RegExp(`^n1${up}0\\|`)), like(new RegExp(`^n2${up}[1-9]`))]
       await rows('Brokers').toEqual([...live, like(new RegExp(`^n3${up}0\\|`))])
       await rows('Log directories').toHaveLength(3)
+      const { partition, offset } = await producer.send('t', { value: 'through n2' })
+      await ui.go('topics/t?q=through')
+      await rows('Records').toEqual([
+        like(new RegExp(`\\|${partition}\\|${offset}\\|.*through n2$`)),
+      ])
+      await ui.go('brokers')
       await nodes.stop('n3')
       await rows('Brokers').toEqual([...live, like(/^n3\|down(\|–)+$/)])
     })

@@ -11,7 +11,6 @@ import { until } from '../until.ts'
 import { withRelease } from '../upgrade/releases.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
-const soon = { timeout: 20_000 }
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
 describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () => {
@@ -52,7 +51,7 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     const loadedSeconds = async (): Promise<number> =>
       (await client.admin().describeLoad()).points.filter(({ records }) => records > 0).length
     await open(nodes.running.get('n1')?.url)
-    await expect.poll(loadedSeconds, soon).toBeGreaterThan(2)
+    await expect.poll(loadedSeconds).toBeGreaterThan(2)
     await chooseSwitch('striped:auto:native')
     await page.getByRole('dialog').getByText('a majority of their log servers').waitFor()
     expect(await page.getByText('Weaker durability').count()).toBe(0)

@@ -7,7 +7,6 @@ import { SecureBroker } from '../broker/security/secure-broker.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
 
-const soon = { timeout: 20_000 }
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
 describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () => {
@@ -78,7 +77,7 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
       ['Previous', 50],
     ] as const) {
       await button(name).click()
-      await expect.poll(keys, soon).toEqual(all.slice(from, from + 50))
+      await expect.poll(keys).toEqual(all.slice(from, from + 50))
     }
     const scroll = (code: string): Promise<unknown> =>
       browser.page.evaluate(`document.querySelector('.rows').${code}`)
@@ -87,13 +86,13 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
     await browser.page.getByRole('cell', { name: 'changed' }).waitFor()
     expect(await scroll('scrollTop')).toBe(300)
     await browser.page.getByLabel('Key prefix').fill('k101')
-    await expect.poll(keys, soon).toEqual(all.slice(10, 20))
+    await expect.poll(keys).toEqual(all.slice(10, 20))
     expect([await button('Previous').isEnabled(), await button('Next').isEnabled()]).toEqual([
       false,
       false,
     ])
     await Promise.all([table.delete('k1010'), table.put('k101x', 'v')])
-    await expect.poll(keys, soon).toEqual([...all.slice(11, 20), 'k101x'])
+    await expect.poll(keys).toEqual([...all.slice(11, 20), 'k101x'])
   })
 
   it("edits and deletes a row, but never overwrites another client's change", async () => {
@@ -139,8 +138,8 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
     await browser.page.goto(`${broker.httpUrl}/console/#/tables/carts`)
     await alert('AUTHORIZATION_FAILED')
     await browser.page.getByLabel('Key prefix').fill('ann/')
-    await expect.poll(keys, soon).toEqual(['ann/1'])
-    await expect.poll(() => browser.page.getByRole('alert').count(), soon).toBe(0)
+    await expect.poll(keys).toEqual(['ann/1'])
+    await expect.poll(() => browser.page.getByRole('alert').count()).toBe(0)
     await button('Delete ann/1').click()
     await button('Delete').click()
     await alert('AUTHORIZATION_FAILED')

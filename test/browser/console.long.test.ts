@@ -9,12 +9,12 @@ import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { seriousViolations } from './axe.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
+import { ConsolePage } from './console-page.ts'
 
-const soon = { timeout: 20_000 }
 const views = ['overview', 'topics', 'groups', 'log', 'connections']
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
-describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
+describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, { timeout: 300_000 }, () => {
   const cleanUps: (() => unknown)[] = []
   let broker: RunningBroker
   let client: Client
@@ -82,8 +82,8 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
 
   it('shows the throughput', async () => {
     await open('overview')
-    await expect.poll(() => text('Records in'), soon).toMatch(/^[1-9].*\/s$/)
-    await expect.poll(() => text('Produce p99'), soon).toMatch(/s$/)
+    await expect.poll(() => text('Records in')).toMatch(/^[1-9].*\/s$/)
+    await expect.poll(() => text('Produce p99')).toMatch(/s$/)
     expect(await text('Log')).toBe('file')
     expect(await browser.page.locator('.uplot canvas').count()).toBe(2)
     await browser.page.locator('#status').getByText('-', { exact: false }).waitFor()
@@ -94,10 +94,8 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await open('groups')
     await page.getByRole('row', { name: /mailer share/ }).waitFor()
     await page.getByRole('link', { name: 'billing' }).click()
-    await expect.poll(() => text('State'), soon).toBe('stable')
-    expect(await page.getByRole('table', { name: 'Partitions' }).locator('tbody tr').count()).toBe(
-      3,
-    )
+    await expect.poll(() => text('State')).toBe('stable')
+    await expect.poll(() => new ConsolePage(page).rows('Partitions')).toHaveLength(3)
   })
 
   it('switches the log after confirmation, and rejects an invalid spec before it', async () => {
@@ -140,7 +138,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
     expect(await comparison.getByText(/^[\d.]+ m?s → [\d.]+ m?s$/).count()).toBe(2)
     // A mark is drawn only if the plot reaches back to it.
-    await expect.poll(() => page.evaluate('[...labels]'), soon).toContain('striped:auto:file')
+    await expect.poll(() => page.evaluate('[...labels]')).toContain('striped:auto:file')
   })
 
   it('lists the connections, including its own', async () => {
@@ -168,7 +166,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     for await (const _ of once) if (++seen === 10) break
     const committed = async (): Promise<readonly number[]> =>
       (await client.admin().fetchOffsets('nightly')).offsets.map(({ offset }) => offset)
-    await expect.poll(committed, soon).toEqual([9, 0])
+    await expect.poll(committed).toEqual([9, 0])
     await open('groups/nightly')
     await page.getByRole('button', { name: 'Reset offsets…' }).click()
     const dialog = page.getByRole('dialog')
@@ -196,7 +194,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     expect(await remove.isDisabled()).toBe(true)
     await dialog.getByLabel('Type nightly').fill('nightly')
     await remove.click()
-    await expect.poll(() => page.url(), soon).toMatch(/#\/groups$/)
+    await expect.poll(() => page.url()).toMatch(/#\/groups$/)
     expect((await client.admin().listGroups()).map(({ group }) => group)).not.toContain('nightly')
   })
 
@@ -210,7 +208,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await dialog.getByRole('button', { name: 'Apply' }).click()
     await dialog.getByRole('alert').getByText('GROUP_NOT_EMPTY').waitFor()
     await page.keyboard.press('Escape')
-    await expect.poll(() => dialog.count(), soon).toBe(0)
+    await expect.poll(() => dialog.count()).toBe(0)
   })
 
   it('disconnects a client, which reconnects', async () => {
@@ -233,40 +231,36 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await page.getByRole('button', { name, exact: true }).focus()
     const shown = page.locator('main table')
     const before = await shown.innerText()
-    await expect.poll(() => shown.innerText(), soon).not.toBe(before)
+    await expect.poll(() => shown.innerText()).not.toBe(before)
     expect(await page.evaluate('document.activeElement.getAttribute("aria-label")')).toBe(name)
   })
 
-  it.each(['light', 'dark'] as const)(
-    'has nothing that axe-core finds serious, in any view or dialog, in %s',
-    async colorScheme => {
-      const { page } = browser
-      await page.setViewportSize({ width: 1280, height: 800 })
+  it('has nothing that axe-core finds serious, in any view or dialog', async () => {
+    const { page } = browser
+    const ui = new ConsolePage(page)
+    await page.setViewportSize({ width: 1280, height: 800 })
+    const check = async (what: string): Promise<void> => {
+      expect(await seriousViolations(page), what).toEqual([])
+      const width = await page.evaluate('document.documentElement.scrollWidth')
+      expect(width, what).toBeLessThanOrEqual(1280)
+    }
+    // The other views have no colors of their own, and console-admin checks tables and dialogs in the dark.
+    for (const [colorScheme, shown] of [
+      ['dark', ['overview', 'log']],
+      ['light', [...views, 'groups/mailer', 'groups/billing']],
+    ] as const) {
       await page.emulateMedia({ colorScheme })
-      const check = async (what: string): Promise<void> => {
-        expect(await seriousViolations(page), what).toEqual([])
+      for (const view of shown) {
+        await ui.go(view)
+        await check(`${view} in ${colorScheme}`)
       }
-      for (const view of [...views, 'topics/orders', 'groups/billing', 'groups/mailer']) {
-        await page.goto('about:blank')
-        await open(view)
-        await page.locator('main :is(table, canvas)').first().waitFor()
-        expect(
-          await page.evaluate('document.documentElement.scrollWidth'),
-          view,
-        ).toBeLessThanOrEqual(1280)
-        await check(view)
-      }
-      await open('groups/billing')
-      await page.getByRole('button', { name: 'Reset offsets…' }).click()
-      await check('the dialog that resets offsets')
+    }
+    for (const button of ['Reset offsets…', 'Delete group…']) {
+      await ui.button(button).click()
+      await check(button)
       await page.keyboard.press('Escape')
-      await page.getByRole('button', { name: 'Delete group…' }).click()
-      await check('the dialog that deletes a group')
-      await page.keyboard.press('Escape')
-      await page.emulateMedia({ colorScheme: 'light' })
-    },
-    300_000,
-  )
+    }
+  })
 
   it('works with the keyboard and on a phone, without errors', async () => {
     const { page, errors } = browser
@@ -294,6 +288,6 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
     await page.locator('#status.bad').waitFor()
     broker = await startBroker({ data, port, loglet: 'file' })
     await page.locator('#status:not(.bad)').waitFor()
-    await expect.poll(() => text('Records in'), soon).toMatch(/^[1-9].*\/s$/)
+    await expect.poll(() => text('Records in')).toMatch(/^[1-9].*\/s$/)
   })
 })
