@@ -164,7 +164,7 @@ it('a group keeps its offsets when its protocol changes, and can have members of
   expect((await read(10)).sort((a, b) => a - b)).toEqual(numbers(20, 30).map(Number))
 
   const holder = client.consumer({ groupId, topics: [topic] })
-  const waiting = holder[Symbol.asyncIterator]().next()
+  const running = holder.run(() => {})
   await until(async () => (await client.admin().describeGroup(groupId)).members.length === 1)
   await member([])
   await until(async () => {
@@ -172,6 +172,6 @@ it('a group keeps its offsets when its protocol changes, and can have members of
     return state === 'stable' && members.filter(({ partitions }) => partitions > 0).length === 2
   })
   await holder.close()
-  await waiting
+  await running
   await client.close()
 })
