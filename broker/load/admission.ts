@@ -9,6 +9,8 @@
 // rate is sampled only while the queue is never empty, and the maximum of the recent measurements is used, as in BBR,
 // so neither an idle broker nor one slow second shrinks the window. On a loglet with a high latency, even a light load
 // keeps the queue from emptying, so there the window also has a minimum that keeps the loglet busy.
+// Rejected clients back off, so a window that is too small leaves the broker idle and would never be measured again.
+// While writes are being rejected, a shorter busy period therefore counts too, but only to raise the rate.
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from './account.ts'
@@ -57,6 +59,9 @@ export class Admission {
   private completedBytes = 0
   private rejectedBytes = 0
   private wasIdle = true
+  /** The last tick that found the queue empty, and the bytes completed since. */
+  private emptyAt: number
+  private completedSinceEmpty = 0
   private sampleAt: number
   private readonly samples: { readonly bytes: number; readonly ms: number }[] = []
   private readonly rates: number[] = []
@@ -69,6 +74,7 @@ export class Admission {
   constructor(options: AdmissionOptions) {
     this.options = options
     this.window = options.windowBytesMax
+    this.emptyAt = options.now
     this.sampleAt = options.now
     this.tickAt = options.now
   }
@@ -106,6 +112,7 @@ export class Admission {
     this.admittedBytes -= bytes
     this.excess = Math.max(0, this.excess - bytes)
     this.completedBytes += bytes
+    this.completedSinceEmpty += bytes
     if (this.admittedBytes === 0) this.wasIdle = true
   }
 
@@ -115,6 +122,7 @@ export class Admission {
     this.lags.push(Math.max(0, now - this.tickAt - loadTickMs))
     if (this.lags.length > lagsKept) this.lags.shift()
     this.tickAt = now
+    if (this.admittedBytes === 0) this.endBusyPeriod(now)
     const ms = now - this.sampleAt
     if (ms < sampleMs) return
     this.rejectedHistory.push(this.rejectedBytes)
@@ -131,8 +139,26 @@ export class Admission {
     this.samples.push({ bytes, ms })
     if (this.samples.length > samplesPerRate) this.samples.shift()
     const total = this.samples.reduce((sum, each) => sum + each.bytes, 0)
-    this.rates.push((total * 1000) / this.samples.reduce((sum, each) => sum + each.ms, 0))
+    this.addRate((total * 1000) / this.samples.reduce((sum, each) => sum + each.ms, 0))
+  }
+
+  private endBusyPeriod(now: number): void {
+    const rate = (this.completedSinceEmpty * 1000) / Math.max(loadTickMs, now - this.emptyAt)
+    this.emptyAt = now
+    this.completedSinceEmpty = 0
+    if (this.rate === undefined || rate <= this.rate || this.recentlyRejectedBytes === 0) return
+    // The earlier samples would lower the next measurements.
+    this.samples.length = 0
+    this.addRate(rate)
+  }
+
+  private addRate(rate: number): void {
+    this.rates.push(rate)
     if (this.rates.length > ratesKept) this.rates.shift()
+  }
+
+  private get recentlyRejectedBytes(): number {
+    return this.rejectedHistory.reduce((sum, bytes) => sum + bytes, this.rejectedBytes)
   }
 
   /** Bytes per second, or undefined before the first measurement. */
@@ -185,9 +211,8 @@ export class Admission {
 
   /** The time needed to complete the writes in flight plus those rejected recently. */
   private retryAfterMs(): number {
-    const rejected = this.rejectedHistory.reduce((sum, bytes) => sum + bytes, this.rejectedBytes)
     const rate = Math.max(this.rate ?? 0, windowBytesMin, this.saturatingBytes())
-    const ms = ((this.admittedBytes + rejected) * 1000) / rate
+    const ms = ((this.admittedBytes + this.recentlyRejectedBytes) * 1000) / rate
     return Math.ceil(Math.min(retryAfterMsMax, Math.max(retryAfterMsMin, ms)))
   }
 }

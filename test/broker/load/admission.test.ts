@@ -110,6 +110,23 @@ describe('the admission window', () => {
     expect(world.admission.windowBytes / before).toBeCloseTo(1, 1)
   })
 
+  it('recovers after a stall although rejected clients back off and leave the broker idle', () => {
+    const world = new World()
+    const account = new Account('a')
+    const flood = (): void => {
+      while (world.offer(account));
+    }
+    world.offer(account)
+    for (let t = 0; t < seconds(3); t++) world.tick(0, () => {})
+    expect(world.admission.windowBytes).toBe(mib)
+    const rate = 60 * mib
+    for (let t = 0; t < seconds(4); t++)
+      world.tick(rate, () => {
+        if (t % seconds(1) === 0) flood()
+      })
+    expect(world.admission.windowBytes / (rate / 2)).toBeCloseTo(1, 1)
+  })
+
   it('shrinks while the event loop lags', () => {
     const world = new World()
     const account = new Account('a')
