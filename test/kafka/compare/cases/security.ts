@@ -91,10 +91,8 @@ export const createAclsSuite = suite(createAcls, {
   'a range of hosts': allowed({ host: '10.0.0.0/8' }, { host: '2001:db8::/32' }),
   'a host name': allowed({ host: 'app.example' }),
   'each operation': allowed(...Array.from({ length: 14 }, (_, i) => ({ operation: 2 + i }))),
-  'a delegation token and a user': allowed(
-    { resourceType: 6, operation: 8 },
-    { resourceType: 7, operation: 13 },
-  ),
+  'a delegation token': allowed({ resourceType: 6, operation: 8 }),
+  'a user': allowed({ resourceType: 7, operation: 13 }),
   'a name that no topic can have': allowed({ resourceName: 'orders *' }),
 })
 
