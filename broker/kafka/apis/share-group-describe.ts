@@ -8,6 +8,7 @@ import { holdersIn, type ShareGroup } from '../../state/share/share-group.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { ApiError, coordinatorCode, kafkaError } from '../errors.ts'
+import { assign, withPartitions } from '../share/members.ts'
 
 export const shareGroupDescribe = defineHandler({
   api,
@@ -36,7 +37,8 @@ export const shareGroupDescribe = defineHandler({
 })
 
 /** @throws ApiError */
-function describe({ caller, context, groups, metadata }: RequestContext, group: ShareGroup) {
+function describe(ctx: RequestContext, group: ShareGroup) {
+  const { caller, context, groups } = ctx
   const { broker } = context
   const { epoch = 1, members: consumers } = groups.shareMembers.group(group.name) ?? {}
   const groupTopics = [...group.topics].flatMap(id => broker.topicById(id)?.name ?? [])
@@ -57,18 +59,7 @@ function describe({ caller, context, groups, metadata }: RequestContext, group: 
       kafkaError.topicAuthorizationFailed,
       'the group reads a topic that you may not describe',
     )
-  const assigned = new Map(
-    names
-      .flatMap(name => broker.topicByName(name) ?? [])
-      .map(topic => [
-        topic.name,
-        {
-          topicId: metadata.topicId(topic),
-          name: topic.name,
-          partitions: [...topic.partitions.keys()],
-        },
-      ]),
-  )
+  const assigned = new Map(assign(ctx, names).map(topic => [topic.name, withPartitions(topic)]))
   const members = all.map(({ id, epoch: memberEpoch, rackId, clientId, clientHost, topics }) => ({
     memberId: id,
     rackId,

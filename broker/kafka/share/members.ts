@@ -29,13 +29,13 @@ interface HeartbeatContext {
   readonly clientId: string
 }
 
-export interface AssignedTopic {
+interface AssignedTopic {
   readonly topicId: string
   readonly name: string
   readonly partitionCount: number
 }
 
-export interface ShareMember {
+interface ShareMember {
   readonly id: string
   readonly epoch: number
   readonly rackId: string | null
@@ -43,10 +43,10 @@ export interface ShareMember {
   /** In Kafka's format, with a leading slash. */
   readonly clientHost: string
   readonly topics: readonly string[]
-  readonly assignment: readonly AssignedTopic[]
 }
 
 interface Member extends ShareMember {
+  readonly assignment: readonly AssignedTopic[]
   /** Still accepted, because the response with the current epoch may have been lost. */
   readonly previousEpoch: number
   readonly bytes: number
@@ -206,7 +206,8 @@ function checkRequest(request: HeartbeatRequest): void {
     invalidRequest('a member must subscribe to a topic when it joins')
 }
 
-function assign(
+/** All partitions of the topics that exist. */
+export function assign(
   { context, metadata }: HeartbeatContext,
   names: readonly string[],
 ): readonly AssignedTopic[] {
