@@ -87,6 +87,11 @@ export const exclusions: readonly Exclusion[] = [
     others: writers.filter(({ isKafka, compresses }) => !(isKafka && compresses)),
     reason: 'other writers do not compress, or apply the limit before they compress',
   },
+  {
+    row: recordKinds.expanding,
+    others: sdkReaders.filter(({ name }) => name.startsWith('searchRecords')),
+    reason: 'a search truncates large records',
+  },
 ]
 
 export function isPossible(a: Row, b: Row): boolean {

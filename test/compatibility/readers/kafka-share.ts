@@ -9,12 +9,15 @@ import {
   RawShareConsumer,
 } from '../../broker/kafka/share/raw-share-consumer.ts'
 import { sideOf } from '../../broker/kafka/side-of.ts'
+import { setGroupConfig } from '../../kafka/compare/share-steps.ts'
 import type { Header } from '../records.ts'
 import { prepareQueue, type Read, type Reader } from './reader.ts'
 
 async function consume(read: Read): Promise<void> {
   const consumer = new RawShareConsumer(sideOf({ broker: read.broker.running }), read.topic)
   try {
+    // Applies if a step has re-created the topic.
+    await setGroupConfig(consumer.side, read.topic, { 'share.auto.offset.reset': 'earliest' })
     await consumer.heartbeat([{ name: read.topic }])
     while (!read.signal.aborted) {
       // A low limit splits batches between fetches.
