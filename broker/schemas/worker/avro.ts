@@ -191,13 +191,25 @@ function isoText(kind: string, value: number | bigint, digits: number): string |
       : [Number(value / BigInt(perSecond)), Number(value % BigInt(perSecond))]
   const fraction = remainder < 0 ? remainder + perSecond : remainder
   const seconds = (remainder < 0 ? quotient - 1 : quotient) * (kind === 'date' ? 86_400 : 1)
-  const iso = new Date(seconds * 1000).toJSON() as string | null
-  if (iso === null) return undefined
-  if (kind === 'date') return iso.slice(0, -'T00:00:00.000Z'.length)
-  const local = `${iso.slice(0, -'000Z'.length)}${String(fraction).padStart(digits, '0')}`
-  if (kind === 'time') return local.startsWith('1970-01-01T') ? local.slice(11) : undefined
-  return kind === 'timestamp' ? `${local}Z` : local
+  const days = Math.floor(seconds / 86_400)
+  const date = dateText(days)
+  if (kind === 'date' || date === undefined) return date
+  const second = seconds - days * 86_400
+  const time = `${pad(second / 3600)}:${pad((second / 60) % 60)}:${pad(second % 60)}.${pad(fraction, digits)}`
+  if (kind === 'time') return days === 0 ? time : undefined
+  return `${date}T${time}${kind === 'timestamp' ? 'Z' : ''}`
 }
+
+/** `Date` formats slowly, so its year, month and day are read instead. */
+function dateText(days: number): string | undefined {
+  const date = new Date(days * 86_400_000)
+  const year = date.getUTCFullYear()
+  if (year >= 0 && year <= 9999)
+    return `${pad(year, 4)}-${pad(date.getUTCMonth() + 1)}-${pad(date.getUTCDate())}`
+  return Number.isNaN(year) ? undefined : date.toISOString().slice(0, -'T00:00:00.000Z'.length)
+}
+
+const pad = (value: number, digits = 2): string => String(Math.floor(value)).padStart(digits, '0')
 
 const scalar = (name: string, toJson: (input: AvroReader) => string): Type => ({
   name,

@@ -5,24 +5,32 @@ export type PayloadDecoder = (payload: Buffer, out: JsonWriter) => void
 
 /** Enough for the largest record as base64. */
 const decodedBytesMax = 24 << 20
-const writesPerFlatten = 1 << 19
+const writesPerChunk = 1024
 const decimalDigitsMax = 1000
 
 export class JsonWriter {
   private text = ''
+  private bytes = 0
+  private chunk = ''
   private writes = 0
 
   write(text: string): void {
-    this.text += text
-    // Measuring the bytes also flattens V8's rope, which takes 32 bytes per write.
-    checkSize(
-      ++this.writes % writesPerFlatten === 0 ? Buffer.byteLength(this.text) : this.text.length,
-    )
+    this.chunk += text
+    if (++this.writes % writesPerChunk === 0) this.endChunk()
+    else checkSize(this.bytes + this.chunk.length)
   }
 
   toString(): string {
-    checkSize(Buffer.byteLength(this.text))
+    this.endChunk()
     return this.text
+  }
+
+  /** Measuring the chunk also flattens V8's rope, which takes 32 bytes per write. */
+  private endChunk(): void {
+    this.bytes += Buffer.byteLength(this.chunk)
+    checkSize(this.bytes)
+    this.text += this.chunk
+    this.chunk = ''
   }
 }
 
@@ -42,7 +50,8 @@ export function doubleJson(value: number): string {
 
 /** The shortest decimal that identifies a 32-bit float: 0.1 instead of 0.10000000149011612. */
 export function floatJson(value: number): string {
-  for (let digits = 1; digits <= 9; digits++) {
+  // Six digits always survive the conversion to a float, and `Number` drops trailing zeros.
+  for (let digits = 6; digits <= 9; digits++) {
     const rounded = Number(value.toPrecision(digits))
     if (Object.is(Math.fround(rounded), value)) return doubleJson(rounded)
   }

@@ -73,6 +73,15 @@ describe('Avro', () => {
     )
   })
 
+  it('writes timestamps as Date does', () => {
+    fc.assert(
+      fc.property(fc.date({ noInvalidDate: true }), date => {
+        const json = decode(logical('long', 'timestamp-millis'), long(date.getTime()))
+        expect(json).toBe(JSON.stringify(date))
+      }),
+    )
+  })
+
   it.each<[unknown, Uint8Array | number[], string]>([
     ['float', encode('float', 0.1), '0.1'],
     ['double', encode('double', Number.NaN), '"NaN"'],
