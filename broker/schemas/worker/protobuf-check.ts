@@ -22,7 +22,7 @@ const wireTypes = new Map<ScalarType | undefined, WireType>([
   [ScalarType.SFIXED32, WireType.Bit32],
 ])
 
-/** Reads up to `end` or the end of a group. Call it after `fromBinary`, which limits the depth. @throws on a mismatch */
+/** Reads up to `end` or the end of a group. Call it after `fromBinary`, which limits the depth. */
 export function checkFields(fields: readonly Field[], reader: BinaryReader, end: number): void {
   while (reader.pos < end) {
     const [number, wireType] = reader.tag()
