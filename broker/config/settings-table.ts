@@ -50,10 +50,7 @@ const security = {
     'admin token file, created on first start; by default `admin.token` in the data directory',
   ),
   superUsers: list('principals that bypass ACLs, such as `User:alice`'),
-  strictAcls: flag(
-    false,
-    'as in Kafka, `describe` and `alter` do not include `describeConfigs` and `alterConfigs`',
-  ),
+  strictAcls: flag(false, 'give ACLs exactly the meaning that they have in Kafka'),
   mintedTokenLifetimeMaxMs: ms(
     86_400_000,
     'maximum lifetime of minted tokens; 0 disables them, even existing ones',

@@ -163,6 +163,9 @@ export const deleteGroups = defineHandler({
       groups: await allSliced(groupIds, async groupId => {
         try {
           const classic = ctx.groups.find(groupId)
+          // Session timers are coarse. Their next tick removes the members whose sessions have just ended.
+          if (classic !== undefined && classic.size > 0)
+            await new Promise<void>(resolve => ctx.context.timers.after(0, resolve))
           if (classic !== undefined && classic.size > 0)
             return {
               groupId,

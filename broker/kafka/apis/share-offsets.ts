@@ -84,7 +84,8 @@ export const alterShareGroupOffsets = defineHandler({
   category: 'admin',
   async handle(ctx, { groupId: group, topics }) {
     try {
-      ctx.caller.access?.require('group', group, 'read')
+      // Kafka asks for `read`, which all workers have. A reset through the SDK needs `alter`.
+      ctx.caller.access?.require('group', group, ctx.context.settings.strictAcls ? 'read' : 'alter')
       await ctx.topics.fresh()
       findShareGroup(ctx, group)
       await requireNoShareConsumers(ctx.context, group)

@@ -185,9 +185,10 @@ it('checks permissions', async () => {
     name,
     partitions: [{ index: 0, startOffset: 0 }],
   }))
-  expect(await side.request(alterShareGroupOffsets, { groupId: 'other', topics }, 0)).toMatchObject(
+  expect(await side.request(alterShareGroupOffsets, { groupId: 'hers', topics }, 0)).toMatchObject(
     group,
   )
+  await admin.createAcls([{ principal, resource: 'group', name: 'hers', operation: 'alter' }])
   expect(await side.request(alterShareGroupOffsets, { groupId: 'hers', topics }, 0)).toMatchObject({
     topics: [{ partitions: [{ errorCode: 0 }] }, { partitions: [topic] }],
   })
