@@ -168,7 +168,10 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   describeTopic: [{ fields: () => ({ topic: 'wide' }) }],
   decodeRecords: [
     {
-      fields: () => ({ topic: 'wide', records: Array(1000).fill({ value: new Uint8Array(1000) }) }),
+      fields: () => ({
+        topic: 'wide',
+        records: Array.from({ length: 1000 }, () => ({ value: new Uint8Array(1000) })),
+      }),
       refused: 'INVALID_CONFIG',
     },
   ],
