@@ -70,11 +70,19 @@ it('does not add a member that has already left', async () => {
 })
 
 it('does not add a member whose connection closes, or whose broker shuts down, during the wait', async () => {
-  const caller = { isClosing: false, memberships: new Memberships() }
+  const caller = {
+    name: 'test',
+    address: '127.0.0.1',
+    isClosing: false,
+    memberships: new Memberships(),
+  }
   const waitForBatch = async (): Promise<void> => {
     caller.isClosing = true
   }
-  const broker = { propose: () => Promise.reject(new Error('it was proposed')) }
+  const broker = {
+    levels: { has: () => true },
+    propose: () => Promise.reject(new Error('it was proposed')),
+  }
   const context = { broker, joins: { waitForBatch } } as unknown as GatewayContext
   const request = { group: 'g', memberId: 'gone', topics: ['t'] }
   await expect(

@@ -20,8 +20,8 @@ const client = useClient()
 it('older clients are not sent features with minimum version 0, which they reject', async () => {
   const older = await client().request(apiVersions, {}, 3)
   expect(older.supportedFeatures).toEqual([])
-  expect(older.finalizedFeatures).toHaveLength(1)
-  expect((await client().request(apiVersions, {}, 4)).supportedFeatures).toHaveLength(1)
+  expect(older.finalizedFeatures).toHaveLength(2)
+  expect((await client().request(apiVersions, {}, 4)).supportedFeatures).toHaveLength(2)
 })
 
 it('tools can read the broker version from its configs', async () => {

@@ -22,7 +22,7 @@ export function requestBytes(api: AnyApi, header: RequestHeader, request: unknow
 
 /** Records are read as one buffer but written as a list of chunks. */
 export function writable(api: AnyApi, response: unknown): unknown {
-  if (api.name !== 'Fetch') return response
+  if (api.name !== 'Fetch' && api.name !== 'ShareFetch') return response
   const { topics, ...rest } = response as { topics: { partitions: { records: Uint8Array }[] }[] }
   return {
     ...rest,
