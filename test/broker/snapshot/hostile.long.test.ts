@@ -120,8 +120,8 @@ const hostile: Readonly<Record<string, () => Part[] | Promise<Part[]>>> = {
   'a negative offset': () => group([[0, 0, -1, '', 0]]),
   'a fraction': () => group([[0, 0, 0.5, '', 0]]),
   'oversized metadata': () => group([[0, 0, 0, 'x'.repeat(10_000), 0]]),
-  'a group name with control characters': () =>
-    withPart('groups', packPage([{ g: 'a\u001b[2J', a: 'sticky', o: [] }])),
+  'an oversized group name': () =>
+    withPart('groups', packPage([{ g: 'g'.repeat(32_768), a: 'sticky', o: [] }])),
   'an unknown assignor': () => withPart('groups', packPage([{ g: 'g', a: 'evil', o: [] }])),
   'one name for two kinds of groups': () => {
     const share = {
