@@ -14,7 +14,7 @@ export interface KnownDifference {
   readonly rows: readonly Row[]
 }
 
-/** The difference depends on timing in Kafka. */
+/** The difference depends on timing in Kafka, or on whether its controller quorum is static. */
 export const sometimes = Symbol('sometimes')
 /** Any value. */
 export const any = Symbol('any')
@@ -67,10 +67,12 @@ export const knownDifferences: readonly KnownDifference[] = [
     reason:
       'There are no KRaft controllers and none of their features: `logloom` administers the cluster.',
     rows: [
-      ['DescribeQuorum: the metadata log', '*.replicaDirectoryId', any, any],
+      ['DescribeQuorum: the metadata log', '*.replicaDirectoryId', any, any, sometimes],
       ['DescribeQuorum: the metadata log', '*.listeners[*]', any, any],
       ...notOffered(57, 64, 80, 81, 94),
-      ...featureMissing('kraft.version', 'metadata.version', 'eligible.leader.replicas.version'),
+      [versions, 'supportedFeatures[kraft.version]', there, missing],
+      [versions, 'finalizedFeatures[kraft.version]', there, missing, sometimes],
+      ...featureMissing('metadata.version', 'eligible.leader.replicas.version'),
     ],
   },
   {
