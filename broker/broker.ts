@@ -551,9 +551,13 @@ export class Broker {
     return undefined
   }
 
-  /** The size of the batch at an offset, or 0. A read returns it whole, whatever its own limit. */
+  /**
+   * The size of the batch at an offset, which a read returns whole. To save the index lookup, it is 0 for a topic with
+   * the default size limit.
+   */
   batchBytesAt(topicId: number, partition: number, offset: number): number {
     const { topics } = this.machine
+    if (topics.byId.get(topicId)?.config['max.message.bytes'] === undefined) return 0
     const state = topics.partition(topicId, partition)
     if (state === undefined || offset >= state.next) return 0
     return topics.floor(state, offset)?.length ?? 0
