@@ -164,3 +164,8 @@ export function coordinatorCode(code: number): number {
   const isTransient = code === kafkaError.notLeaderOrFollower || code === kafkaError.requestTimedOut
   return isTransient ? kafkaError.coordinatorNotAvailable : code
 }
+
+/** Whether the error is meant for the client, unlike an internal one. */
+export function isExpected(error: unknown): error is LogloomError | ApiError {
+  return error instanceof LogloomError || error instanceof ApiError
+}

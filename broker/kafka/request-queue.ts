@@ -218,7 +218,7 @@ export class RequestQueue {
       this.connection.closeIfDone()
     }
     const done = (outcome: Outcome): void => {
-      const { error } = outcome
+      const { error, reply } = outcome
       if (error?.code === 'THROTTLED' && this.retryAdmission(request, slot, error)) {
         ended()
         large.release()
@@ -228,7 +228,7 @@ export class RequestQueue {
       this.context.stats.kafkaRequest(handler.api.name, ms / 1000)
       this.inbound.onRequestEnd(request.bytes.length)
       const throttleMs = Math.max(outcome.throttleMs, this.chargeClient(request, activeCall))
-      const writing = this.finish(request, slot, parsed, { ...outcome, throttleMs })
+      const writing = this.finish(request, slot, parsed, { error, reply, throttleMs })
       if (writing === undefined) proceed()
       else void writing.then(proceed)
     }

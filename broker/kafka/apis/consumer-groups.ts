@@ -2,7 +2,6 @@
 // These groups are the same as Logloom's native consumer groups.
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
-import { LogloomError } from '../../../wire/errors.ts'
 import { operationsOmitted } from '../../../wire/kafka/messages/cluster.ts'
 import {
   consumerGroupDescribe as describeApi,
@@ -14,7 +13,7 @@ import { groupEpochOf } from '../../state/groups/member-epoch.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { byTopic } from '../by-topic.ts'
-import { ApiError, kafkaError } from '../errors.ts'
+import { isExpected, kafkaError } from '../errors.ts'
 import { staticLeaveEpoch } from '../groups/consumer-members.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 
@@ -31,7 +30,7 @@ export const consumerGroupHeartbeat = defineHandler({
       if (request.memberEpoch === 0) ctx.groups.unloadIfUpgraded(request.groupId)
       return response
     } catch (error) {
-      if (!(error instanceof LogloomError || error instanceof ApiError)) throw error
+      if (!isExpected(error)) throw error
       reportError(ctx, 'joinGroup', error)
       return { errorCode: groupCodeOf(error), errorMessage: error.message }
     }

@@ -26,7 +26,7 @@ type Response = ResponseOf<typeof api>
 type PartitionData = Response['topics'][number]['partitions'][number]
 
 /** Maximum throttle time sent when a request cannot wait on the broker. */
-const clientBackoffMsMax = 1000
+export const clientBackoffMsMax = 1000
 /** How long a fetch without a wait time waits for the log: such a client expects the records that exist. */
 const zeroWaitReadMsMax = 500
 /** How long records that are ready wait for others from the log. */

@@ -1,7 +1,6 @@
 // ShareGroupHeartbeat, ShareFetch, ShareAcknowledge: Kafka's share consumers (KIP-932). Their groups are the same as
 // Logloom's queues.
 
-import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import {
   shareAcknowledge as acknowledgeApi,
@@ -12,17 +11,15 @@ import { appendOrTimeout } from '../../service/fetch.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { checkGroupName, checkMemberId } from '../../service/validation.ts'
 import { defineHandler, errorFields, type RequestContext, reportError } from '../api-handler.ts'
-import { ApiError, invalidRequest, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { ApiError, invalidRequest, isExpected, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { groupCodeOf } from '../groups/coordinator.ts'
 import type { Holder } from '../share/acks.ts'
 import { type PartitionResult, ShareExchange } from '../share/exchange.ts'
 import { closeEpoch, openEpoch } from '../share/sessions.ts'
+import { clientBackoffMsMax } from './fetch.ts'
 
 type FetchRequest = RequestOf<typeof fetchApi>
 type AcknowledgeRequest = RequestOf<typeof acknowledgeApi>
-
-/** Maximum throttle time sent when a request cannot wait on the broker. */
-const clientBackoffMsMax = 1000
 
 export const shareGroupHeartbeat = defineHandler({
   api: heartbeatApi,
@@ -165,8 +162,4 @@ function response<P>(
       return { topicId, partitions: [...partitions.values()].map(format) }
     }),
   }
-}
-
-function isExpected(error: unknown): error is LogloomError | ApiError {
-  return error instanceof LogloomError || error instanceof ApiError
 }
