@@ -37,7 +37,7 @@ export async function startMockRegistry(port = 0): Promise<MockRegistry> {
     schemas.find(each => each.subject === subject && each.schema === schema)
 
   async function lookUp(request: IncomingMessage): Promise<StoredSchema | undefined> {
-    const path = new URL(request.url ?? '', 'http://registry').pathname
+    const [path = ''] = (request.url ?? '').split('?')
     const [, root, name = '', last, version] = path.split('/').map(decodeURIComponent)
     if (root === 'schemas')
       return schemas.find(({ id, guid }) => [`${id}`, guid].includes(`${last}`))
