@@ -52,6 +52,10 @@ const table = {
   UNKNOWN_ROW: noRetry('see `logloom table rows` for the existing rows'),
   CONFLICT: noRetry('read the row again, and retry if the write still applies'),
   LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
+  SQL_ERROR: noRetry('correct the statement; see docs/sql.md'),
+  SQL_UNAVAILABLE: noRetry(
+    'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
+  ),
   POLICY_VIOLATION: noRetry(
     'write a tombstone for each key to delete, or set cleanup.policy=compact,delete if the topic is not a table',
   ),

@@ -66,6 +66,8 @@ export const remoteStateLevel = 16
 export const applicationsLevel = 17
 /** Kafka 4 compatibility: UPGRADING.md lists what it adds. */
 export const kafka4Level = 18
+/** Topics and tables with declared SQL columns. */
+export const sqlLevel = 19
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -107,6 +107,7 @@ describe('folders', () => {
     'load',
     'batches',
     'schemas',
+    'sql',
     'state',
     'engine',
     'backends',

@@ -1,0 +1,23 @@
+// SQL errors, and their SQLSTATE codes (PostgreSQL's manual, appendix A).
+
+import { LogloomError } from '../../wire/errors.ts'
+
+export const sqlStates = {
+  featureNotSupported: '0A000',
+  dataException: '22000',
+  activeTransaction: '25001',
+  failedTransaction: '25P02',
+  syntaxError: '42601',
+  undefinedTable: '42P01',
+  queryCanceled: '57014',
+  internalError: 'XX000',
+} as const
+
+export function sqlError(
+  state: keyof typeof sqlStates,
+  message: string,
+  hint?: string,
+): LogloomError {
+  const details = { sqlState: sqlStates[state] }
+  return new LogloomError('SQL_ERROR', message, details, hint === undefined ? {} : { hint })
+}

@@ -1,0 +1,127 @@
+// What the engine process and its parent send each other.
+//
+// The parent sends a job. The engine then makes calls, one at a time, and blocks until each has its response, because a
+// DuckDB table function cannot await. It holds no credential, and keeps nothing from one job to the next.
+//
+//   frame:  length (u32, big-endian) · a message in V8's serialization format
+
+import { serialize } from 'node:v8'
+import type { WireError } from '../../wire/errors.ts'
+import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
+import type { SqlCell, SqlColumn, SqlParameter } from '../../wire/sql.ts'
+
+/** The engine's end of the pipe. */
+export const engineFd = 3
+
+/** A topic or table at the position of the transaction. */
+export interface Relation {
+  readonly name: string
+  readonly topicId: number
+  readonly isTable: boolean
+  readonly partitions: number
+  /** For the optimizer. */
+  readonly recordsEstimate: number
+  /** The column list of its `CREATE TABLE`. Without one, the columns are inferred. */
+  readonly definition?: string | undefined
+}
+
+export interface Job {
+  /** `describe` only reports the parameters and columns. */
+  readonly type: 'execute' | 'describe'
+  /** One statement. */
+  readonly text: string
+  readonly values: readonly SqlParameter[]
+  /** Those that the statement may name. */
+  readonly relations: readonly Relation[]
+  /** Whether writes may be committed in several transactions. */
+  readonly isBulk: boolean
+  /** Writes the result to a file instead of sending it. A confined engine cannot. */
+  readonly output?: ExportTarget | undefined
+}
+
+export interface ExportTarget {
+  readonly path: string
+  readonly format: 'parquet'
+}
+
+export interface JobResult {
+  readonly command: string
+  readonly rowCount: number
+  readonly recordsUnreadable: number
+  readonly warnings: readonly string[]
+  /** For `describe`: the type of each parameter, or `UNKNOWN`. */
+  readonly parameters?: readonly string[]
+}
+
+/** What a scan must return at least. DuckDB still applies all conditions. An absent field excludes nothing. */
+export interface ScanFilter {
+  readonly partitions?: readonly number[] | undefined
+  /** In each partition, the offsets `[fromOffset, toOffset)`. */
+  readonly fromOffset?: number | undefined
+  readonly toOffset?: number | undefined
+  /** Unix ms, inclusive. Timestamps are unordered, so there is no upper bound. */
+  readonly fromTimestamp?: number | undefined
+  /** Only this many records at the start, or at the end, of each partition. */
+  readonly first?: number | undefined
+  readonly last?: number | undefined
+  /** For a table, which then looks them up. The engine itself skips a topic's other keys. */
+  readonly keys?: readonly string[] | undefined
+}
+
+/** A stored batch of either format, of which the records with offsets in `[from, to)` belong to the scan. */
+export interface ScannedBatch {
+  readonly partition: number
+  /** The base offset. */
+  readonly offset: number
+  readonly from: number
+  readonly to: number
+  /** The log append time. */
+  readonly timestamp: number
+  readonly batch: Uint8Array
+}
+
+/** A row of a table. Also a record or row that the transaction has written, which has no `revision`. */
+export interface ScannedRow {
+  readonly key: Uint8Array | null
+  readonly value: Uint8Array | null
+  readonly revision?: number | undefined
+  readonly expiresAt?: number | undefined
+  readonly leased?: true | undefined
+}
+
+/** About 1 MiB. */
+export type ScanChunk =
+  | { readonly batches: readonly ScannedBatch[]; readonly rows?: undefined }
+  | { readonly rows: readonly ScannedRow[]; readonly batches?: undefined }
+
+/** What the engine asks of its parent, which does it with the caller's permissions. */
+export interface ParentCalls {
+  /** A sample is for inferring columns, and does not count as a read of the transaction. @returns the scan's id */
+  openScan(request: { relation: string; filter: ScanFilter; isSample?: boolean }): Promise<number>
+  /** @returns undefined at the end */
+  readScan(request: { scan: number }): Promise<ScanChunk | undefined>
+  /** Decodes with the schema registry. @returns undefined if the broker has none */
+  decode(request: {
+    relation: string
+    records: readonly EncodedRecord[]
+  }): Promise<readonly DecodedFields[] | undefined>
+}
+
+/** A statement with a result set sends its columns once, and then its rows in chunks of at most about 1 MiB. */
+export type ResultEvent =
+  | { readonly type: 'columns'; readonly columns: readonly SqlColumn[] }
+  | { readonly type: 'rows'; readonly rows: readonly (readonly SqlCell[])[] }
+
+/** The parent responds to a call with its value, and to a {@link ResultEvent} once it wants more. */
+export type EngineMessage =
+  | { readonly type: 'call'; readonly name: keyof ParentCalls; readonly request: unknown }
+  | ResultEvent
+  | { readonly type: 'done'; readonly result: JobResult }
+  | { readonly type: 'failed'; readonly error: WireError }
+
+export function frameOf(message: unknown): readonly [Buffer, Buffer] {
+  const body = serialize(message)
+  const header = Buffer.allocUnsafe(4)
+  header.writeUInt32BE(body.length)
+  return [header, body]
+}
