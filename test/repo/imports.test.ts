@@ -24,6 +24,11 @@ const importers: Readonly<Record<string, RegExp>> = {
 /** Bundled into the console, so users do not install it. */
 const bundled: Readonly<Record<string, RegExp>> = { uplot: /^broker\/console\/plot\.ts$/ }
 
+/** Optional peers with an exact version, which only the SQL engine's process loads. */
+const peers = ['@duckdb/node-api', '@duckdb/node-bindings']
+const isPeer = ({ file, target }: Import): boolean =>
+  peers.includes(target) && file.startsWith('broker/sql/engine/')
+
 const projects = ['wire', 'loglets', 'client', 'broker'] as const
 const imports = projects.flatMap(importsOf)
 
@@ -33,6 +38,7 @@ const isApplicationState = (file: string): boolean =>
 interface Manifest {
   readonly dependencies: Readonly<Record<string, string>>
   readonly optionalDependencies: Readonly<Record<string, string>>
+  readonly peerDependencies: Readonly<Record<string, string>>
   readonly devDependencies: Readonly<Record<string, string>>
 }
 
@@ -41,7 +47,7 @@ const manifest = JSON.parse(readFileSync(join(rootDirectory, 'package.json'), 'u
 describe('third-party packages', () => {
   const isBundled = ({ file, target }: Import): boolean => bundled[target]?.test(file) === true
   const foreign = imports.filter(
-    each => !each.isOurs && !/^(node:|#)/.test(each.target) && !isBundled(each),
+    each => !each.isOurs && !/^(node:|#)/.test(each.target) && !isBundled(each) && !isPeer(each),
   )
 
   it('are imported only by their designated files', () => {
@@ -62,6 +68,13 @@ describe('third-party packages', () => {
       return optional.filter(name => code.includes(`'${name}'`)).map(name => [name, file])
     })
     expect(requiredBy).toEqual([['@node-rs/crc32', 'wire/bytes/native-crc.ts']])
+  })
+
+  it('that SQL needs are peers of exactly the version that is tested', () => {
+    for (const name of peers) {
+      expect(manifest.peerDependencies[name]).toMatch(/^\d/)
+      expect(manifest.peerDependencies[name]).toBe(manifest.devDependencies[name])
+    }
   })
 
   it('are each explained in docs/dependencies.md, which names no others', () => {
