@@ -5,9 +5,12 @@ import { LogloomError } from '../../wire/errors.ts'
 export const sqlStates = {
   featureNotSupported: '0A000',
   dataException: '22000',
+  invalidParameterValue: '22023',
   activeTransaction: '25001',
   failedTransaction: '25P02',
+  invalidStatementName: '26000',
   syntaxError: '42601',
+  undefinedObject: '42704',
   undefinedTable: '42P01',
   queryCanceled: '57014',
   internalError: 'XX000',
