@@ -188,8 +188,12 @@ const table = {
 
 export type ErrorCode = keyof typeof table
 
-/** The cause of an SDK warning: a likely bug in the application, a slow or failing connect, or skipped records. */
-export type WarningCode = 'LOGLOOM_MISTAKE' | 'LOGLOOM_CONNECTION' | 'LOGLOOM_RECORDS_LOST'
+/** The cause of an SDK warning: a likely bug in the application, a slow or failing connect, lost records, or SQL. */
+export type WarningCode =
+  | 'LOGLOOM_MISTAKE'
+  | 'LOGLOOM_CONNECTION'
+  | 'LOGLOOM_RECORDS_LOST'
+  | 'LOGLOOM_SQL'
 
 /** Every error code with its retriability and hint, in the order of `docs/errors.md`. */
 export const errorTable: Readonly<Record<ErrorCode, ErrorSpec>> = table

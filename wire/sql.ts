@@ -58,3 +58,33 @@ export function cellJson(kind: CellKind, cell: SqlCell): string {
     (kind === 'float' && Number.isFinite(Number(cell)))
   return isLiteral ? cell : JSON.stringify(cell)
 }
+
+/** The names of the columns as keys of a row: a repeated name `a` becomes `a_1`, `a_2` and so on. */
+export function uniqueNames(columns: readonly SqlColumn[]): string[] {
+  const taken = new Set(columns.map(({ name }) => name))
+  const suffixes = new Map<string, number>()
+  return columns.map(({ name }) => {
+    let suffix = suffixes.get(name)
+    if (suffix === undefined) suffix = 0
+    else
+      do suffix++
+      while (taken.has(`${name}_${suffix}`))
+    suffixes.set(name, suffix)
+    return suffix === 0 ? name : `${name}_${suffix}`
+  })
+}
+
+/** Formats a row as a JSON object on one line. */
+export function rowJsonOf(columns: readonly SqlColumn[]): (row: readonly SqlCell[]) => string {
+  const names = uniqueNames(columns).map(name => JSON.stringify(name))
+  const kinds = columns.map(({ type }) => cellKindOf(type))
+  return row => {
+    const members = kinds.map((kind, i) => `${names[i]}:${cellJson(kind, row[i] ?? null)}`)
+    // In JSON text, a line break can only be white space.
+    return `{${members.join()}}`.replace(/[\r\n]/g, ' ')
+  }
+}
+
+/** False if the text certainly only reads. */
+export const mayWrite = (text: string): boolean =>
+  /\b(insert|update|delete|merge|truncate|create|drop|alter|copy)\b/i.test(text)
