@@ -60,7 +60,7 @@ function formatOf(args: readonly string[]): Format {
   const isJson =
     args.includes('--format=json') ||
     (at >= 0 && args[at + 1] === 'json') ||
-    (args.includes('table') && args.includes('--json'))
+    ((args.includes('table') || args.includes('sql')) && args.includes('--json'))
   return isJson ? 'json' : 'table'
 }
 

@@ -25,6 +25,7 @@ import { addConsumeCommand } from './consume/consume-command.ts'
 import { addDemoCommand } from './demo/demo-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
+import { addSqlCommand } from './sql/sql-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
 import { addStartCommand } from './start/start-command.ts'
 import { addTableCommand } from './table/table-command.ts'
@@ -58,6 +59,7 @@ export function buildProgram(version: string, format: Format): Command {
   addProduceCommand(program)
   addConsumeCommand(program)
   addTableCommand(program)
+  addSqlCommand(program)
   addLogCommand(program)
   addGroupCommand(program)
   addSnapshotCommand(program)

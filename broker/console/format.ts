@@ -1,6 +1,6 @@
 // Formats numbers, times and bytes for display.
 
-import { indentJson } from '../../wire/text/json-text.ts'
+import { indentJson, isJsonContainer } from '../../wire/text/json-text.ts'
 
 const plain = new Intl.NumberFormat('en')
 const short = new Intl.NumberFormat('en', { notation: 'compact', maximumFractionDigits: 1 })
@@ -79,15 +79,6 @@ const isControl = (byte: number): boolean => byte < 32 && ![9, 10, 13].includes(
 /** Formats bytes as text if they are printable UTF-8, otherwise as hex. */
 export const displayBytes = (value: Uint8Array): string =>
   (value.some(isControl) ? undefined : utf8Of(value)) ?? `0x${hexOf(value)}`
-
-/** True for a valid JSON object or array. */
-export function isJsonContainer(text: string): boolean {
-  try {
-    return /^\s*[[{]/.test(text) && typeof JSON.parse(text) === 'object'
-  } catch {
-    return false
-  }
-}
 
 /**
  * Indents JSON without changing its numbers; other text is returned as is. The output may be cut off after `length`

@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { pretty } from '../../broker/console/format.ts'
-import { csvField } from '../../broker/console/records/file-formats.ts'
 import { parsePosition } from '../../broker/console/start-position.ts'
+import { csvField } from '../../wire/text/csv.ts'
 
 describe('the console', () => {
   it('keeps the digits of numbers in an expanded value', () => {

@@ -156,3 +156,12 @@ function skipString(text: string, at: number): number {
     to += text.charCodeAt(to) === backslash ? 2 : 1
   return to + 1
 }
+
+/** True for a valid JSON object or array. */
+export function isJsonContainer(text: string): boolean {
+  try {
+    return /^\s*[[{]/.test(text) && typeof JSON.parse(text) === 'object'
+  } catch {
+    return false
+  }
+}

@@ -23,7 +23,7 @@ export interface Profiles {
   readonly profiles: Readonly<Record<string, Profile>>
 }
 
-function profilesFile(): string {
+export function profilesFile(): string {
   const { APPDATA, XDG_CONFIG_HOME } = process.env
   const isGiven = XDG_CONFIG_HOME !== undefined && isAbsolute(XDG_CONFIG_HOME)
   const fallback = process.platform === 'win32' && APPDATA ? APPDATA : join(homedir(), '.config')

@@ -156,6 +156,7 @@ function optionOf(command: Command, flag: string): Option | undefined {
 }
 
 function kindOfOption({ argChoices, flags, long = '' }: Option): Kind {
+  if (flags.endsWith('<file>')) return 'files'
   if (flags.endsWith('<key>')) return []
   return argChoices ?? optionKinds[long] ?? (long.endsWith('-file') ? 'files' : [])
 }

@@ -23,6 +23,7 @@ export async function readWhole(
   file: string,
   bytesMax: number,
   limitName?: string,
+  hint = 'the file is too large for a record: store a reference to it instead',
 ): Promise<Buffer | undefined> {
   const stream = file === '-' ? process.stdin : createReadStream(file)
   const chunks: Buffer[] = []
@@ -48,6 +49,6 @@ export async function readWhole(
     'MESSAGE_TOO_LARGE',
     `${file === '-' ? 'stdin' : file} exceeds ${bytesMax} bytes${limitName === undefined ? '' : ` (${limitName})`}`,
     { limit: bytesMax },
-    { hint: 'the file is too large for a record: store a reference to it instead' },
+    { hint },
   )
 }

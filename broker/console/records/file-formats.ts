@@ -3,7 +3,8 @@
 
 import type { FoundRecord } from '../../../client/index.ts'
 import type { Decoded } from '../../../wire/schemas.ts'
-import { hexOf, isJsonContainer, utf8Of } from '../format.ts'
+import { csvField } from '../../../wire/text/csv.ts'
+import { hexOf, utf8Of } from '../format.ts'
 import { textOf, timeOf } from './content.ts'
 
 export interface FileFormat {
@@ -62,27 +63,4 @@ function csvLine(_topic: string, record: FoundRecord): string {
   ]
   const { offset, partition, timestamp, value } = record
   return `${[partition, offset, timeOf(timestamp), ...contents.map(csvField), value === null].join()}\r\n`
-}
-
-/** A spreadsheet evaluates a cell that begins with one of these, unless the cell is a number. */
-const formulaStart = '[=+\\-@＝＋－＠]'
-/** One that splits at semicolons or tabs ignores the quotes, so a cell may also begin there, or after a line break. */
-const cellStart = new RegExp(
-  `((?:^|[;\\t\\r\\n])[\\s"]*)(?:(-\\d+(?:\\.\\d+)?(?=$|[;\\t\\r\\n]))|(${formulaStart}))?`,
-  'g',
-)
-const semicolonBeforeFormula = new RegExp(`;(?=[\\s"]*${formulaStart})`, 'g')
-
-/** Quotes a field, with an apostrophe before each formula, and before a number that would lose digits. */
-export function csvField(text: string): string {
-  // JSON needs no apostrophes: without line breaks and with escapes, it has the same value.
-  const guarded = isJsonContainer(text)
-    ? text.replace(/[\t\r\n]\s*/g, ' ').replace(semicolonBeforeFormula, '\\u003b')
-    : text.replace(cellStart, (whole, start: string, _number, formula?: string) =>
-        formula === undefined ? whole : `${start}'${formula}`,
-      )
-  // Spreadsheets keep 15 digits, and no leading zeros.
-  const digits = /^-?\d+(\.\d+)?$/.test(text) ? text.replace(/\D/g, '').length : 0
-  const isRounded = digits > 15 || (digits > 0 && /^-?0\d/.test(text))
-  return `"${isRounded || /^[\t\r]/.test(guarded) ? "'" : ''}${guarded.replaceAll('"', '""')}"`
 }

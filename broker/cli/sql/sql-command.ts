@@ -1,0 +1,59 @@
+// Declares `logloom sql`. The implementation in sql.ts is loaded on demand.
+
+import { type Command, Option } from 'commander'
+import { collect, examples, type GlobalOptions, integer } from '../base/options.ts'
+
+export interface SqlOptions extends GlobalOptions {
+  readonly file?: string
+  readonly param?: readonly string[]
+  readonly asOf?: number
+  readonly bulk?: boolean
+  readonly json?: boolean
+  readonly csv?: boolean
+  readonly raw?: boolean
+  readonly output?: string
+  readonly dateOrder?: 'dmy' | 'mdy'
+  readonly decimalSeparator?: 'point' | 'comma'
+  readonly threads?: number
+}
+
+export function addSqlCommand(program: Command): void {
+  const choice = (flags: string, description: string, ...values: string[]): Option =>
+    new Option(flags, description).choices(values)
+  program
+    .command('sql')
+    .description('query and change topics and tables with SQL, which runs on this machine')
+    .argument('[statements]', 'run as one transaction; by default read stdin, or open a prompt')
+    .option('--file <path>', 'run a script (- for stdin); each statement commits by itself')
+    .option('--param <value>', 'value of $1, then $2 and so on; repeatable', collect)
+    .option('--as-of <position>', 'read the data as it was at this log position', integer(0))
+    .option('--bulk', 'let a large write commit in several transactions')
+    .option('--json', 'same as --format json: one object per row')
+    .option('--csv', 'print rows as CSV')
+    .addOption(
+      new Option(
+        '--output <file>',
+        'export the last result to a .parquet, .csv or .ndjson file',
+      ).conflicts('csv'),
+    )
+    .option('--raw', 'write CSV without the apostrophes and byte order mark for spreadsheets')
+    .addOption(choice('--date-order <order>', 'how to read 01/02/2026 in CSV files', 'dmy', 'mdy'))
+    .addOption(
+      choice('--decimal-separator <name>', 'how to read 1,234 in CSV files', 'point', 'comma'),
+    )
+    .option('--threads <n>', "DuckDB's threads (default: one per CPU)", integer(1, 1024))
+    .addHelpText(
+      'after',
+      examples(
+        'logloom sql "select status, count(*) from orders group by 1"',
+        "logloom sql 'from orders where total > $1' --param 100 --json",
+        'logloom sql "from orders" --output orders.parquet',
+        `logloom sql "insert into stock select * from 'stock.csv'" --bulk`,
+        'logloom sql --file schema.sql',
+      ),
+    )
+    .action(async (text: string | undefined, o: SqlOptions, command: Command) => {
+      if (o.json === true) program.setOptionValue('format', 'json')
+      await (await import('./sql.ts')).sql(text, command.optsWithGlobals())
+    })
+}
