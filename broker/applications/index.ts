@@ -2,6 +2,7 @@
 
 import type { Application } from '../gateway/application.ts'
 import { leases } from './leases/index.ts'
+import { sql } from './sql/index.ts'
 import { tables } from './tables/index.ts'
 
-export const applications: readonly Application[] = [leases, tables]
+export const applications: readonly Application[] = [leases, tables, sql]

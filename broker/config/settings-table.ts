@@ -334,6 +334,21 @@ const schemas = {
   ),
 } as const satisfies Record<string, Setting>
 
+const sql = {
+  sql: flag(false, 'run SQL for the SDK, HTTP, the console and PostgreSQL clients; needs DuckDB'),
+  sqlPrincipals: list(
+    'principals besides administrators that are trusted to run SQL in the broker',
+  ),
+  sqlTimeoutMs: ms(30_000, 'how long a statement may run, including sending its result', {
+    max: 86_400_000,
+    limit: '`SQL_ERROR`',
+  }),
+  sqlMemoryBytes: bytes(512 * mib, "DuckDB's memory in each of up to 4 engine processes", {
+    min: 64 * mib,
+    limit: '`SQL_ERROR`',
+  }),
+} as const satisfies Record<string, Setting>
+
 const operations = {
   logLevel: text('info', '`fatal`, `error`, `warn`, `info`, `debug`, `trace` or `silent`'),
   drainMs: ms(10_000, 'how long a graceful shutdown waits for in-flight requests', { min: 0 }),
@@ -368,6 +383,7 @@ export const settingsByCategory = {
   'Groups, producers and transactions': groups,
   Quotas: quotas,
   Schemas: schemas,
+  SQL: sql,
   'Logging, metrics and shutdown': operations,
 } as const satisfies Record<string, Record<string, Setting>>
 
@@ -386,6 +402,7 @@ export const settingsTable = {
   ...groups,
   ...quotas,
   ...schemas,
+  ...sql,
   ...operations,
 } as const satisfies Record<string, Setting>
 

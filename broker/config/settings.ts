@@ -75,6 +75,7 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   checkLimits(settings)
   checkErasure(settings)
   checkSecurity(settings)
+  checkSqlPrincipals(settings)
   checkRegistryUrl(settings.schemaRegistryUrl)
   return settings
 }
@@ -204,6 +205,20 @@ function checkSecurity(settings: Settings): void {
       'jwtAlgorithms',
       `use asymmetric algorithms: ${signatureAlgorithms.join(', ')}`,
     )
+}
+
+/** @throws INVALID_CONFIG */
+function checkSqlPrincipals({ authentication, sqlPrincipals }: Settings): void {
+  const key = 'sqlPrincipals'
+  if (sqlPrincipals.length > 0 && authentication !== 'required')
+    throw invalidConfig(
+      `${key} is set, but with authentication=none every client may run SQL`,
+      key,
+      'add --authentication required',
+    )
+  const wrong = sqlPrincipals.find(name => !/^User:./.test(name) || name === 'User:*')
+  if (wrong !== undefined)
+    throw invalidConfig(`${key}: ${wrong} is not one principal`, key, 'list each as User:NAME')
 }
 
 /** Asymmetric algorithms only; never `none` or an HMAC. */

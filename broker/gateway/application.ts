@@ -15,7 +15,8 @@ import {
 } from './operations.ts'
 
 export interface Application {
-  readonly state: StateApplication
+  /** Absent if it only uses the operations of others. */
+  readonly state?: StateApplication
   /** Called once for each broker, before it accepts clients. */
   start(context: GatewayContext): ApplicationService
 }
@@ -35,6 +36,8 @@ export interface ApplicationService {
   findings?(): readonly Finding[]
   /** Declares its metrics, at the first scrape. */
   metrics?(registry: MetricRegistry): void
+  /** Called on shutdown, after all clients have disconnected. */
+  close?(): void
 }
 
 /** A {@link FrameOperation} with any request type. */
@@ -68,6 +71,9 @@ export function startApplications(
     findings: () => services.flatMap(service => service.findings?.() ?? []),
     metrics: registry => {
       for (const service of services) service.metrics?.(registry)
+    },
+    close: () => {
+      for (const service of services) service.close?.()
     },
     topics: services.flatMap(({ topics }) => topics ?? []),
   }

@@ -282,6 +282,7 @@ export class Gateway {
     this.denials.flush()
     await this.kafka?.close()
     this.context.schemas?.close()
+    this.services.close()
     this.timers.close()
     this.load.close()
     this.sockets.close()

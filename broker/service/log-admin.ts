@@ -128,6 +128,7 @@ export function health(
     ...healthFor(context, access),
     authentication: context.authenticator.required ? 'required' : 'none',
     ...(context.broker.isReadOnly && { readOnly: true }),
+    ...(context.settings.sql && { sql: true }),
     ...(context.authenticator.required && {
       caller: { principal: principal.name, clusterOperations },
     }),

@@ -4,14 +4,14 @@
 // job starts another.
 
 import { type ChildProcess, spawn } from 'node:child_process'
-import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { deserialize } from 'node:v8'
 import { abortable } from '../../wire/async/abortable.ts'
 import { onAbort } from '../../wire/async/on-abort.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { sqlError } from './errors.ts'
+import { packageRoot, requireDuckDb } from './installation.ts'
 import {
   type EngineMessage,
   engineFd,
@@ -89,13 +89,17 @@ export class EngineProcess implements Engine {
     }
   }
 
+  get isRunning(): boolean {
+    return this.running !== undefined
+  }
+
   close(): void {
     if (this.running !== undefined) this.stop(this.running)
   }
 
   private start(): Running {
-    const manifest = createRequire(import.meta.url).resolve('logloom/package.json')
-    const main = join(dirname(manifest), 'dist/broker/sql/engine/main.js')
+    requireDuckDb()
+    const main = join(packageRoot(), 'dist/broker/sql/engine/main.js')
     const child = spawn(process.execPath, [main, JSON.stringify(this.options)], {
       env: this.options.isConfined ? {} : process.env,
       stdio: ['pipe', 'ignore', 'pipe', 'pipe'],

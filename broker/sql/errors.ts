@@ -12,6 +12,8 @@ export const sqlStates = {
   syntaxError: '42601',
   undefinedObject: '42704',
   undefinedTable: '42P01',
+  outOfMemory: '53200',
+  programLimitExceeded: '54000',
   queryCanceled: '57014',
   internalError: 'XX000',
 } as const

@@ -152,7 +152,7 @@ export async function openCore(
     defer: fn => setImmediate(fn),
     log,
     store,
-    applications: (more.applications ?? registered).map(({ state }) => state),
+    applications: (more.applications ?? registered).flatMap(({ state }) => state ?? []),
     checkpointsDir,
     ...(cluster === undefined
       ? {}

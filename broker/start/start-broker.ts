@@ -28,6 +28,7 @@ import { Authenticator } from '../security/authenticator.ts'
 import { checkBind } from '../security/bind.ts'
 import type { Certificate } from '../security/certificate.ts'
 import { openCertificate, openSecrets } from '../security/open-security.ts'
+import { requireDuckDb } from '../sql/installation.ts'
 import { prepareStorage } from './move-to-storage.ts'
 import { withoutOldLog } from './old-deployment.ts'
 import { hasState, openCore } from './open-core.ts'
@@ -73,7 +74,8 @@ const fencedDrainMs = 1000
 /**
  * Starts a broker and resolves once it accepts clients. With `loglet: 'memory'` and no `data`, nothing is written to
  * disk.
- * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST
+ * @throws LogloomError: INVALID_CONFIG, INVALID_SPEC, PORT_IN_USE, DATA_DIR_*, INSECURE_PUBLIC_BIND, LOG_LOST,
+ *   SQL_UNAVAILABLE
  */
 export function startBroker(options: StartBrokerOptions = {}): Promise<RunningBroker> {
   return startBrokerWith(registered, options)
@@ -113,6 +115,7 @@ async function startOnce(
   const given = resolveSettings({ flags })
   const settings = given.storage === '' ? given : withoutOldLog(given)
   checkBind(settings)
+  if (settings.sql) requireDuckDb()
   const inMemory = options.data === undefined && settings.loglet.split(',')[0] === 'memory'
   if (inMemory) rejectLogDirs(settings)
   const config = clusterConfigOf(settings)

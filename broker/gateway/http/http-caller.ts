@@ -74,8 +74,8 @@ export class HttpCaller implements Caller {
   }
 }
 
-/** HTTP responses never wait for each other, so reservations only count toward the memory budget. */
-function responseBudgetOf(budget: MemoryBudget): ResponseBudget {
+/** For responses that never wait for each other: reservations only count toward the memory budget. */
+export function responseBudgetOf(budget: MemoryBudget): ResponseBudget {
   const setReserved = (holder: Reservation, bytes: number): void => {
     budget.add('reserved', bytes - holder.reservedBytes)
     holder.reservedBytes = bytes

@@ -1,0 +1,16 @@
+// SQL in the broker (docs/sql.md, protocol.md 15). It has no state: statements use the operations of topics and tables.
+
+import type { Application } from '../../gateway/application.ts'
+import { sqlOperations } from './operations.ts'
+import { SqlService } from './service.ts'
+
+export const sql: Application = {
+  start: context => {
+    const service = new SqlService(context)
+    return {
+      operations: sqlOperations(service),
+      metrics: registry => service.pool.metrics(registry),
+      close: () => service.pool.close(),
+    }
+  },
+}

@@ -1,0 +1,73 @@
+// A query over WebSocket or HTTP: a text of one or more statements, with one result. Nothing outlives it.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { optArray, optBool, optUint, str } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { SqlParameter, SqlSummary } from '../../../wire/sql.ts'
+import { sqlError } from '../../sql/errors.ts'
+import { splitStatements, tokenize } from '../../sql/lexer.ts'
+import type { ExecuteOptions, SqlEvent, SqlSession } from '../../sql/session.ts'
+
+export interface Query extends Pick<ExecuteOptions, 'values' | 'asOf' | 'isBulk'> {
+  readonly text: string
+}
+
+/** @throws INVALID_REQUEST */
+export function parseQuery(frame: Frame, textField = 'text'): Query {
+  return {
+    text: str(frame, textField),
+    values: optArray(frame, 'values')?.map(parseParameter),
+    asOf: optUint(frame, 'asOf'),
+    isBulk: optBool(frame, 'bulk'),
+  }
+}
+
+function parseParameter(value: unknown, index: number): SqlParameter {
+  if (typeof value !== 'object' || value === null || value instanceof Uint8Array)
+    return value as SqlParameter
+  throw new LogloomError(
+    'INVALID_REQUEST',
+    `the value of $${index + 1} is an array or an object`,
+    { field: 'values' },
+    { hint: `send it as JSON text, and cast it: $${index + 1}::json` },
+  )
+}
+
+/** The events of the last statement other than COMMIT. Its `end` comes once everything has committed. */
+export async function* runQuery(
+  session: SqlSession,
+  { text, ...fields }: Query,
+  options: Pick<ExecuteOptions, 'signal' | 'onProgress'>,
+): AsyncGenerator<SqlEvent, void> {
+  const resultIndex = resultIndexOf(text)
+  const summaries: SqlSummary[] = []
+  try {
+    for await (const event of session.execute(text, { ...fields, ...options }))
+      if (event.type === 'end') summaries.push(event.summary)
+      else if (summaries.length === resultIndex) yield event
+  } catch (error) {
+    // `retriable` promises that the whole request had no effect.
+    const mayHaveWritten = summaries.length > 0 || fields.isBulk === true
+    if (!mayHaveWritten || !(error instanceof LogloomError)) throw error
+    throw LogloomError.fromWire({ ...error.toWire(), retriable: false })
+  }
+  const warnings = [...new Set(summaries.flatMap(summary => summary.warnings))]
+  yield { type: 'end', summary: { ...(summaries[resultIndex] as SqlSummary), warnings } }
+}
+
+/** @throws SQL_ERROR if there is no statement, or a transaction would stay open */
+function resultIndexOf(text: string): number {
+  const verbs = splitStatements(text).map(statement => {
+    const [first] = tokenize(statement.text)
+    return first?.text.toUpperCase() ?? ''
+  })
+  if (verbs.length === 0) throw sqlError('syntaxError', 'the text has no statement')
+  const lastOf = (pattern: RegExp): number => verbs.findLastIndex(verb => pattern.test(verb))
+  if (lastOf(/^(BEGIN|START)$/) > lastOf(/^(COMMIT|END|ROLLBACK|ABORT)$/))
+    throw sqlError(
+      'activeTransaction',
+      'the text begins a transaction and does not end it',
+      'send the whole transaction, with its COMMIT, in one text',
+    )
+  return Math.max(0, lastOf(/^(?!(COMMIT|END)$)/))
+}

@@ -1,0 +1,106 @@
+// Runs a statement's requests through the request pipeline as its caller, so that permissions, quotas, admission
+// control, metrics and the audit log apply as if the client had sent them.
+
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
+import { abortable } from '../../../wire/async/abortable.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
+import { responseBudgetOf } from '../../gateway/http/http-caller.ts'
+import { throttleCheckMs } from '../../gateway/inbound.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import { type Account, throttleKinds } from '../../load/account.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { Lanes } from '../../service/lanes.ts'
+import { RequestPipeline, reportDenied } from '../../service/request-pipeline.ts'
+import type { Requester } from '../../sql/read/requester.ts'
+
+export type SqlCaller = Pick<
+  Caller,
+  'principal' | 'name' | 'address' | 'access' | 'isClosing' | 'onClosing'
+>
+
+/** SQL sends only operations that any caller can run. */
+type AnyOperation = FrameOperation<unknown, Caller>
+
+/** `check` runs before each request, and rejects it by throwing. */
+export function requesterFor(
+  context: GatewayContext,
+  caller: SqlCaller,
+  account: Account,
+  check: () => void,
+): Requester {
+  const pipeline = new RequestPipeline(context, innerCaller(context, caller), account, () => {})
+
+  const send = (op: string, operation: AnyOperation, fields: Frame): Promise<Frame> =>
+    new Promise((resolve, reject) => {
+      const frame = packFrame({ ...fields, op })
+      const parse = (): unknown => operation.parse(unpackFrame(frame))
+      pipeline.run({ op, operation, parse, bytes: frame.length }, ({ reply = {}, error }) => {
+        if (error !== undefined) reject(error)
+        // Batches may be views of the tail cache, which reuses its memory.
+        else resolve(operation.isListing === true ? reply : (copyBytes(reply) as Frame))
+      })
+    })
+
+  const throttleMs = (): number => {
+    context.load.accounts.refresh(account)
+    return Math.max(...throttleKinds.map(kind => account.debtMs(kind, performance.now())))
+  }
+
+  return async (op, fields, signal) => {
+    const operation = context.applications.operations[op] as AnyOperation
+    const deadline = performance.now() + context.settings.sqlTimeoutMs
+    for (let waitMs = throttleMs(); ; ) {
+      if (waitMs > 0) await nodeClock.sleep(Math.min(waitMs, throttleCheckMs), signal)
+      signal?.throwIfAborted()
+      check()
+      waitMs = throttleMs()
+      if (waitMs > 0) continue
+      try {
+        const reply = send(op, operation, fields)
+        // A canceled statement must still learn whether its write took effect.
+        return await (operation.api === 'fetch' ? abortable(reply, signal) : reply)
+      } catch (error) {
+        // Admission control has rejected the request before it had any effect.
+        const isShed = error instanceof LogloomError && error.code === 'THROTTLED'
+        if (!isShed || performance.now() > deadline) throw error
+        waitMs = Number(error.details['retryAfterMs'] ?? throttleCheckMs)
+      }
+    }
+  }
+}
+
+/** It has its own lanes and response budget: those of the connection may be waiting for the statement's result. */
+function innerCaller(context: GatewayContext, outer: SqlCaller): Caller {
+  const lanes = new Lanes()
+  const caller: Caller = {
+    // A WebSocket client can replace its credential.
+    get principal() {
+      return outer.principal
+    },
+    get access() {
+      return outer.access
+    },
+    get isClosing() {
+      return outer.isClosing
+    },
+    name: outer.name,
+    address: outer.address,
+    output: responseBudgetOf(context.load.budget),
+    onClosing: fn => outer.onClosing(fn),
+    onReauthorize: () => () => {},
+    enterLane: lane => lanes.enter(lane),
+    reportDenied: (op, error) => reportDenied(context, caller, op, error),
+  }
+  return caller
+}
+
+function copyBytes(value: unknown): unknown {
+  if (typeof value !== 'object' || value === null) return value
+  if (value instanceof Uint8Array) return Buffer.from(value)
+  if (Array.isArray(value)) return value.map(copyBytes)
+  const copy: Frame = { ...value }
+  for (const key in copy) copy[key] = copyBytes(copy[key])
+  return copy
+}

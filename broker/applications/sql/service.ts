@@ -1,0 +1,91 @@
+// Decides who may run SQL in the broker, and opens their sessions.
+//
+// DuckDB is no sandbox, and the engine runs as the broker's user. SQL is therefore only for administrators and for
+// principals that the operator trusts as much, and never for a token that was minted to restrict its holder.
+
+import { linkSignals } from '../../../wire/async/abortable.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Account } from '../../load/account.ts'
+import { clusterName } from '../../security/grant.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { Job, ParentCalls } from '../../sql/messages.ts'
+import type { SqlSession } from '../../sql/session.ts'
+import { EnginePool } from './engine-pool.ts'
+import { requesterFor, type SqlCaller } from './requester.ts'
+
+export type { SqlCaller }
+
+/** A statement may compute for a long time without a request that would notice a revoked credential. */
+const recheckMs = 500
+
+export class SqlService {
+  readonly pool: EnginePool
+  private readonly context: GatewayContext
+
+  constructor(context: GatewayContext) {
+    this.context = context
+    this.pool = new EnginePool(context.settings)
+  }
+
+  /**
+   * A session that needs no closing. Its statements fail once the caller disconnects or is no longer trusted.
+   * @throws SQL_UNAVAILABLE, AUTHENTICATION_FAILED, AUTHORIZATION_FAILED
+   */
+  async open(caller: SqlCaller, account: Account): Promise<SqlSession> {
+    this.check(caller)
+    // Loaded lazily, since most brokers never run SQL.
+    const { SqlSession } = await import('../../sql/session.ts')
+    const request = requesterFor(this.context, caller, account, () => this.check(caller))
+    return new SqlSession(request, { run: (...args) => this.run(caller, ...args) })
+  }
+
+  private async *run(caller: SqlCaller, job: Job, calls: ParentCalls, signal?: AbortSignal) {
+    this.check(caller)
+    const revoked = new AbortController()
+    const linked = linkSignals(signal, revoked.signal)
+    const timer = setInterval(() => {
+      try {
+        this.check(caller)
+      } catch (error) {
+        revoked.abort(error)
+      }
+    }, recheckMs).unref()
+    const unsubscribe = caller.onClosing(() => revoked.abort(closing()))
+    const stop = (): void => {
+      clearInterval(timer)
+      unsubscribe()
+      linked.release()
+    }
+    // A canceled generator may never be resumed.
+    linked.signal.addEventListener('abort', stop)
+    try {
+      return yield* this.pool.run(caller.principal.name, job, calls, linked.signal)
+    } finally {
+      stop()
+    }
+  }
+
+  private check({ access, isClosing, principal }: SqlCaller): void {
+    const { authenticator, settings } = this.context
+    if (!settings.sql) throw new LogloomError('SQL_UNAVAILABLE', 'SQL is off in this broker (sql)')
+    if (!authenticator.isCurrent(principal))
+      throw new LogloomError('AUTHENTICATION_FAILED', 'the credential has expired or was revoked')
+    if (isClosing) throw closing()
+    const { name, scope } = principal
+    const isAdministrator = access?.may('cluster', clusterName, 'alter') !== false
+    if (scope === undefined && (isAdministrator || settings.sqlPrincipals.includes(name))) return
+    const [reason, remedy] =
+      scope === undefined
+        ? ['it is not an administrator', 'add the principal to sqlPrincipals']
+        : ['the token is scoped', 'use an API key']
+    throw new LogloomError(
+      'AUTHORIZATION_FAILED',
+      `${name} may not run SQL in the broker: ${reason}`,
+      { principal: name, operation: 'alter', resource: 'cluster', name: clusterName },
+      { hint: `${remedy}, or use \`logloom sql\`, which runs the query on your machine` },
+    )
+  }
+}
+
+/** Only a client that is still connected gets to see it. */
+const closing = (): LogloomError => new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
