@@ -12,9 +12,11 @@ export const sqlStates = {
   syntaxError: '42601',
   undefinedObject: '42704',
   undefinedTable: '42P01',
+  ambiguousName: '42P09',
   outOfMemory: '53200',
   programLimitExceeded: '54000',
   queryCanceled: '57014',
+  snapshotTooOld: '72000',
   internalError: 'XX000',
 } as const
 

@@ -3,7 +3,7 @@
 
 import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
-import { namesIn, splitStatements } from './lexer.ts'
+import { splitStatements } from './lexer.ts'
 import type {
   ExportTarget,
   Job,
@@ -86,13 +86,13 @@ export class SqlSession {
 
   private async *run(type: Job['type'], text: string, view: LogView, options: ExecuteOptions) {
     const { values = [], isBulk = false, output, signal } = options
-    const relations = await view.relations(namesIn(text), signal)
+    const relations = await view.relations(text, signal)
     const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
     const progress = { recordsRead: 0, recordsTotal: 0 }
     const scans: AsyncGenerator<ScanChunk, void>[] = []
     const calls: ParentCalls = {
       openScan: async ({ relation, filter, isSample }) => {
-        const context = { progress: isSample ? { ...progress } : progress, signal }
+        const context = { progress: isSample ? { ...progress } : progress, isSample, signal }
         return scans.push(view.scan(named(relation), filter, context)) - 1
       },
       readScan: async ({ scan }) => {

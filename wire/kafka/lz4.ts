@@ -20,9 +20,9 @@ const uncompressed = 0x8000_0000
 /** Match lengths are unbounded, so matches longer than this are copied in steps. */
 const longMatchBytes = 32 << 10
 
-export const decompressLz4: Decompressor = (bytes, bytesMax) => runSliced(steps(bytes, bytesMax))
+export const decompressLz4: Decompressor = (bytes, bytesMax) => runSliced(lz4Steps(bytes, bytesMax))
 
-function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
+export function* lz4Steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const view = viewOf(bytes)
   const u32 = (at: number): number =>
     at + 4 <= bytes.length ? view.getUint32(at, true) : corrupt('an LZ4 frame is truncated')

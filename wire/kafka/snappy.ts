@@ -13,9 +13,10 @@ import { OutputBuffer } from './output-buffer.ts'
 const xerialMagic = [0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0]
 const xerialHeaderBytes = 16
 
-export const decompressSnappy: Decompressor = (bytes, bytesMax) => runSliced(steps(bytes, bytesMax))
+export const decompressSnappy: Decompressor = (bytes, bytesMax) =>
+  runSliced(snappySteps(bytes, bytesMax))
 
-function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
+export function* snappySteps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const isFramed = xerialMagic.every((byte, i) => bytes[i] === byte)
   if (!isFramed) {
     const out = new OutputBuffer(uvarint(bytes, 0).value, bytesMax)

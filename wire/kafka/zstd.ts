@@ -27,7 +27,7 @@ const movedBytesMax = 2 ** 32
 export const decompressZstd: Decompressor = async (bytes, bytesMax) =>
   platformCodecs.includes('zstd') && isOneFrame(bytes, bytesMax)
     ? decompress('zstd', bytes, bytesMax)
-    : runSliced(steps(bytes, bytesMax))
+    : runSliced(zstdSteps(bytes, bytesMax))
 
 /** Whether the body is a single frame. Node decompresses only the first of several. @throws BATCH_CORRUPT */
 function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
@@ -40,7 +40,7 @@ function isOneFrame(bytes: Uint8Array, bytesMax: number): boolean {
 const isSkippable = (view: DataView, at: number): boolean =>
   (view.getUint32(at, true) & ~15) >>> 0 === skippable
 
-function* steps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
+export function* zstdSteps(bytes: Uint8Array, bytesMax: number): Generator<void, Uint8Array> {
   const view = viewOf(bytes)
   const out = new OutputBuffer(4 * bytes.length, bytesMax)
   for (let at = 0; at < bytes.length; ) {

@@ -1,9 +1,14 @@
-// Topics and tables as they were at one position of the log.
+// Topics and tables as they were at one position of the log (docs/sql.md, "Consistency").
 
+import { LogloomError } from '../../../wire/errors.ts'
 import type { DecodedFields, EncodedRecord } from '../../../wire/schemas.ts'
-import { sqlError } from '../errors.ts'
 import type { Relation, ScanChunk, ScanFilter } from '../messages.ts'
+import { decode } from './decode.ts'
+import { interleave } from './interleave.ts'
+import { PartitionReader, type Source } from './partition-reader.ts'
+import { findRelations, whyMissing } from './relations.ts'
 import type { Requester } from './requester.ts'
+import { TableReader } from './table-reader.ts'
 
 /** The scans of one statement add to it. */
 export interface ScanProgress {
@@ -14,55 +19,198 @@ export interface ScanProgress {
 
 export interface ScanContext {
   readonly progress: ScanProgress
+  /** A sample skips what it cannot read, and may have a table's current rows. */
+  readonly isSample?: boolean | undefined
   readonly signal?: AbortSignal | undefined
 }
+
+type Chunks = AsyncGenerator<ScanChunk, void>
+
+/** A scan divides this among its fetches. Each may exceed its share by one batch. */
+const readAheadBytes = 8 << 20
+const fetchesInFlightMax = 64
+const fetchBytesMax = 1 << 20
+/** For the first or last records, a fetch is sized for records of this size. */
+const recordBytesEstimate = 256
+const sampleFetchesInFlightMax = 8
 
 export class LogView {
   readonly position: number
   private readonly request: Requester
+  private readonly isPinned: boolean
+  private readonly openedAt = Date.now()
+  /** Each partition's start or end at the position. */
+  private readonly offsets = new Map<string, readonly number[]>()
+  /** Why a sample of the current statement is empty. */
+  private sampleError: LogloomError | undefined
 
-  /** At `asOf`, or else at a position that includes everything acknowledged so far. */
+  /** At `asOf`, or else at a position that includes everything acknowledged so far. @throws OFFSET_OUT_OF_RANGE */
   static async open(request: Requester, asOf?: number, signal?: AbortSignal): Promise<LogView> {
-    return new LogView(
-      request,
-      asOf ?? ((await request('snapshot', {}, signal))['position'] as number),
+    const end = (await request('snapshot', {}, signal))['position'] as number
+    if (asOf === undefined || asOf <= end)
+      return new LogView(request, asOf ?? end, asOf !== undefined)
+    throw new LogloomError(
+      'OFFSET_OUT_OF_RANGE',
+      `position ${asOf} is beyond the end of the log, ${end}`,
+      { start: 0, end, actual: asOf },
+      { hint: 'use the position of an earlier result' },
     )
   }
 
-  private constructor(request: Requester, position: number) {
+  private constructor(request: Requester, position: number, isPinned: boolean) {
     this.request = request
     this.position = position
-  }
-
-  /** The topics and tables with one of these lower-case names, or all that the caller may describe. */
-  async relations(_names?: ReadonlySet<string>, signal?: AbortSignal): Promise<Relation[]> {
-    await this.request('listTopics', {}, signal)
-    return []
-  }
-
-  /** The next offset of a table at the position. */
-  endOf(table: Relation, _signal?: AbortSignal): Promise<number> {
-    throw sqlError('featureNotSupported', table.name)
+    this.isPinned = isPinned
   }
 
   /**
-   * Reads ahead while the consumer is busy, until it returns. A table yields its rows, and a topic its batches.
-   * @throws CONFLICT if compaction has passed the position, and LOG_LOST or OFFSET_TRIMMED for a gap
+   * The topics and tables that a statement names. Without one, or with `isListing`, all that the caller may describe.
+   * Of names that differ only in case, it has at most the one that the statement spells exactly.
    */
-  scan(
-    relation: Relation,
-    _filter: ScanFilter,
-    _context: ScanContext,
-  ): AsyncGenerator<ScanChunk, void> {
-    throw sqlError('featureNotSupported', relation.name)
+  relations(
+    text?: string,
+    signal?: AbortSignal,
+    isListing: boolean = text === undefined,
+  ): Promise<Relation[]> {
+    const { position, request } = this
+    this.sampleError = undefined
+    return findRelations({ request, position, signal }, text ?? '', isListing)
   }
 
-  /** @returns undefined if the broker has no schema registry */
+  /** Replaces a statement's error about an unknown table or column with its cause, such as a missing permission. */
+  async explain(error: unknown, signal?: AbortSignal): Promise<unknown> {
+    if (!(error instanceof LogloomError)) return error
+    const { position, request } = this
+    const { sqlState, relation } = error.details
+    if (typeof relation === 'string' && sqlState === '42P01')
+      return (await whyMissing({ request, position, signal }, relation)) ?? error
+    return sqlState === '42703' ? (this.sampleError ?? error) : error
+  }
+
+  /** The next offset of a table at the position. */
+  async endOf(table: Relation, signal?: AbortSignal): Promise<number> {
+    return (await this.offsetsAt(table, 'end', signal))[0] as number
+  }
+
+  /**
+   * Reads ahead while the consumer is busy, until it returns. A table yields its rows, and a topic its batches. The
+   * partitions take turns, so that their oldest records are read before retention deletes them.
+   * @throws LOG_LOST; CONFLICT, or SQL_ERROR with `asOf`, if compaction or a trim has since removed what it needs
+   */
+  scan(relation: Relation, filter: ScanFilter, context: ScanContext): Chunks {
+    if (context.isSample === true) return this.sample(relation, filter, context)
+    return relation.isTable
+      ? this.scanTable(relation, filter, context)
+      : this.scanTopic(relation, filter, context)
+  }
+
+  /** See `ParentCalls.decode`. */
   decode(
     relation: Relation,
-    _records: readonly EncodedRecord[],
-    _signal?: AbortSignal,
+    records: readonly EncodedRecord[],
+    signal?: AbortSignal,
   ): Promise<readonly DecodedFields[] | undefined> {
-    throw sqlError('featureNotSupported', relation.name)
+    return decode(this.request, relation.name, records, signal)
+  }
+
+  private async *sample(relation: Relation, filter: ScanFilter, context: ScanContext): Chunks {
+    let cause: LogloomError | undefined
+    let isEmpty = true
+    // A table's current rows may have other columns than those of long ago.
+    const chunks =
+      relation.isTable && !this.isPinned
+        ? this.scanTable(relation, filter, context)
+        : this.scanTopic(relation, filter, context, error => (cause ??= error))
+    try {
+      for await (const chunk of chunks) {
+        isEmpty = false
+        yield chunk
+      }
+    } catch (error) {
+      // The statement may not mean this topic. If it does, its scan fails too.
+      if (!(error instanceof LogloomError)) throw error
+      if (error.code !== 'AUTHORIZATION_FAILED' && error.code !== 'UNKNOWN_TOPIC') throw error
+      cause = error
+    }
+    if (isEmpty) this.sampleError ??= cause
+  }
+
+  private async *scanTopic(
+    relation: Relation,
+    { first, fromOffset = 0, fromTimestamp = 0, last, partitions, toOffset = Infinity }: ScanFilter,
+    { isSample, progress, signal }: ScanContext,
+    onGap?: Source['onGap'],
+  ): Chunks {
+    const timestamp = Math.min(Math.floor(fromTimestamp), Number.MAX_SAFE_INTEGER)
+    const [starts, ends] = await Promise.all([
+      this.offsetsAt(relation, timestamp > 0 ? { timestamp } : 'beginning', signal),
+      this.offsetsAt(relation, 'end', signal),
+    ])
+    const wanted = partitions && new Set(partitions)
+    const ranges = ends
+      .map((end, partition) => {
+        const from = Math.max(starts[partition] as number, fromOffset)
+        return { partition, from, to: Math.min(end, toOffset) }
+      })
+      .filter(({ partition, from, to }) => from < to && wanted?.has(partition) !== false)
+    const limit = last ?? first ?? Infinity
+    for (const { from, to } of ranges) progress.recordsTotal += Math.min(to - from, limit)
+    const concurrency = Math.min(
+      ranges.length,
+      isSample === true ? sampleFetchesInFlightMax : fetchesInFlightMax,
+    )
+    const share = Math.min(Math.floor(readAheadBytes / concurrency), fetchBytesMax)
+    const maxBytes = Math.min(share, Math.max(64 << 10, limit * recordBytesEstimate))
+    const source = { ...this.sourceOf(relation, signal), onGap }
+    const readers = ranges.map(({ partition, from, to }) => {
+      const reader = new PartitionReader(source, partition, maxBytes)
+      return last === undefined ? reader.forward(from, to, limit) : reader.backward(from, to, limit)
+    })
+    for await (const { batches, records } of interleave(readers, concurrency)) {
+      progress.recordsRead += records
+      if (batches.length > 0) yield { batches }
+    }
+  }
+
+  private async *scanTable(
+    table: Relation,
+    { first, keys, last }: ScanFilter,
+    { isSample, progress, signal }: ScanContext,
+  ): Chunks {
+    const [[start = 0], end] = await Promise.all([
+      this.offsetsAt(table, 'beginning', signal),
+      this.endOf(table, signal),
+    ])
+    const time = this.isPinned ? 0 : this.openedAt
+    const { recordsEstimate, topicId } = table
+    const reader = new TableReader({ ...this.sourceOf(table, signal), topicId, start, end, time })
+    progress.recordsTotal += keys?.length ?? recordsEstimate
+    let pages = keys === undefined ? reader.all() : reader.byKey(keys)
+    if (isSample === true) pages = reader.sample(last ?? first ?? Infinity, last !== undefined)
+    for await (const rows of interleave([pages], 1)) {
+      progress.recordsRead += rows.length
+      if (rows.length > 0) yield { rows }
+    }
+  }
+
+  private sourceOf({ name }: Relation, signal: AbortSignal | undefined): Source {
+    const { isPinned, position, request } = this
+    return { request, topic: name, position, isPinned, signal }
+  }
+
+  /** Starts and ends are cached, because after a trim the broker no longer knows them exactly. */
+  private async offsetsAt(
+    { name, topicId }: Relation,
+    at: 'beginning' | 'end' | { readonly timestamp: number },
+    signal: AbortSignal | undefined,
+  ): Promise<readonly number[]> {
+    const key = `${topicId} ${JSON.stringify(at)}`
+    let offsets = this.offsets.get(key)
+    if (offsets !== undefined) return offsets
+    const fields = { topic: name, at, asOf: this.position }
+    const response = await this.request('listOffsets', fields, signal)
+    offsets = (response['offsets'] as readonly { offset: number }[]).map(({ offset }) => offset)
+    if (typeof at === 'string') this.offsets.set(key, offsets)
+    return offsets
   }
 }

@@ -1,0 +1,124 @@
+// Reads the records of a scan from the parent, and decodes their batches and schemas. All of it blocks.
+
+import type { BatchRecord } from '../../../wire/batches/batch.ts'
+import { noHeaders } from '../../../wire/batches/batch-body.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { hasSchema, type RecordField, recordFields } from '../../../wire/schemas.ts'
+import { decodeBlocking } from '../../batches/decode-blocking.ts'
+import type { Relation, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
+import { call } from './parent.ts'
+
+/** A record, or a row. */
+export interface ScannedRecord extends Omit<ScannedRow, 'key' | 'value'> {
+  /** With a schema, its JSON, or its text if it is a string. A table's keys are never decoded. */
+  key: Uint8Array | null
+  /** With a schema, its JSON. What does not match its schema stays as it is stored. */
+  value: Uint8Array | null
+  /** Whether `value` was decoded. */
+  isDecoded?: true
+  readonly headers: BatchRecord['headers']
+  /** Undefined for a row. */
+  readonly partition?: number
+  readonly offset?: number
+  /** Unix ms. */
+  readonly timestamp?: number
+}
+
+export interface RecordOptions {
+  readonly isSample?: boolean
+  /** The fields to decode with their schemas. Default: both. */
+  readonly fields?: readonly RecordField[]
+}
+
+/** Compressed batches can expand a thousandfold, so a chunk of the parent may become many. */
+const chunkBytes = 1 << 20
+const recordOverheadBytes = 64
+
+/** Yields the records in chunks that are not empty. @throws BATCH_CORRUPT */
+export function* recordsOf(
+  relation: Relation,
+  filter: ScanFilter,
+  { isSample = false, fields = recordFields }: RecordOptions = {},
+): Generator<ScannedRecord[], void> {
+  const scan = call('openScan', { relation: relation.name, filter, isSample })
+  for (let chunk = call('readScan', { scan }); chunk; chunk = call('readScan', { scan })) {
+    const parts = chunk.batches
+      ? recordsIn(relation, chunk.batches, isSample)
+      : [chunk.rows.map(row => ({ ...row, headers: noHeaders }))]
+    for (const records of parts) {
+      decodeSchemas(relation, records, fields)
+      if (records.length > 0) yield records
+    }
+  }
+}
+
+/** Replaces the keys and values that name a schema, if the broker has a registry. */
+export function decodeSchemas(
+  relation: Relation,
+  records: readonly ScannedRecord[],
+  fields: readonly RecordField[],
+): void {
+  const needsKey = fields.includes('key') && !relation.isTable
+  const needsValue = fields.includes('value')
+  const encodedOf = ({ key, value, headers }: ScannedRecord) => ({
+    key: needsKey ? key : null,
+    value: needsValue ? value : null,
+    headers,
+  })
+  const encoded = records.filter(record => hasSchema(encodedOf(record)))
+  if (encoded.length === 0) return
+  const results = call('decode', { relation: relation.name, records: encoded.map(encodedOf) })
+  results?.forEach(({ key, value }, i) => {
+    const record = encoded[i] as ScannedRecord
+    if (value?.json !== undefined) {
+      record.value = Buffer.from(value.json)
+      record.isDecoded = true
+    }
+    if (key?.json !== undefined)
+      record.key = Buffer.from(key.json[0] === '"' ? (JSON.parse(key.json) as string) : key.json)
+  })
+}
+
+function* recordsIn(
+  relation: Relation,
+  batches: readonly ScannedBatch[],
+  isSample: boolean,
+): Generator<ScannedRecord[], void> {
+  let records: ScannedRecord[] = []
+  let bytes = 0
+  for (const scanned of batches) {
+    const { from, offset: base, partition, to } = scanned
+    for (const record of decodeBatch(relation, scanned, isSample)) {
+      const { headers, key, timestamp, value } = record
+      const offset = base + record.offsetDelta
+      if (offset < from || offset >= to) continue
+      records.push({ partition, offset, timestamp, key, value, headers })
+      bytes += (key?.length ?? 0) + (value?.length ?? 0) + recordOverheadBytes
+      for (const header of headers) bytes += header[1].length
+      if (bytes < chunkBytes) continue
+      yield records
+      records = []
+      bytes = 0
+    }
+  }
+  yield records
+}
+
+function decodeBatch(
+  { name: topic }: Relation,
+  { batch, offset, partition }: ScannedBatch,
+  isSample: boolean,
+): readonly BatchRecord[] {
+  try {
+    return decodeBlocking(batch)
+  } catch (error) {
+    // If the statement needs this batch, its scan reports it.
+    if (isSample) return []
+    throw new LogloomError(
+      'BATCH_CORRUPT',
+      `the batch at offset ${offset} of ${topic}[${partition}] is corrupt: ${(error as Error).message}`,
+      { topic, partition, offset },
+      { hint: 'exclude it with a condition on _partition and _offset' },
+    )
+  }
+}
