@@ -29,6 +29,8 @@ import { type ProducerOptions, producerOptions } from './producer/producer-optio
 import { Queue } from './queue/queue.ts'
 import { type QueueOptions, queueOptions, queueSettings } from './queue/queue-options.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
+import { type SqlOptions, SqlQuery, type SqlRow } from './sql/query.ts'
+import type { SqlValue } from './sql/values.ts'
 import { retryOnConflict } from './table/attempt.ts'
 import { Committer } from './table/committer.ts'
 import type { TableClient } from './table/context.ts'
@@ -63,6 +65,8 @@ export class Client {
   /** Producers by transactional ID. */
   readonly #transactional = new Map<string, Producer>()
   readonly #tables: TableClient
+  /** SQL statements that may write, which a close waits for. */
+  readonly #sqlWrites = new Set<Promise<unknown>>()
   readonly #deadLetters: DeadLetters
   readonly #deadLetterProducers: Partial<Record<SendMode, Producer>> = {}
   #admin: Admin | undefined
@@ -274,6 +278,23 @@ export class Client {
   }
 
   /**
+   * Runs SQL in a broker that was started with `--sql`, with `values` bound to `$1`, `$2` and so on. Await the query
+   * for its whole result, or iterate over it to stream the rows. `T` is not checked at run time.
+   *
+   * The text is sent right away, and is never retried. The query fails with SQL_ERROR, SQL_UNAVAILABLE or
+   * AUTHORIZATION_FAILED, and with OUTCOME_UNKNOWN if the connection is lost and the text may have written.
+   * @throws INVALID_REQUEST for invalid arguments
+   */
+  sql<T = SqlRow>(
+    text: string,
+    values: readonly SqlValue[] = [],
+    options: SqlOptions = {},
+  ): SqlQuery<T> {
+    this.#assertUsable()
+    return new SqlQuery(this.#connection, this.#sqlWrites, text, values, options)
+  }
+
+  /**
    * Returns a log position that includes every record acknowledged so far, to any client. Pass it to `read(topics, {
    * asOf })` at any later time for a consistent view of the topics as they are now.
    */
@@ -293,8 +314,8 @@ export class Client {
 
   /**
    * Shuts the client down gracefully within `timeoutMs` (default 30000): consumers and queues finish their in-flight
-   * work, producers and tables flush, leases end, and the connection closes. {@link read} loops that are tailing their
-   * topics end.
+   * work, producers, tables and SQL writes flush, leases end, and the connection closes. {@link read} loops that are
+   * tailing their topics end.
    *
    * To avoid deadlock, a call without `timeoutMs` waits at most one second if it comes from a handler, or if the body
    * of a consumer's or queue's `for await` loop is running. The shutdown then completes in the background.
@@ -341,7 +362,8 @@ export class Client {
     this.#ended = true
     const timeoutMs = deadline.leftMs
     const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
-    await Promise.all([...flushed, this.#tables.committer.close(timeoutMs)])
+    const written = deadline.wait(Promise.allSettled(this.#sqlWrites))
+    await Promise.all([...flushed, this.#tables.committer.close(timeoutMs), written])
     await deadline.wait(this.#tables.leases.close())
     deadline.end()
     await this.#readers.close()

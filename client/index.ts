@@ -17,6 +17,7 @@ export type {
 } from '../wire/load-history.ts'
 export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/schemas.ts'
 export type { FoundRecord, SearchGap, SearchPage } from '../wire/search.ts'
+export type { SqlCell, SqlColumn, SqlSummary } from '../wire/sql.ts'
 export type { Admin } from './admin/admin.ts'
 export type { AdminOptions } from './admin/admin-calls.ts'
 export type {
@@ -127,6 +128,9 @@ export type {
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts'
 export type { ReadTopics } from './reader/read-topics.ts'
 export type { Reader } from './reader/reader.ts'
+export type { SqlProgress } from './sql/cursor.ts'
+export type { SqlBatch, SqlOptions, SqlQuery, SqlResult, SqlRow } from './sql/query.ts'
+export type { SqlValue } from './sql/values.ts'
 export type { ExpiryOptions } from './table/commit-request.ts'
 export type { Lease, LeaseOptions } from './table/lease.ts'
 export type { Lock, LockOptions, TryLockOptions, TryLockResult } from './table/lock.ts'

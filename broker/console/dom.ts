@@ -173,3 +173,11 @@ export function buttons(onCancel: () => void, ...others: readonly Child[]): HTML
   const cancel = h('button', { type: 'button', onclick: onCancel }, 'Cancel')
   return h('div', { class: 'buttons' }, cancel, ...others)
 }
+
+/** Saves a file through the browser's downloads. */
+export function download(name: string, file: Blob): void {
+  const href = URL.createObjectURL(file)
+  h('a', { href, download: name }).click()
+  // The browser reads the blob after the click.
+  setTimeout(() => URL.revokeObjectURL(href), 60_000)
+}

@@ -5,6 +5,7 @@ import type { Client } from '../../client/index.ts'
 import { fill, h, refill } from './dom.ts'
 import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
+import { sqlView } from './sql/page.ts'
 import { Stats } from './stats.ts'
 import { showError, type View } from './view.ts'
 import { brokersView } from './views/brokers.ts'
@@ -20,6 +21,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   overview: { title: 'Overview', show: overviewView },
   topics: { title: 'Topics', show: topicsView },
   tables: { title: 'Tables', show: tablesView },
+  sql: { title: 'SQL', show: sqlView },
   groups: { title: 'Groups', show: groupsView },
   brokers: { title: 'Brokers', show: brokersView },
   log: { title: 'Log', show: logView },

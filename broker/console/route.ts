@@ -21,6 +21,9 @@ export const linkColumn = <T>(
   cell: row => h('a', { href: href(view, name(row)), class: 'name' }, name(row)),
 })
 
+/** A link to the SQL page, with a statement for this topic or table. */
+export const queryLink = (name: string): HTMLElement => h('a', { href: href('sql', name) }, 'Query')
+
 /** The decoded segments of the current URL, without its query. A malformed segment is taken literally. */
 export function currentPath(): readonly string[] {
   const [path = ''] = location.hash.split('?')

@@ -162,6 +162,23 @@ export interface RejectedRange extends PartitionOffset {
   readonly limit?: number
 }
 
+/** Validates a response to `sql` or `sqlFetch`. @throws BAD_FRAME */
+export function checkSqlPage(frame: Frame): Frame {
+  const isListOf = (list: unknown, isItem: (item: unknown) => boolean): boolean =>
+    Array.isArray(list) && list.every(isItem)
+  const isText = (value: unknown): boolean => typeof value === 'string'
+  const isCell = (value: unknown): boolean => value === null || isText(value)
+  if (!rowsOf(frame, 'columns').every(({ name, type }) => isText(name) && isText(type)))
+    throw badField('columns', 'a list of names and types')
+  if (!isListOf(frame['rows'], row => isListOf(row, isCell)))
+    throw badField('rows', 'a list of lists of text')
+  // Without a summary, a result may be incomplete.
+  const summary = frame['summary'] as Frame | null | undefined
+  if (summary === undefined) uintOf(frame, 'cursor')
+  else if (!isListOf(summary?.['warnings'], isText)) throw badField('summary', 'a summary')
+  return frame
+}
+
 /** Checks that the items are in offset order, and that `next` is after them. */
 function checkDelivery(frame: Frame): void {
   uintOf(frame, 'sub')

@@ -2,7 +2,7 @@
 
 import type { FoundRecord, SearchOptions, SearchPage } from '../../../client/index.ts'
 import { searchLimits } from '../../../wire/search.ts'
-import { buttons, field, fill, h, modal, note } from '../dom.ts'
+import { buttons, download, field, fill, h, modal, note } from '../dom.ts'
 import { bytes, count, counted } from '../format.ts'
 import { select } from '../forms.ts'
 import { showError, type ViewContext } from '../view.ts'
@@ -11,7 +11,7 @@ import { type FileFormat, fileFormats } from './file-formats.ts'
 import { GapList } from './gap-list.ts'
 
 const exportRecordsMax = 1_000_000
-const exportBytesMax = 256 << 20
+export const exportBytesMax = 256 << 20
 
 type Page = Pick<SearchPage, 'records' | 'gaps' | 'covered' | 'remaining'>
 
@@ -121,11 +121,4 @@ export async function exportDialog(
     ]
   })
   cancelling.abort()
-}
-
-function download(name: string, file: Blob): void {
-  const href = URL.createObjectURL(file)
-  h('a', { href, download: name }).click()
-  // The browser reads the blob after the click.
-  setTimeout(() => URL.revokeObjectURL(href), 60_000)
 }

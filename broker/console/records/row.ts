@@ -181,7 +181,8 @@ function formatOf(text: string | undefined, decoded: Decoded): string {
 
 const tag = (text: string): HTMLElement => h('span', { class: 'tag' }, text)
 
-function visibleText(text: string, pattern?: RegExp): Node {
+/** The text with its invisible characters as escapes, and the matches of `pattern` marked. */
+export function visibleText(text: string, pattern?: RegExp): Node {
   const escape = (character: string): string =>
     `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`
   const marked = (part: string): Node[] =>

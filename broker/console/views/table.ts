@@ -6,7 +6,7 @@ import { actionsColumn, table } from '../data-table.ts'
 import { card, field, fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, displayBytes, truncate, utf8 } from '../format.ts'
 import { actionButton } from '../forms.ts'
-import { href } from '../route.ts'
+import { href, queryLink } from '../route.ts'
 import { refresh, repeat, showError, type View, type ViewContext } from '../view.ts'
 import {
   addRowForm,
@@ -30,7 +30,7 @@ export const tableView: View = (context, [name = '']) => {
   const changelog = h('a', { href: href('topics', name) }, 'changelog topic')
   fill(
     main,
-    heading(['Table ', h('code', {}, name)]),
+    heading(['Table ', h('code', {}, name)], queryLink(name)),
     errors,
     summary,
     h('p', {}, 'See the ', changelog, ' for its changes and settings, or to delete it.'),

@@ -4,7 +4,7 @@ import type { TopicDescription } from '../../../client/index.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime, sum } from '../format.ts'
 import { RecordBrowser } from '../records/browser.ts'
-import { href, tabs } from '../route.ts'
+import { href, queryLink, tabs } from '../route.ts'
 import { repeat, type View } from '../view.ts'
 import { aclList } from './acls.ts'
 import { groupList } from './groups.ts'
@@ -21,7 +21,7 @@ export const topicView: View = (view, [topic = '', tab]) => {
   context.watch(description => refill(summary, ...summaryOf(description)))
   fill(
     view.main,
-    heading(['Topic ', h('code', {}, topic)], produceButton(view, topic)),
+    heading(['Topic ', h('code', {}, topic)], queryLink(topic), produceButton(view, topic)),
     errors,
     summary,
     ...tabs(['topics', topic], tab, {

@@ -1,0 +1,87 @@
+// Converts JavaScript values to SQL parameters, and the cells of a result to JavaScript values (wire/sql.ts).
+
+import { LogloomError } from '../../wire/errors.ts'
+import {
+  type CellKind,
+  cellKindOf,
+  type SqlCell,
+  type SqlColumn,
+  type SqlParameter,
+} from '../../wire/sql.ts'
+import { asLogloomError, invalidRequest } from '../base/failures.ts'
+import { bytesOf } from '../base/plain-bytes.ts'
+import { stringifyStrict } from '../base/stringify.ts'
+import { classTag, typeName } from '../base/values.ts'
+
+/** The value of a parameter. A `Date` is sent in ISO 8601, and other objects and arrays, except bytes, as JSON. */
+export type SqlValue = SqlParameter | object
+
+/** @throws INVALID_REQUEST */
+export function parametersOf(values: unknown): SqlParameter[] {
+  if (Array.isArray(values)) return Array.from(values, parameterOf)
+  throw invalidRequest(`sql: values must be an array, not ${typeName(values)}`, {
+    field: 'values',
+    hint: "write sql('select $1', [value], options)",
+  })
+}
+
+function parameterOf(value: unknown, index: number): SqlParameter {
+  const invalid = (reason: string, hint: string): LogloomError =>
+    invalidRequest(`sql: $${index + 1} ${reason}`, { field: 'values', hint })
+  if (value === undefined) throw invalid('is undefined', 'pass null for NULL')
+  if (value === null || ['string', 'number', 'boolean'].includes(typeof value))
+    return value as SqlParameter
+  if (typeof value === 'bigint') return Number.isSafeInteger(Number(value)) ? value : String(value)
+  try {
+    const isDate = classTag(value) === 'Date'
+    return isDate ? (value as Date).toISOString() : (bytesOf(value) ?? stringifyStrict(value))
+  } catch (error) {
+    const hint = error instanceof LogloomError ? error.hint : 'pass a valid Date, or null'
+    throw invalid(`cannot be sent: ${asLogloomError(error).message}`, hint)
+  }
+}
+
+/** A string, or a number that may have more digits than a double. DuckDB's JSON also allows NaN and Infinity. */
+const jsonToken = /"[^"\\]*(?:\\.[^"\\]*)*"|-?(?:\d[\d.eE+-]*|NaN|Infinity)/g
+
+function parseJson(text: string): unknown {
+  const quoteInexact = (token: string): string =>
+    /^-?(\d+|NaN|Infinity)$/.test(token) && !Number.isSafeInteger(Number(token))
+      ? `"${token}"`
+      : token
+  try {
+    return JSON.parse(/\d{16}|NaN|Inf/.test(text) ? text.replace(jsonToken, quoteInexact) : text)
+  } catch (cause) {
+    const message = `the result has JSON that only DuckDB accepts: ${asLogloomError(cause).message}`
+    const hint = 'cast the column to VARCHAR'
+    throw new LogloomError('SQL_ERROR', message, { sqlState: '22000' }, { cause, hint })
+  }
+}
+
+const decoders: Readonly<Record<CellKind, (cell: string) => unknown>> = {
+  boolean: cell => cell === 'true',
+  integer: cell => (Number.isSafeInteger(Number(cell)) ? Number(cell) : BigInt(cell)),
+  float: Number,
+  decimal: String,
+  text: String,
+  json: parseJson,
+  bytes: cell => Uint8Array.from(atob(cell), character => character.charCodeAt(0)),
+}
+
+/** The columns must have unique names. */
+export function decodeRows<T>(
+  columns: readonly SqlColumn[],
+  rows: readonly (readonly SqlCell[])[],
+): T[] {
+  const fields = columns.map(({ name, type }) => ({ name, decode: decoders[cellKindOf(type)] }))
+  // A copy has every column as an own property, so assigning `__proto__` does not set its prototype.
+  const nulls: Record<string, unknown> = Object.fromEntries(columns.map(({ name }) => [name, null]))
+  return rows.map(cells => {
+    const row = { ...nulls }
+    fields.forEach(({ name, decode }, i) => {
+      const cell = cells[i]
+      if (typeof cell === 'string') row[name] = decode(cell)
+    })
+    return row as T
+  })
+}
