@@ -19,6 +19,7 @@ import {
 } from '../../client/producer/producer-options.ts'
 import { queueOptions, queueRunOptions, queueSettings } from '../../client/queue/queue-options.ts'
 import { readOptions, readSettings } from '../../client/reader/read-options.ts'
+import { sqlOptions } from '../../client/sql/query.ts'
 import {
   deleteOptions,
   getOptions,
@@ -127,6 +128,7 @@ describe('options in docs/sdk.md', () => {
     runOptions,
     queueOptions,
     queueRunOptions,
+    sqlOptions,
     tableOptions,
     getOptions,
     listOptions,
