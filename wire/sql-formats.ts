@@ -1,6 +1,6 @@
 // Formats the rows of a SQL result as lines of CSV or JSON. The lines have no terminator.
 
-import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from './sql.ts'
+import { cellJson, cellKindOf, type SqlCell, type SqlColumn, uniqueNames } from './sql.ts'
 import { csvField } from './text/csv.ts'
 
 export type RowFormatter = (row: readonly SqlCell[]) => string
@@ -15,14 +15,11 @@ export function csvLineOf(columns: readonly SqlColumn[], quote = csvField): RowF
 
 /** One object. A repeated column name gets a suffix, such as `id_1`, since parsers keep only one member per name. */
 export function jsonLineOf(columns: readonly SqlColumn[]): RowFormatter {
-  const taken = new Set(columns.map(({ name }) => name))
-  const members = columns.map(({ name, type }, i) => {
-    let unique = name
-    if (columns.findIndex(each => each.name === name) < i)
-      for (let n = 1; taken.has(unique); n++) unique = `${name}_${n}`
-    taken.add(unique)
-    return { prefix: `${JSON.stringify(unique)}:`, kind: cellKindOf(type) }
-  })
+  const names = uniqueNames(columns)
+  const members = columns.map(({ type }, i) => ({
+    prefix: `${JSON.stringify(names[i])}:`,
+    kind: cellKindOf(type),
+  }))
   // In valid JSON, a line break can only be white space.
   return row =>
     `{${members.map(({ prefix, kind }, i) => prefix + cellJson(kind, row[i] ?? null)).join()}}`.replace(

@@ -74,17 +74,6 @@ export function uniqueNames(columns: readonly SqlColumn[]): string[] {
   })
 }
 
-/** Formats a row as a JSON object on one line. */
-export function rowJsonOf(columns: readonly SqlColumn[]): (row: readonly SqlCell[]) => string {
-  const names = uniqueNames(columns).map(name => JSON.stringify(name))
-  const kinds = columns.map(({ type }) => cellKindOf(type))
-  return row => {
-    const members = kinds.map((kind, i) => `${names[i]}:${cellJson(kind, row[i] ?? null)}`)
-    // In JSON text, a line break can only be white space.
-    return `{${members.join()}}`.replace(/[\r\n]/g, ' ')
-  }
-}
-
 /** False if the text certainly only reads. */
 export const mayWrite = (text: string): boolean =>
   /\b(insert|update|delete|merge|truncate|create|drop|alter|copy)\b/i.test(text)

@@ -5,7 +5,7 @@
 import { abortable } from '../../wire/async/abortable.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../wire/sql.ts'
-import { asLogloomError, classifyFailure, notStarted } from '../base/failures.ts'
+import { asLogloomError, notStarted } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import { checkSqlPage } from '../connection/validate-response.ts'
 
@@ -79,7 +79,8 @@ function explain(cause: LogloomError, connection: Connection, isWrite: boolean):
       { cause, hint },
     )
   }
-  const isInterrupted = classifyFailure(cause) === 'doubt' && cause.code !== 'OUTCOME_UNKNOWN'
+  // A broker that shuts down cancels its statements at any point, even during a commit.
+  const isInterrupted = ['CONNECTION_CLOSED', 'TIMEOUT', 'SHUTTING_DOWN'].includes(cause.code)
   return isInterrupted ? interrupted(connection.closedBy ?? cause, isWrite) : cause
 }
 

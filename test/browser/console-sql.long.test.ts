@@ -80,7 +80,9 @@ describe.skipIf(isSkipped)(`SQL in the console (needs ${chromiumPath})`, () => {
     expect(await ui.rows('Result')).toEqual(['<b>x</b>\\u202e|1', 'NULL|2', 'NULL|3', 'NULL|NULL'])
     expect(await result().locator('td > i').count()).toBe(3)
     expect(await result().locator('td.number').count()).toBe(4)
-    expect(await result().innerText()).toMatch(/4 rows · position \d+ · 4 records read.*\s+Warning: /)
+    expect(await result().innerText()).toMatch(
+      /4 rows · position \d+ · 4 records read.*\s+Warning: /,
+    )
     for (const [width, colorScheme] of [
       [390, 'dark'],
       [1280, 'light'],

@@ -103,7 +103,7 @@ describe.each(pages)('$page', ({ samples }) => {
   let broker: RunningBroker
 
   beforeAll(async () => {
-    broker = await startBroker({ loglet: 'memory', port: 0 })
+    broker = await startBroker({ loglet: 'memory', port: 0, sql: true })
   })
 
   afterAll(() => broker.close())

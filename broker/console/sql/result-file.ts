@@ -1,18 +1,16 @@
 // Builds the file of a SQL result in the browser's memory: CSV for spreadsheets, or NDJSON with exact values.
 
-import type { SqlBatch, SqlCell, SqlColumn } from '../../../client/index.ts'
-import { type CellKind, cellKindOf, rowJsonOf } from '../../../wire/sql.ts'
+import type { SqlBatch, SqlColumn } from '../../../client/index.ts'
+import { cellKindOf } from '../../../wire/sql.ts'
+import { csvLineOf, jsonLineOf } from '../../../wire/sql-formats.ts'
+import { csvField } from '../../../wire/text/csv.ts'
 import { bytes } from '../format.ts'
 import { exportBytesMax } from '../records/export-dialog.ts'
-import { csvField } from '../records/file-formats.ts'
 
 export const resultFormats = ['csv', 'ndjson'] as const
 export type ResultFormat = (typeof resultFormats)[number]
 
 type Rows = Pick<SqlBatch, 'columns' | 'cells'>
-
-export const isNumeric = (kind: CellKind): boolean =>
-  kind === 'integer' || kind === 'float' || kind === 'decimal'
 
 /** @throws Error above `exportBytesMax`, because a partial file would look complete */
 export async function resultFile(
@@ -24,7 +22,9 @@ export async function resultFile(
   let size = 0
   for await (const { columns, cells } of batches) {
     names = columns.map(({ name }) => name)
-    const lines = cells.map(format === 'csv' ? csvLineOf(columns) : rowJsonOf(columns))
+    const lines = cells.map(
+      format === 'csv' ? csvLineOf(columns.map(integersAsText)) : jsonLineOf(columns),
+    )
     const part = new Blob([[...lines, ''].join(format === 'csv' ? '\r\n' : '\n')])
     parts.push(part)
     size += part.size
@@ -39,11 +39,6 @@ export async function resultFile(
   return new Blob([head, ...parts], { type: 'text/csv;charset=utf-8' })
 }
 
-/** NULL is an empty field, and empty text is `""`. */
-function csvLineOf(columns: readonly SqlColumn[]): (row: readonly SqlCell[]) => string {
-  const isFloat = columns.map(({ type }) => cellKindOf(type) === 'float')
-  // A spreadsheet's numbers are doubles, so these need no protection from rounding.
-  const field = (cell: SqlCell, i: number): string =>
-    cell === null ? '' : isFloat[i] && Number.isFinite(Number(cell)) ? cell : csvField(cell)
-  return row => row.map(field).join()
-}
+/** An integer of more than 15 digits, such as an id, must be marked as text, or a spreadsheet rounds it. */
+const integersAsText = (column: SqlColumn): SqlColumn =>
+  cellKindOf(column.type) === 'integer' ? { ...column, type: 'VARCHAR' } : column

@@ -18,7 +18,7 @@ import { type Child, download, fill, h } from '../dom.ts'
 import { bytes, count, counted, milliseconds, sum, truncate } from '../format.ts'
 import { visibleText } from '../records/row.ts'
 import { showError, type ViewContext } from '../view.ts'
-import { isNumeric, type ResultFormat, resultFile, resultFormats } from './result-file.ts'
+import { type ResultFormat, resultFile, resultFormats } from './result-file.ts'
 
 const gridRowsMax = 10_000
 const gridBytesMax = 16 << 20
@@ -171,7 +171,7 @@ function summaryOf(summary: SqlSummary, elapsedMs?: number): HTMLElement[] {
 }
 
 function gridColumn({ name, type }: SqlColumn, index: number): Column<Row> {
-  const isNumber = isNumeric(cellKindOf(type))
+  const isNumber = ['integer', 'float', 'decimal'].includes(cellKindOf(type))
   const value = ({ [index]: cell }: Row): string | number | null =>
     isNumber && typeof cell === 'string' ? Number(cell) : (cell ?? null)
   const cell = ({ [index]: text }: Row): Child =>

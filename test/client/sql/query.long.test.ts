@@ -46,7 +46,18 @@ describe('an awaited query', () => {
     const { rows, columns } = await client.sql(
       `select $1::bigint a, $2::bigint a, $3::timestamptz t, $4::blob b, $5::json j, $6::int[] l, $7::text s,
        $8::double d, $9::int z, 1.10::decimal(4,2) m, $10::boolean "__proto__"`,
-      [2 ** 40, 2n ** 60n + 1n, new Date(1), Uint8Array.of(0, 255), { a: [1] }, [1, 2], "'; --", 1e300, null, true],
+      [
+        2 ** 40,
+        2n ** 60n + 1n,
+        new Date(1),
+        Uint8Array.of(0, 255),
+        { a: [1] },
+        [1, 2],
+        "'; --",
+        1e300,
+        null,
+        true,
+      ],
     )
     expect(rows.map(row => Object.entries(row))).toEqual([
       [
