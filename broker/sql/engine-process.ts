@@ -3,14 +3,16 @@
 // The process stores nothing. A job that does not run to its end, for whatever reason, therefore kills it, and the next
 // job starts another.
 
-import { type ChildProcess, spawn } from 'node:child_process'
+import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
+import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
 import { deserialize } from 'node:v8'
 import { abortable } from '../../wire/async/abortable.ts'
 import { onAbort } from '../../wire/async/on-abort.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { sqlError } from './errors.ts'
+import { isOutOfMemory, outOfMemory, spawnConfined, sqlFrameBytesMax } from './confinement.ts'
+import { sqlError, sqlStates } from './errors.ts'
 import { packageRoot, requireDuckDb } from './installation.ts'
 import {
   type EngineMessage,
@@ -28,7 +30,7 @@ export interface Engine {
 }
 
 export interface EngineOptions {
-  /** No files, one thread and an empty environment. Otherwise the engine has the user's files and processors. */
+  /** No files, one thread, and the limits of confinement.ts. Otherwise the engine has the user's files and processors. */
   readonly isConfined: boolean
   /** DuckDB's `memory_limit`. Default: its own. */
   readonly memoryBytes?: number | undefined
@@ -45,7 +47,7 @@ interface Running {
 
 const stderrLengthMax = 1000
 
-/** Runs one job at a time. */
+/** Runs one job at a time. While idle, it does not keep the parent alive. A job throws SQL_UNAVAILABLE without DuckDB. */
 export class EngineProcess implements Engine {
   private readonly options: EngineOptions
   private running: Running | undefined
@@ -67,14 +69,22 @@ export class EngineProcess implements Engine {
     const stop = (): void => this.stop(running)
     // Also while the consumer is not reading.
     onAbort(signal, stop)
+    const { isConfined, memoryBytes } = this.options
     let isIdle = false
     try {
+      keepAlive(running.child, true)
       send(job)
       for (;;) {
         const { value: message } = await abortable(running.messages.next(), signal)
         isIdle = message.type === 'done' || message.type === 'failed'
         if (message.type === 'done') return message.result
-        if (message.type === 'failed') throw LogloomError.fromWire(message.error)
+        if (message.type === 'failed') {
+          if (!isConfined || message.error['sqlState'] !== sqlStates.outOfMemory)
+            throw LogloomError.fromWire(message.error)
+          // Its allocator may keep the memory.
+          stop()
+          throw outOfMemory(memoryBytes)
+        }
         if (message.type === 'call')
           send(await abortable<unknown>(calls[message.name](message.request as never), signal))
         else {
@@ -85,7 +95,8 @@ export class EngineProcess implements Engine {
       }
     } finally {
       signal?.removeEventListener('abort', stop)
-      if (!isIdle) stop()
+      if (isIdle) keepAlive(running.child, false)
+      else stop()
     }
   }
 
@@ -100,12 +111,14 @@ export class EngineProcess implements Engine {
   private start(): Running {
     requireDuckDb()
     const main = join(packageRoot(), 'dist/broker/sql/engine/main.js')
-    const child = spawn(process.execPath, [main, JSON.stringify(this.options)], {
-      env: this.options.isConfined ? {} : process.env,
-      stdio: ['pipe', 'ignore', 'pipe', 'pipe'],
-    })
+    const args = [main, JSON.stringify(this.options)]
+    const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
+    const child = this.options.isConfined
+      ? spawnConfined(args, stdio, this.options.memoryBytes)
+      : // In its own process group, so that a terminal's Ctrl-C reaches only the parent.
+        spawn(process.execPath, args, { stdio, detached: true })
     const pipe = child.stdio[engineFd] as Duplex
-    const running = { child, pipe, messages: messagesOf(child, pipe) }
+    const running = { child, pipe, messages: messagesOf(child, pipe, this.options) }
     child.on('close', () => this.stop(running))
     this.running = running
     return running
@@ -118,8 +131,18 @@ export class EngineProcess implements Engine {
   }
 }
 
+function keepAlive(child: ChildProcess, isKept: boolean): void {
+  for (const handle of [child, ...(child.stdio as readonly unknown[] as (Socket | null)[])])
+    if (isKept) handle?.ref()
+    else handle?.unref()
+}
+
 /** @throws SQL_ERROR when the process ends */
-function messagesOf(child: ChildProcess, pipe: Duplex): AsyncGenerator<EngineMessage, never> {
+function messagesOf(
+  child: ChildProcess,
+  pipe: Duplex,
+  { isConfined, memoryBytes }: EngineOptions,
+): AsyncGenerator<EngineMessage, never> {
   let stderr = ''
   child.stderr?.on('data', (chunk: Buffer) => {
     stderr = (stderr + chunk.toString()).slice(0, stderrLengthMax)
@@ -136,6 +159,7 @@ function messagesOf(child: ChildProcess, pipe: Duplex): AsyncGenerator<EngineMes
     let chunks: Buffer[] = []
     let buffered = 0
     let needed = 4
+    const bytesMax = isConfined ? sqlFrameBytesMax : Number.POSITIVE_INFINITY
     try {
       for await (const chunk of pipe as AsyncIterable<Buffer>) {
         chunks.push(chunk)
@@ -150,10 +174,20 @@ function messagesOf(child: ChildProcess, pipe: Duplex): AsyncGenerator<EngineMes
           buffered -= needed
           needed = 4
         }
+        if (needed > bytesMax) break
       }
     } catch {
       child.kill('SIGKILL')
     }
-    throw sqlError('internalError', `the SQL engine ended: ${await ended}`)
+    if (needed > bytesMax)
+      throw sqlError(
+        'programLimitExceeded',
+        `a row or a write has ${needed} bytes, the limit is ${bytesMax} (sqlFrameBytesMax)`,
+        'select smaller values, or use `logloom sql`',
+      )
+    const reason = await ended
+    throw isConfined && isOutOfMemory(child, reason)
+      ? outOfMemory(memoryBytes)
+      : sqlError('internalError', `the SQL engine ended: ${reason}`)
   })()
 }

@@ -1,4 +1,4 @@
-// Cuts the result of a query into pages. It buffers one chunk of rows, and the query waits while nobody asks for more.
+// Cuts the result of a query into pages. It buffers one chunk of rows, and the query waits until the client requests more.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../../wire/sql.ts'
@@ -8,7 +8,7 @@ import type { ScanProgress } from '../../sql/read/log-view.ts'
 import type { SqlEvent, SqlSession } from '../../sql/session.ts'
 import { type Query, runQuery } from './query.ts'
 
-/** A page is sent after this time even without rows, so that the client can cancel and its request does not time out. */
+/** A page is due after this time even without rows, so that the client can cancel and its request never times out. */
 const pageWaitMs = 1000
 /** The row that reaches this size ends the page. */
 const pageBytes = 256 << 10
@@ -22,6 +22,7 @@ interface Page {
 }
 
 export class Cursor {
+  isFetching = false
   private readonly context: GatewayContext
   private readonly onClose: () => void
   private readonly canceled = new AbortController()
@@ -30,7 +31,6 @@ export class Cursor {
   private pending: Promise<IteratorResult<SqlEvent, void>> | undefined
   private rows: Iterator<readonly SqlCell[], undefined> = [].values()
   private progress: ScanProgress | undefined
-  private isFetching = false
   private cancelExpiry: (() => void) | undefined
 
   /** `onClose` is called after the last page, an error, `close()`, or when no page is requested in time. */

@@ -1,6 +1,7 @@
 // SQL in the broker (docs/sql.md, protocol.md 15). It has no state: statements use the operations of topics and tables.
 
 import type { Application } from '../../gateway/application.ts'
+import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'
 import { SqlService } from './service.ts'
 
@@ -9,6 +10,8 @@ export const sql: Application = {
     const service = new SqlService(context)
     return {
       operations: sqlOperations(service),
+      routes: [sqlRoute(service)],
+      schemas: sqlSchemas,
       metrics: registry => service.pool.metrics(registry),
       close: () => service.pool.close(),
     }

@@ -19,8 +19,14 @@ export function sqlOperations(service: SqlService): Record<string, ApplicationOp
   let lastId = 0
 
   const cursorsOf = (session: Session): Map<number, Cursor> => {
-    const cursors = bySession.get(session) ?? new Map<number, Cursor>()
+    const known = bySession.get(session)
+    if (known !== undefined) return known
+    const cursors = new Map<number, Cursor>()
     bySession.set(session, cursors)
+    session.onClosing(() => {
+      // A request in flight ends by itself, and may have a commit to report.
+      for (const cursor of cursors.values()) if (!cursor.isFetching) cursor.close()
+    })
     return cursors
   }
 

@@ -3,7 +3,6 @@
 
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
-import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { responseBudgetOf } from '../../gateway/http/http-caller.ts'
 import { throttleCheckMs } from '../../gateway/inbound.ts'
@@ -20,9 +19,6 @@ export type SqlCaller = Pick<
   'principal' | 'name' | 'address' | 'access' | 'isClosing' | 'onClosing'
 >
 
-/** SQL sends only operations that any caller can run. */
-type AnyOperation = FrameOperation<unknown, Caller>
-
 /** `check` runs before each request, and rejects it by throwing. */
 export function requesterFor(
   context: GatewayContext,
@@ -32,8 +28,10 @@ export function requesterFor(
 ): Requester {
   const pipeline = new RequestPipeline(context, innerCaller(context, caller), account, () => {})
 
-  const send = (op: string, operation: AnyOperation, fields: Frame): Promise<Frame> =>
+  const send = (op: string, fields: Frame): Promise<Frame> =>
     new Promise((resolve, reject) => {
+      // SQL sends only operations that any caller can run.
+      const operation = context.applications.operations[op] as FrameOperation<unknown, Caller>
       const frame = packFrame({ ...fields, op })
       const parse = (): unknown => operation.parse(unpackFrame(frame))
       pipeline.run({ op, operation, parse, bytes: frame.length }, ({ reply = {}, error }) => {
@@ -49,24 +47,12 @@ export function requesterFor(
   }
 
   return async (op, fields, signal) => {
-    const operation = context.applications.operations[op] as AnyOperation
-    const deadline = performance.now() + context.settings.sqlTimeoutMs
-    for (let waitMs = throttleMs(); ; ) {
-      if (waitMs > 0) await nodeClock.sleep(Math.min(waitMs, throttleCheckMs), signal)
+    for (;;) {
       signal?.throwIfAborted()
       check()
-      waitMs = throttleMs()
-      if (waitMs > 0) continue
-      try {
-        const reply = send(op, operation, fields)
-        // A canceled statement must still learn whether its write took effect.
-        return await (operation.api === 'fetch' ? abortable(reply, signal) : reply)
-      } catch (error) {
-        // Admission control has rejected the request before it had any effect.
-        const isShed = error instanceof LogloomError && error.code === 'THROTTLED'
-        if (!isShed || performance.now() > deadline) throw error
-        waitMs = Number(error.details['retryAfterMs'] ?? throttleCheckMs)
-      }
+      const waitMs = throttleMs()
+      if (waitMs <= 0) return abortable(send(op, fields), signal)
+      await nodeClock.sleep(Math.min(waitMs, throttleCheckMs), signal)
     }
   }
 }

@@ -57,7 +57,7 @@ export class HttpApi {
       response.setHeader('access-control-allow-origin', origin)
       response.setHeader(
         'access-control-expose-headers',
-        `etag, expires-at, link, retry-after, idempotency-replayed, ${lostHeader}`,
+        `etag, expires-at, link, retry-after, idempotency-replayed, logloom-summary, ${lostHeader}`,
       )
       response.setHeader('vary', 'origin')
       // Only for explicitly listed origins, never for `*` or localhost: the session cookie grants read access.

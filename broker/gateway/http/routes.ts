@@ -178,7 +178,12 @@ async function reply<Op extends GeneralOperation>(
 
 /** The JSON object in the body; an empty body counts as an empty object. @throws INVALID_REQUEST */
 export async function readJsonObject(http: HttpRequest): Promise<Record<string, unknown>> {
-  const text = decodeText(await http.body(), 'the body').trim()
+  return parseJsonObject(decodeText(await http.body(), 'the body'))
+}
+
+/** Like {@link readJsonObject}, for a body that has been read. */
+export function parseJsonObject(body: string): Record<string, unknown> {
+  const text = body.trim()
   if (text === '') return {}
   try {
     const value: unknown = JSON.parse(text)
