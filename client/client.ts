@@ -29,7 +29,7 @@ import { type ProducerOptions, producerOptions } from './producer/producer-optio
 import { Queue } from './queue/queue.ts'
 import { type QueueOptions, queueOptions, queueSettings } from './queue/queue-options.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
-import { type SqlOptions, SqlQuery, type SqlRow } from './sql/query.ts'
+import { type SqlClient, type SqlOptions, SqlQuery, type SqlRow } from './sql/query.ts'
 import type { SqlValue } from './sql/values.ts'
 import { retryOnConflict } from './table/attempt.ts'
 import { Committer } from './table/committer.ts'
@@ -65,8 +65,7 @@ export class Client {
   /** Producers by transactional ID. */
   readonly #transactional = new Map<string, Producer>()
   readonly #tables: TableClient
-  /** SQL statements that may write, which a close waits for. */
-  readonly #sqlWrites = new Set<Promise<unknown>>()
+  readonly #sql: SqlClient
   readonly #deadLetters: DeadLetters
   readonly #deadLetterProducers: Partial<Record<SendMode, Producer>> = {}
   #admin: Admin | undefined
@@ -88,6 +87,7 @@ export class Client {
       leases: new Leases(connection),
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }
+    this.#sql = { connection, writes: new Set(), assertUsable: () => this.#assertUsable() }
     this.#deadLetters = new DeadLetters(this.#readers, this.#metadata, mode => {
       const compressionType = mode === 'compressed' ? 'gzip' : 'none'
       this.#deadLetterProducers[mode] ??= this.#newProducer(
@@ -281,17 +281,16 @@ export class Client {
    * Runs SQL in a broker that was started with `--sql`, with `values` bound to `$1`, `$2` and so on. Await the query
    * for its whole result, or iterate over it to stream the rows. `T` is not checked at run time.
    *
-   * The text is sent right away, and is never retried. The query fails with SQL_ERROR, SQL_UNAVAILABLE or
-   * AUTHORIZATION_FAILED, and with OUTCOME_UNKNOWN if the connection is lost and the text may have written.
-   * @throws INVALID_REQUEST for invalid arguments
+   * The text is sent right away, and is never retried. 
+   * @throws SQL_ERROR, SQL_UNAVAILABLE, AUTHORIZATION_FAILED; OUTCOME_UNKNOWN if the connection is lost and the text
+   * may have written
    */
   sql<T = SqlRow>(
     text: string,
     values: readonly SqlValue[] = [],
     options: SqlOptions = {},
   ): SqlQuery<T> {
-    this.#assertUsable()
-    return new SqlQuery(this.#connection, this.#sqlWrites, text, values, options)
+    return new SqlQuery(this.#sql, text, values, options)
   }
 
   /**
@@ -362,7 +361,7 @@ export class Client {
     this.#ended = true
     const timeoutMs = deadline.leftMs
     const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
-    const written = deadline.wait(Promise.allSettled(this.#sqlWrites))
+    const written = deadline.wait(Promise.allSettled(this.#sql.writes))
     await Promise.all([...flushed, this.#tables.committer.close(timeoutMs), written])
     await deadline.wait(this.#tables.leases.close())
     deadline.end()

@@ -4,7 +4,7 @@
 // error is an unhandled rejection. A loop takes over the buffered pages, and fetches the rest under backpressure.
 
 import { onFirstAbort } from '../../wire/async/abortable.ts'
-import { LogloomError, warn } from '../../wire/index.ts'
+import { type Frame, LogloomError, warn } from '../../wire/index.ts'
 import {
   mayWrite,
   type SqlCell,
@@ -18,7 +18,7 @@ import { interruptible } from '../base/interruptible.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { typeName, withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
-import { fetchPages, interrupted, type SqlPage, type SqlProgress } from './cursor.ts'
+import { fetchPages, interrupted, type SqlProgress } from './cursor.ts'
 import { decodeRows, parametersOf, type SqlValue } from './values.ts'
 
 export interface SqlOptions {
@@ -57,6 +57,14 @@ export interface SqlBatch<T = SqlRow> {
   readonly progress: SqlProgress | undefined
 }
 
+/** What a query needs from its client. */
+export interface SqlClient {
+  readonly connection: Connection
+  /** The queries that may write, until they have ended or are iterated. A close waits for them. */
+  readonly writes: Set<Promise<unknown>>
+  assertUsable(): void
+}
+
 /** The size of an awaited result. */
 export const sqlResultBytesMax = 64 << 20
 /** What a cell counts in addition to its text. */
@@ -74,34 +82,13 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
   #columns: readonly SqlColumn[] = []
   #summary: SqlSummary | undefined
 
-  /** Use {@link Client.sql} instead. A text that may write stays in `writes` until it has ended or is iterated. */
-  constructor(
-    connection: Connection,
-    writes: Set<Promise<unknown>>,
-    text: string,
-    values: readonly SqlValue[],
-    options: SqlOptions,
-  ) {
-    if (typeof text !== 'string')
-      throw invalidRequest(`sql expects a string, not ${typeName(text)}`, {
-        hint: "write sql('select $1', [value])",
-      })
-    checkOptions(sqlOptions, options)
-    const asOf = options.asOf === undefined ? undefined : nonNegativeInteger('asOf', options.asOf)
-    const fields = withoutUndefined({
-      text,
-      values: parametersOf(values),
-      asOf,
-      bulk: options.bulk,
-    })
-    this.#isWrite = asOf === undefined && mayWrite(text)
-    this.#source = this.#run(
-      fetchPages(connection, fields, this.#isWrite, this.#stop.signal),
-      options,
-    )
+  /** Use {@link Client.sql} instead. */
+  constructor(client: SqlClient, text: string, values: readonly SqlValue[], options: SqlOptions) {
+    this.#isWrite = typeof text === 'string' && options?.asOf === undefined && mayWrite(text)
+    this.#source = this.#run(client, text, values, options)
     const buffering = this.#buffer()
-    if (this.#isWrite) writes.add(buffering)
-    this.#buffered = buffering.finally(() => writes.delete(buffering))
+    if (this.#isWrite) client.writes.add(buffering)
+    this.#buffered = buffering.finally(() => client.writes.delete(buffering))
   }
 
   /** Empty until the first row, or the end. */
@@ -114,7 +101,7 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
     return this.#summary
   }
 
-  // biome-ignore lint/suspicious/noThenProperty: a query is a promise
+  // oxlint-disable-next-line unicorn/no-thenable
   then<A = SqlResult<T>, B = never>(
     onFulfilled?: ((result: SqlResult<T>) => A | PromiseLike<A>) | null,
     onRejected?: ((reason: unknown) => B | PromiseLike<B>) | null,
@@ -191,9 +178,15 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
   }
 
   async *#run(
-    pages: AsyncIterable<SqlPage>,
-    { signal, onWarning }: SqlOptions,
+    client: SqlClient,
+    text: string,
+    values: readonly SqlValue[],
+    options: SqlOptions,
   ): AsyncGenerator<SqlBatch<T>, void> {
+    client.assertUsable()
+    const fields = requestOf(text, values, options)
+    const { signal, onWarning } = options
+    const pages = fetchPages(client.connection, fields, this.#isWrite, this.#stop.signal)
     const unlink = onFirstAbort([signal], reason => this.#stop.abort(reason))
     try {
       for await (const { columns: sent, rows: cells, progress, summary } of pages) {
@@ -219,6 +212,17 @@ export class SqlQuery<T = SqlRow> implements Promise<SqlResult<T>>, AsyncIterabl
       unlink()
     }
   }
+}
+
+/** @throws INVALID_REQUEST */
+function requestOf(text: string, values: readonly SqlValue[], options: SqlOptions): Frame {
+  if (typeof text !== 'string')
+    throw invalidRequest(`sql expects a string, not ${typeName(text)}`, {
+      hint: "write sql('select $1', [value])",
+    })
+  checkOptions(sqlOptions, options)
+  const asOf = options.asOf === undefined ? undefined : nonNegativeInteger('asOf', options.asOf)
+  return withoutUndefined({ text, values: parametersOf(values), asOf, bulk: options.bulk })
 }
 
 const alreadyRead = (): LogloomError =>

@@ -1,7 +1,7 @@
 // Runs a statement, and shows its progress, its first rows and its summary.
 //
 // A query is cancelled once the grid is full, and a download then runs it again. A text that may write always runs to
-// its end, and never runs again.
+// its end, and only runs again at a fixed position, where the broker rejects writes.
 
 import type {
   SqlBatch,
@@ -58,8 +58,8 @@ export class ResultPanel {
       fill(this.grid)
       fill(this.footer)
       const options = { ...optionsOf(), onWarning: () => {} }
-      const start = (signal: AbortSignal): SqlQuery =>
-        this.context.client.sql(text, [], { ...options, signal })
+      const start = (signal: AbortSignal, asOf = options.asOf): SqlQuery =>
+        this.context.client.sql(text, [], { ...options, asOf, signal })
       const startMs = performance.now()
       const query = start(signal)
       const rows: Row[] = []
@@ -75,9 +75,10 @@ export class ResultPanel {
         if (!isComplete && !isWrite) break
       }
       const { columns, summary } = query
+      const isRepeatable = !isWrite || (summary?.command === 'SELECT' && summary.position !== undefined)
       const save = (format: ResultFormat): Promise<void> =>
         this.exclusively(false, async signal => {
-          const again = isComplete ? undefined : start(signal)
+          const again = isComplete ? undefined : start(signal, summary?.position)
           const batches = again ? this.withProgress(again) : [{ columns, cells: rows }]
           const file = await resultFile(format, batches)
           download(`result.${format}`, file)
@@ -92,14 +93,14 @@ export class ResultPanel {
         ),
       )
       if (columns.length > 0) {
-        const downloads = isComplete || !isWrite ? buttons : []
+        const downloads = isComplete || isRepeatable ? buttons : []
         const grid = pagedTable('Result', columns.map(gridColumn), 'No rows.', ...downloads)
         grid.show(rows)
         fill(this.grid, grid.element)
       }
       const partial = `Only the first ${counted(rows.length, 'row')} are shown, filtered and sorted.`
       const stopped = summary === undefined ? ' The query was stopped before any warnings.' : ''
-      const rest = isWrite ? '' : ' A download runs it again, to its end.'
+      const rest = isRepeatable ? ' A download runs it again, to its end.' : ''
       fill(
         this.footer,
         !isComplete && h('p', { class: 'warn' }, partial, stopped, rest),

@@ -106,11 +106,11 @@ describe('an awaited query', () => {
     })
   })
 
-  it('rejects invalid arguments before it sends anything', () => {
+  it('rejects invalid arguments before it sends anything', async () => {
     const sent = watchRequests()
-    expect(() => client.sql(['select 1'] as never)).toThrow('sql expects a string')
-    expect(() => client.sql('select 1', [], { asof: 1 } as never)).toThrow('use asOf')
-    expect(() => client.sql('select 1', [], { asOf: -1 })).toThrow('asOf must be')
+    await expect(client.sql(['select 1'] as never)).rejects.toThrow('sql expects a string')
+    await expect(client.sql('select 1', [], { asof: 1 } as never)).rejects.toThrow('use asOf')
+    await expect(client.sql('select 1', [], { asOf: -1 })).rejects.toThrow('asOf must be')
     expect(sent('sql')).toEqual([])
   })
 })
@@ -167,7 +167,7 @@ describe('a query that nobody awaits', () => {
     void other.sql('insert into notes values ($1)', [7])
     await other.close()
     expect((await client.sql('from notes')).rows).toEqual([{ id: 7 }])
-    expect(() => other.sql('select 1')).toThrow('the client is closed')
+    await expect(other.sql('select 1')).rejects.toThrow('the client is closed')
   })
 
   it('fails as an unhandled rejection', async () => {
