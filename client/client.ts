@@ -281,7 +281,7 @@ export class Client {
    * Runs SQL in a broker that was started with `--sql`, with `values` bound to `$1`, `$2` and so on. Await the query
    * for its whole result, or iterate over it to stream the rows. `T` is not checked at run time.
    *
-   * The text is sent right away, and is never retried. 
+   * The text is sent right away, and is never retried.
    * @throws SQL_ERROR, SQL_UNAVAILABLE, AUTHORIZATION_FAILED; OUTCOME_UNKNOWN if the connection is lost and the text
    * may have written
    */

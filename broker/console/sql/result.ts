@@ -75,7 +75,8 @@ export class ResultPanel {
         if (!isComplete && !isWrite) break
       }
       const { columns, summary } = query
-      const isRepeatable = !isWrite || (summary?.command === 'SELECT' && summary.position !== undefined)
+      const isRepeatable =
+        !isWrite || (summary?.command === 'SELECT' && summary.position !== undefined)
       const save = (format: ResultFormat): Promise<void> =>
         this.exclusively(false, async signal => {
           const again = isComplete ? undefined : start(signal, summary?.position)
