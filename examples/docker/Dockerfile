@@ -6,6 +6,9 @@ COPY . .
 RUN npm ci --ignore-scripts && npm pack && tar -xzf logloom-*.tgz
 # Install the runtime dependencies at their locked versions.
 RUN cp package-lock.json package/ && cd package && npm ci --omit=dev --ignore-scripts
+# DuckDB is only needed for SQL: --build-arg SQL=true
+ARG SQL=false
+RUN if [ "$SQL" = true ]; then cp -R node_modules/@duckdb package/node_modules/; fi
 
 FROM node:22-slim
 COPY --from=build /src/package /opt/logloom

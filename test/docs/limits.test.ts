@@ -3,6 +3,13 @@
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
+import {
+  sqlEngineIdleMs,
+  sqlEnginesMax,
+  sqlQueuedMax,
+} from '../../broker/applications/sql/engine-pool.ts'
+import { sqlCursorsMax } from '../../broker/applications/sql/operations.ts'
+import { sqlFrameBytesMax } from '../../broker/sql/confinement.ts'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
 import { longGroupNamesLengthMax } from '../../broker/state/groups/group-map.ts'
@@ -73,10 +80,18 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of tables and searches, by its name', () => {
+it('docs/limits.md has each limit of tables, searches and SQL, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
   ])
-  expect(Object.fromEntries(named)).toMatchObject({ ...tableLimits, ...searchLimits })
+  expect(Object.fromEntries(named)).toMatchObject({
+    ...tableLimits,
+    ...searchLimits,
+    sqlEnginesMax,
+    sqlQueuedMax,
+    sqlEngineIdleMs,
+    sqlFrameBytesMax,
+    sqlCursorsMax,
+  })
 })

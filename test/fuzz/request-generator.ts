@@ -234,6 +234,16 @@ export const tableOperations: readonly string[] = [
   'endLease',
 ]
 
+const sqlFields: Readonly<Record<string, Field>> = {
+  text: text('', 'select 1', "'"),
+  values: listOf(bytes),
+  asOf: mostlyNil(number(0, 2 ** 53 - 1)),
+  bulk: flag,
+  cursor: number(0, 1),
+}
+
+export const sqlOperations: readonly string[] = ['sql', 'sqlFetch', 'sqlClose']
+
 let generator: MsgpackGenerator | undefined
 
 /** A request for one of the operations; valid until the next call. */
@@ -241,7 +251,11 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
   if (generator?.random !== random) generator = new MsgpackGenerator(random, 5000)
   const absent = random.below(6)
   const operation = random.pick(operations)
-  const own = tableOperations.includes(operation) ? tableFields : fields
+  const own = tableOperations.includes(operation)
+    ? tableFields
+    : sqlOperations.includes(operation)
+      ? sqlFields
+      : fields
   const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)

@@ -14,7 +14,7 @@ export const sqlEnginesMax = 4
 export const sqlQueuedMax = 64
 export const sqlEngineIdleMs = 60_000
 
-type PoolSettings = Pick<Settings, 'sql' | 'sqlTimeoutMs' | 'sqlMemoryBytes'>
+type PoolSettings = Pick<Settings, 'sqlTimeoutMs' | 'sqlMemoryBytes'>
 
 export class EnginePool {
   private readonly settings: PoolSettings
@@ -69,18 +69,19 @@ export class EnginePool {
   }
 
   metrics(registry: MetricRegistry): void {
-    const { sql } = this.settings
     registry.gauge('logloom_sql_engines', 'SQL engine processes, by state', ['state'], () =>
-      sql ? (['busy', 'idle'] as const).map(state => [{ state }, this[state].size]) : [],
+      (['busy', 'idle'] as const).map(state => [{ state }, this[state].size]),
     )
-    registry.scalarGauge('logloom_sql_queued', 'SQL statements waiting for an engine', () =>
-      sql ? this.queue.size : undefined,
+    registry.scalarGauge(
+      'logloom_sql_queued',
+      'SQL statements waiting for an engine',
+      () => this.queue.size,
     )
     registry.counterBy(
       'logloom_sql_executions_total',
       'Executions of SQL statements, by result',
       'result',
-      () => (sql ? this.results : []),
+      () => this.results,
     )
   }
 

@@ -5,8 +5,8 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { rowJsonOf, type SqlColumn, type SqlSummary } from '../../../wire/sql.ts'
-import { csvLineOf, type RowFormatter } from '../../../wire/sql-formats.ts'
+import type { SqlColumn, SqlSummary } from '../../../wire/sql.ts'
+import { csvLineOf, jsonLineOf, type RowFormatter } from '../../../wire/sql-formats.ts'
 import { rawCsvField } from '../../../wire/text/csv.ts'
 import { elementsOf, memberSource } from '../../../wire/text/json-text.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
@@ -37,7 +37,7 @@ interface Format {
 const json: Format = {
   contentType: 'application/json',
   start: columns => `{"columns":${JSON.stringify(columns)},"rows":[`,
-  lineOf: rowJsonOf,
+  lineOf: jsonLineOf,
   separator: ',',
   terminator: '',
   end: summary => `],${JSON.stringify(summary).slice(1)}`,
@@ -45,7 +45,7 @@ const json: Format = {
 const ndjson: Format = {
   contentType: 'application/x-ndjson',
   start: () => '',
-  lineOf: rowJsonOf,
+  lineOf: jsonLineOf,
   separator: '\n',
   terminator: '\n',
 }

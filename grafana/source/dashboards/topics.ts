@@ -1,4 +1,4 @@
-// The dashboard for throughput and size per topic and partition, and for tables.
+// The dashboard for throughput and size per topic and partition, and for tables and SQL.
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import type { PanelBuilder } from '@grafana/grafana-foundation-sdk/timeseries'
@@ -103,7 +103,7 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     }),
   )
   .withPanel(
-    eventGraph('Conflicts and errors', 'Failed table and lease requests.', 'reqps', {
+    eventGraph('Conflicts and errors', 'Failed table, lease and SQL requests.', 'reqps', {
       '{{op}} {{code}}': rateFromZero(
         ofBrokers('logloom_operations_total', 'code!="ok"'),
         'op, code',
@@ -130,6 +130,19 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
         '{{instance}}': ofBrokers('logloom_unstored_row_bytes'),
       },
     ),
+  )
+
+  .withRow(new RowBuilder('SQL (requires --sql)'))
+  .withPanel(
+    graph('SQL executions', 'Runs of statements in an engine, by result.', 'ops', {
+      '{{result}}': rate(ofBrokers('logloom_sql_executions_total'), 'result'),
+    }),
+  )
+  .withPanel(
+    graph('SQL engines', 'Each broker has up to 4 processes; further statements queue.', 'short', {
+      '{{state}}': aggregate('sum', ofBrokers('logloom_sql_engines'), 'state'),
+      queued: `sum(${ofBrokers('logloom_sql_queued')})`,
+    }),
   )
 
   .withRow(

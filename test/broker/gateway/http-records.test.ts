@@ -163,9 +163,11 @@ describe('the HTTP API', () => {
     const described = Object.entries(paths).flatMap(([path, methods]) =>
       Object.keys(methods).map(method => `${method.toUpperCase()} ${path}`),
     )
-    const all = [...routes, ...tableRoutes(() => Promise.resolve())].map(
-      ({ method, path }) => `${method} ${path}`,
-    )
+    const all = [
+      ...routes,
+      ...tableRoutes(() => Promise.resolve()),
+      { method: 'POST', path: '/sql' },
+    ].map(({ method, path }) => `${method} ${path}`)
     expect(described.sort()).toEqual(all.map(route => route.replace('{key+}', '{key}')).sort())
     expect(info.version).toBe(packageVersion())
     expect(packageVersion()).toMatch(/^\d+\.\d+/)

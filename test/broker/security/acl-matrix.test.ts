@@ -31,7 +31,8 @@ describe('the matrix', () => {
     const context = { broker: other.broker, stats: new GatewayStats(1) } as GatewayContext
     const known = Object.keys(startApplications(applications, context).operations).sort()
     const listings = ['listTopics', 'listTables', 'listGroups']
-    expect([...new Set([...rows.map(({ op }) => op), ...listings])].sort()).toEqual(known)
+    // `sql` rejects all scoped tokens, whatever their grants: see test/sql/server.test.ts.
+    expect([...new Set([...rows.map(({ op }) => op), ...listings, 'sql'])].sort()).toEqual(known)
   })
 
   for (const [i, row] of rows.entries()) {

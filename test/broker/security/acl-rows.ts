@@ -425,6 +425,8 @@ export const rows: readonly Row[] = [
   { op: 'grantLease', needs: none, fields: () => ({ ttlMs: 3_600_000 }) },
   { op: 'renewLease', needs: none, fields: () => ({ lease: 'x' }), may: ['LEASE_EXPIRED'] },
   { op: 'endLease', needs: none, fields: () => ({ lease: 'x' }) },
+  { op: 'sqlFetch', needs: none, fields: () => ({ cursor: 1 }), may: ['INVALID_REQUEST'] },
+  { op: 'sqlClose', needs: none, fields: () => ({ cursor: 1 }) },
   { op: 'health', needs: none, fields: nothing },
   { op: 'ping', needs: none, fields: nothing },
 ]

@@ -18,13 +18,13 @@ import { wireLimits } from '../../../wire/limits.ts'
 import { FakeSocket } from '../fake-socket.ts'
 import { FixtureHolder } from '../fixture-holder.ts'
 import { FuzzRandom } from '../random.ts'
-import { requestFrom, tableOperations } from '../request-generator.ts'
+import { requestFrom, sqlOperations, tableOperations } from '../request-generator.ts'
 import { Finding, must, type Target } from '../target.ts'
 
 /** A switch costs as much as thousands of other requests. */
 const costly = ['switchLog', 'sealLog', 'moveSegment', 'trimLog', 'verifyLog']
 const removing = ['deleteTopic', 'deleteGroup', 'deleteRecords', 'resetOffsets']
-const often = [...operations.keys(), ...tableOperations].filter(
+const often = [...operations.keys(), ...tableOperations, ...sqlOperations].filter(
   name => ![...costly, ...removing].includes(name),
 )
 const seedRandom = new FuzzRandom(1)
