@@ -30,6 +30,15 @@ export interface DecodedFields {
   readonly value?: Decoded
 }
 
+/** The compact responses of `decodeRecords`: the JSON of each record, or its {@link FieldTypes}. */
+export type DecodeOutput = 'json' | 'types'
+
+/**
+ * The top-level fields of a schema with their SQL types. The type is null if the schema does not determine it, and
+ * `DECIMAL` if each value has its own scale.
+ */
+export type FieldTypes = readonly (readonly [name: string, type: string | null])[]
+
 export const recordFields = ['key', 'value'] as const
 export type RecordField = (typeof recordFields)[number]
 

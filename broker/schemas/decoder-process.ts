@@ -19,6 +19,8 @@ import {
 export interface Payload {
   readonly schema: SchemaSource
   readonly bytes: Uint8Array
+  /** Whether the result is the JSON of its `FieldTypes`. The payloads of one call MUST agree. */
+  readonly isForTypes?: boolean
 }
 
 const decoderHeapMiB = 256
@@ -103,6 +105,7 @@ export class DecoderProcess {
         : await this.request({
             schemas: valid.map(({ schema }) => this.loaded.get(schema) as number),
             ends: valid.map(({ bytes }) => (end += bytes.length)),
+            isForTypes: valid[0]?.isForTypes === true,
             bytes: Buffer.concat(valid.map(({ bytes }) => bytes)),
           })
     if (decoded === undefined) return undefined

@@ -85,8 +85,8 @@ export class RegistryClient {
   private async resolve(path: string, budget: Budget): Promise<SchemaSource> {
     const root = await this.get(path, budget)
     const type = root.schemaType ?? 'AVRO'
-    // Serializers validate JSON, so its schema is not needed.
-    if (type === 'JSON') return { type, files: [] }
+    // Serializers validate JSON, so its references are not needed.
+    if (type === 'JSON') return { type, files: [{ name: '', text: root.schema }] }
     if (type !== 'AVRO' && type !== 'PROTOBUF') throw unusable('its type is not supported')
     const files: { name: string; text: string }[] = []
     const seen = new Set<string>()

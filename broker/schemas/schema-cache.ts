@@ -17,6 +17,8 @@ interface Entry<T> {
   readonly expiresAt: number
 }
 
+type Failure = Entry<string> & { readonly status: number }
+
 /** An id never changes, unless the registry is replaced, as it is in development. */
 const schemaTtlMs = 300_000
 const notFoundTtlMs = 10_000
@@ -31,7 +33,7 @@ export class SchemaCache {
   private readonly registry: RegistryClient
   private readonly onError: (reason: string) => void
   private readonly schemas = new Map<number | string, Entry<SchemaSource>>()
-  private readonly failures = new Map<number | string, Entry<string>>()
+  private readonly failures = new Map<number | string, Failure>()
   private readonly pending = new Map<number | string, Promise<Lookup>>()
   private readonly failureBudgets = new Map<string, TokenBucket>()
   private readonly inFlight = new WeightedSemaphore(lookupsInFlightMax)
@@ -60,6 +62,13 @@ export class SchemaCache {
     return this.outage === undefined ? lookup : (cached?.value ?? lookup)
   }
 
+  /** Whether the failure of a lookup suggests that the id is not a schema's, as opposed to a fault of the registry. */
+  isUnknown(id: number | string, failure: string): boolean {
+    const status = this.failures.get(id)?.status
+    if (failure === rateLimited) return status === undefined || status === 404
+    return status === 404 && failure === this.failures.get(id)?.value
+  }
+
   private knownFailure(id: number | string, scope: string): string | undefined {
     const now = performance.now()
     for (const failure of [this.failures.get(id), this.outage])
@@ -86,7 +95,7 @@ export class SchemaCache {
       }
       this.outage = undefined
       const expiresAt = now + (status === 404 ? notFoundTtlMs : errorTtlMs)
-      setRecent(this.failures, id, { value: message, expiresAt }, entriesMax)
+      setRecent(this.failures, id, { value: message, expiresAt, status }, entriesMax)
       const budget = this.failureBudgets.get(scope) ?? new TokenBucket(failedLookupsPerSecond, now)
       // Tokens that accrue during the lookup are taken too, or a slow registry would never reach the limit.
       budget.take(1 + (failedLookupsPerSecond * (now - startedAt)) / 1000, now)

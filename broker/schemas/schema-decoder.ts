@@ -10,6 +10,7 @@ import { uuidText } from '../../wire/bytes/uuid-text.ts'
 import {
   type Decoded,
   type DecodedFields,
+  type DecodeOutput,
   type EncodedRecord,
   type RecordField,
   recordFields,
@@ -58,6 +59,7 @@ export class SchemaDecoder {
     topic: string,
     records: readonly R[],
     signal?: AbortSignal,
+    output: DecodeOutput = 'json',
   ): AsyncGenerator<readonly [R, DecodedFields]> {
     for (let from = 0; from < records.length; ) {
       const chunk = chunkAt(records, from)
@@ -67,6 +69,7 @@ export class SchemaDecoder {
       const payloads = fields
         .map(field => payloadOf(field, schemas.get(field.id)))
         .filter(payload => payload !== undefined)
+        .map(payload => (output === 'types' ? { ...payload, isForTypes: true } : payload))
       /** The results of `payloads` that have arrived but are not used yet, in reverse order. */
       let results: Result[] = []
       let received = 0
@@ -93,9 +96,15 @@ export class SchemaDecoder {
     }
   }
 
-  /** Looks up the schemas of records, so that decoding them soon after does not wait for the registry. */
-  async prefetch(topic: string, records: readonly EncodedRecord[]): Promise<void> {
-    await this.lookUp(topic, fieldsOf(records))
+  /**
+   * Looks up the schemas of records, so that decoding them soon after does not wait for the registry.
+   * @returns the error if a schema is missing through the registry's fault, not a record's
+   */
+  async prefetch(topic: string, records: readonly EncodedRecord[]): Promise<string | undefined> {
+    for (const [id, lookup] of await this.lookUp(topic, fieldsOf(records)))
+      if (typeof lookup === 'string' && !this.cache.isUnknown(id, lookup))
+        return `schema ${id}: ${lookup}`
+    return undefined
   }
 
   close(): void {

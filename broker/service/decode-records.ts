@@ -14,7 +14,7 @@ const resultOverheadBytes = 100
 /** Responds with the results of the first records, at least one. @throws INVALID_CONFIG */
 export async function decodeRecords(
   { schemas }: GatewayContext,
-  { topic, records }: Requests['decodeRecords'],
+  { topic, records, output }: Requests['decodeRecords'],
   caller: Caller,
   call: Call,
 ): Promise<Frame> {
@@ -27,17 +27,19 @@ export async function decodeRecords(
       { hint: 'start the broker with --schema-registry-url URL (schemaRegistryUrl)' },
     )
   // Before the reservation, so that a slow registry does not delay the caller's fetches.
-  await schemas.prefetch(topic, records)
+  const unavailable = await schemas.prefetch(topic, records)
+  if (output !== undefined && unavailable !== undefined) return { unavailable }
   await caller.output.reserve(call, responseBytes)
   if (caller.isClosing) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
   const results: DecodedFields[] = []
   let bytes = 0
-  for await (const [, decoded] of schemas.decode(topic, records)) {
+  for await (const [, decoded] of schemas.decode(topic, records, undefined, output)) {
     bytes += sizeOf(decoded.key) + sizeOf(decoded.value)
     if (results.length > 0 && bytes > responseBytes) break
     results.push(decoded)
   }
-  return { results }
+  if (output === undefined) return { results }
+  return { texts: results.map(({ key, value }) => (value ?? key)?.json ?? null) }
 }
 
 const sizeOf = (decoded: Decoded): number =>

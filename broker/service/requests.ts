@@ -2,7 +2,7 @@
 // authorization, audit, admission control and the handlers work on them.
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
-import type { EncodedRecord } from '../../wire/schemas.ts'
+import type { DecodeOutput, EncodedRecord } from '../../wire/schemas.ts'
 import type { OffsetSpec } from '../engine/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { ClientQuota, QuotaEntity } from '../security/client-quota.ts'
@@ -235,7 +235,10 @@ export interface Requests {
   readonly initProducer: InitProducerRequest
   readonly fetch: FetchRequest
   readonly searchRecords: SearchRequest
-  readonly decodeRecords: TopicRef & { readonly records: readonly EncodedRecord[] }
+  readonly decodeRecords: TopicRef & {
+    readonly records: readonly EncodedRecord[]
+    readonly output?: DecodeOutput | undefined
+  }
   readonly createTopic: CreateTopicRequest
   readonly deleteTopic: TopicRef & Idempotent
   readonly alterTopic: AlterTopicRequest

@@ -16,6 +16,7 @@ export const sqlStates = {
   outOfMemory: '53200',
   programLimitExceeded: '54000',
   queryCanceled: '57014',
+  systemError: '58000',
   snapshotTooOld: '72000',
   internalError: 'XX000',
 } as const

@@ -7,7 +7,7 @@
 
 import { serialize } from 'node:v8'
 import type { WireError } from '../../wire/errors.ts'
-import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
+import type { DecodeOutput, RecordField } from '../../wire/schemas.ts'
 import type { SqlCell, SqlColumn, SqlParameter } from '../../wire/sql.ts'
 
 /** The engine's end of the pipe. */
@@ -94,17 +94,25 @@ export type ScanChunk =
   | { readonly batches: readonly ScannedBatch[]; readonly rows?: undefined }
   | { readonly rows: readonly ScannedRow[]; readonly batches?: undefined }
 
+/** Keys or values that name a schema. They share one buffer, which is much faster to serialize than many. */
+export interface DecodeRequest {
+  readonly relation: string
+  readonly field: RecordField
+  readonly output: DecodeOutput
+  readonly data: Uint8Array
+  readonly ends: readonly number[]
+  /** By index, the header of those that name their schema in one. */
+  readonly headers: ReadonlyMap<number, Uint8Array>
+}
+
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {
   /** A sample is for inferring columns, and does not count as a read of the transaction. @returns the scan's id */
   openScan(request: { relation: string; filter: ScanFilter; isSample?: boolean }): Promise<number>
   /** @returns undefined at the end */
   readScan(request: { scan: number }): Promise<ScanChunk | undefined>
-  /** Decodes with the schema registry. @returns undefined if the broker has none */
-  decode(request: {
-    relation: string
-    records: readonly EncodedRecord[]
-  }): Promise<readonly DecodedFields[] | undefined>
+  /** @returns JSON, or null for what does not match its schema; undefined if the broker has no schema registry */
+  decode(request: DecodeRequest): Promise<readonly (string | null)[] | undefined>
 }
 
 /** A statement with a result set sends its columns once, and then its rows in chunks of at most about 1 MiB. */

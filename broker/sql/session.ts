@@ -100,7 +100,7 @@ export class SqlSession {
         options.onProgress?.(progress)
         return chunk ?? undefined
       },
-      decode: ({ relation, records }) => view.decode(named(relation), records, signal),
+      decode: request => view.decode(request, signal),
     }
     try {
       const job = { type, text, values, relations, isBulk, output }

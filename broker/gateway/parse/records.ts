@@ -140,7 +140,10 @@ export function decodeRecords(frame: Frame): Requests['decodeRecords'] {
       headers: names.map(name => [name, bin(headers, name)] as const),
     }
   })
-  if (records.length <= recordsPerDecodeMax) return { topic, records }
+  const output = optStr(frame, 'output')
+  if (output !== undefined && output !== 'json' && output !== 'types')
+    throw invalid(frame, 'output must be "json" or "types"', 'output')
+  if (records.length <= recordsPerDecodeMax) return { topic, records, output }
   const problem = `${records.length} records are more than ${recordsPerDecodeMax} (recordsPerDecodeMax)`
   throw invalid(frame, problem, 'records')
 }

@@ -7,11 +7,11 @@ import type { SchemaSource } from '../registry-client.ts'
 import { AvroReader } from './avro-reader.ts'
 import {
   bytesJson,
+  type CompiledSchema,
   decimalJson,
   doubleJson,
   floatJson,
   type JsonWriter,
-  type PayloadDecoder,
 } from './json-writer.ts'
 
 type Schema = string | Schema[] | SchemaObject
@@ -21,6 +21,7 @@ interface SchemaObject {
   readonly name?: string
   readonly namespace?: string
   readonly logicalType?: string
+  readonly precision?: number
   readonly scale?: number
   readonly size?: number
   readonly symbols?: readonly string[]
@@ -32,6 +33,10 @@ interface SchemaObject {
 interface Type {
   /** Its name as a union branch. */
   readonly name: string
+  /** See `FieldTypes`. */
+  readonly sqlType: string | null
+  /** Those of a record. */
+  readonly fields?: readonly { readonly name: string; readonly type: Type }[] | undefined
   readonly decode: (input: AvroReader, out: JsonWriter, depth: number) => void
 }
 
@@ -42,28 +47,40 @@ const recordDepthMax = 100
 /** Only nulls and empty records take no bytes, so a block rarely has more items than bytes. */
 const emptyItemsMax = 10_000
 
-const primitives = new Map<string, (input: AvroReader) => string>([
-  ['null', () => 'null'],
-  ['boolean', input => String(input.boolean())],
-  ['int', input => String(input.int())],
-  ['long', input => longJson(input.long())],
-  ['float', input => floatJson(input.bytes(4).readFloatLE())],
-  ['double', input => doubleJson(input.double())],
-  ['bytes', input => bytesJson(input.bytes())],
-  ['string', input => JSON.stringify(input.string())],
+type Scalar = readonly [sqlType: string | null, toJson: (input: AvroReader) => string]
+
+const primitives = new Map<string, Scalar>([
+  ['null', [null, () => 'null']],
+  ['boolean', ['BOOLEAN', input => String(input.boolean())]],
+  ['int', ['BIGINT', input => String(input.int())]],
+  ['long', ['BIGINT', input => longJson(input.long())]],
+  ['float', ['DOUBLE', input => floatJson(input.bytes(4).readFloatLE())]],
+  ['double', ['DOUBLE', input => doubleJson(input.double())]],
+  ['bytes', ['BLOB', input => bytesJson(input.bytes())]],
+  ['string', ['VARCHAR', input => JSON.stringify(input.string())]],
+])
+
+const temporalSqlTypes = new Map([
+  ['date', 'DATE'],
+  ['time', 'TIME'],
+  ['timestamp', 'TIMESTAMP WITH TIME ZONE'],
+  ['local-timestamp', 'TIMESTAMP'],
 ])
 
 /** @throws if a schema is invalid */
-export function compileAvro({ files }: SchemaSource): PayloadDecoder {
+export function compileAvro({ files }: SchemaSource): CompiledSchema {
   const names: Names = new Map()
   const root = files
     .map(({ text }) => compile(JSON.parse(text) as Schema, '', names))
     .at(-1) as Type
-  return (payload, out) => {
-    // Confluent's serializers write a top-level `bytes` value without its length.
-    const input = new AvroReader(payload, root.name !== 'bytes')
-    root.decode(input, out, 0)
-    if (input.remaining > 0) throw new Error('the data continues after the end of the value')
+  return {
+    decode: (payload, out) => {
+      // Confluent's serializers write a top-level `bytes` value without its length.
+      const input = new AvroReader(payload, root.name !== 'bytes')
+      root.decode(input, out, 0)
+      if (input.remaining > 0) throw new Error('the data continues after the end of the value')
+    },
+    fieldTypes: () => root.fields?.map(({ name, type }) => [name, type.sqlType]) ?? [],
   }
 }
 
@@ -86,15 +103,18 @@ function compile(schema: Schema | undefined, namespace: string, names: Names): T
 function define(schema: SchemaObject, enclosing: string, names: Names): Type {
   const name = fullName(schema.name ?? '', schema.namespace ?? enclosing)
   const { size = 0, symbols = [] } = schema
-  const fields: { readonly prefix: string; readonly type: Type }[] = []
+  const fields: { readonly name: string; readonly prefix: string; readonly type: Type }[] = []
   const quoted = symbols.map(symbol => JSON.stringify(symbol))
   let type: Type
-  if (schema.type === 'enum') type = scalar(name, input => input.choose(quoted, 'enum symbol'))
+  if (schema.type === 'enum')
+    type = scalar(name, ['VARCHAR', input => input.choose(quoted, 'enum symbol')])
   else if (schema.type === 'fixed')
-    type = scalar(name, logicalType(schema) ?? (input => bytesJson(input.bytes(size))))
+    type = scalar(name, logicalType(schema) ?? ['BLOB', input => bytesJson(input.bytes(size))])
   else
     type = {
       name,
+      sqlType: 'JSON',
+      fields,
       decode(input, out, depth) {
         if (depth === recordDepthMax)
           throw new Error(`records are nested more than ${recordDepthMax} deep (recordDepthMax)`)
@@ -111,6 +131,7 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
   const namespace = name.slice(0, Math.max(0, name.lastIndexOf('.')))
   for (const field of schema.fields ?? [])
     fields.push({
+      name: String(field.name),
       prefix: `${fields.length === 0 ? '' : ','}${JSON.stringify(String(field.name))}:`,
       type: compile(field.type, namespace, names),
     })
@@ -119,9 +140,12 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
 
 /** An optional value is written as is. Other unions name the branch, as in Avro's JSON encoding. */
 function union(branches: readonly Type[]): Type {
-  const isOptional = branches.filter(({ name }) => name !== 'null').length <= 1
+  const [first, second] = branches.filter(({ name }) => name !== 'null')
+  const isOptional = second === undefined
   return {
     name: 'union',
+    sqlType: isOptional ? (first?.sqlType ?? null) : 'JSON',
+    fields: isOptional ? first?.fields : undefined,
     decode(input, out, depth) {
       const { name, decode } = input.choose(branches, 'union branch')
       const isWrapped = !isOptional && name !== 'null'
@@ -135,6 +159,7 @@ function union(branches: readonly Type[]): Type {
 function collection(name: 'array' | 'map', items: Type): Type {
   return {
     name,
+    sqlType: 'JSON',
     decode(input, out, depth) {
       out.write(name === 'map' ? '{' : '[')
       let separator = ''
@@ -155,31 +180,44 @@ function collection(name: 'array' | 'map', items: Type): Type {
 }
 
 /** Undefined for an unknown or misplaced logical type, which the specification says to ignore. */
-function logicalType(schema: SchemaObject): ((input: AvroReader) => string) | undefined {
-  const { type, logicalType: name = '', scale = 0, size } = schema
+function logicalType(schema: SchemaObject): Scalar | undefined {
+  const { type, logicalType: name = '', precision, scale = 0, size } = schema
   if (name === 'decimal' && (type === 'bytes' || type === 'fixed') && Number.isInteger(scale))
-    return input => decimalJson(type === 'fixed' ? input.bytes(size) : input.bytes(), scale)
+    return [
+      Number.isInteger(precision) && scale >= 0 ? `DECIMAL(${precision},${scale})` : 'DECIMAL',
+      input => decimalJson(type === 'fixed' ? input.bytes(size) : input.bytes(), scale),
+    ]
   if (name === 'big-decimal' && type === 'bytes')
-    return input => {
-      const decimal = new AvroReader(input.bytes())
-      return decimalJson(decimal.bytes(), Number(decimal.long()))
-    }
-  if (name === 'uuid' && size === 16) return input => `"${uuidText(input.bytes(16))}"`
+    return [
+      'DECIMAL',
+      input => {
+        const decimal = new AvroReader(input.bytes())
+        return decimalJson(decimal.bytes(), Number(decimal.long()))
+      },
+    ]
+  if (name === 'uuid' && size === 16) return ['VARCHAR', input => `"${uuidText(input.bytes(16))}"`]
   if (name === 'duration' && size === 12)
-    return input => {
-      const [months, days, milliseconds] = [0, 1, 2].map(() => input.bytes(4).readUInt32LE())
-      return JSON.stringify({ months, days, milliseconds })
-    }
+    return [
+      'JSON',
+      input => {
+        const [months, days, milliseconds] = [0, 1, 2].map(() => input.bytes(4).readUInt32LE())
+        return JSON.stringify({ months, days, milliseconds })
+      },
+    ]
   if (type !== 'int' && type !== 'long') return undefined
   const [, kind, unit = ''] =
     /^(date$|time|timestamp|local-timestamp)(?:-(millis|micros|nanos)$|$)/.exec(name) ?? []
   if (kind === undefined || (kind !== 'date' && unit === '')) return undefined
   const digits = ['', 'millis', 'micros', 'nanos'].indexOf(unit) * 3
-  return input => {
-    const value = type === 'int' ? input.int() : input.long()
-    const text = isoText(kind, value, digits)
-    return text === undefined ? longJson(value) : `"${text}"`
-  }
+  const nanosSqlType = kind === 'time' ? 'VARCHAR' : 'TIMESTAMP_NS'
+  return [
+    unit === 'nanos' ? nanosSqlType : (temporalSqlTypes.get(kind) as string),
+    input => {
+      const value = type === 'int' ? input.int() : input.long()
+      const text = isoText(kind, value, digits)
+      return text === undefined ? longJson(value) : `"${text}"`
+    },
+  ]
 }
 
 /** `value` counts days for a date, otherwise 10^-`digits` seconds. Undefined if it is out of range. */
@@ -211,8 +249,9 @@ function dateText(days: number): string | undefined {
 
 const pad = (value: number, digits = 2): string => String(Math.floor(value)).padStart(digits, '0')
 
-const scalar = (name: string, toJson: (input: AvroReader) => string): Type => ({
+const scalar = (name: string, [sqlType, toJson]: Scalar): Type => ({
   name,
+  sqlType,
   decode: (input, out) => out.write(toJson(input)),
 })
 

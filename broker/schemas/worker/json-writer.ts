@@ -1,7 +1,13 @@
 // Builds JSON text of a bounded length, and defines the JSON forms that Avro and Protobuf share (docs/schemas.md).
 
-/** Decodes a payload and writes its JSON form. @throws if the payload does not match the schema */
-export type PayloadDecoder = (payload: Buffer, out: JsonWriter) => void
+import type { FieldTypes } from '../../../wire/schemas.ts'
+
+export interface CompiledSchema {
+  /** Decodes a payload and writes its JSON form. @throws if the payload does not match the schema */
+  readonly decode: (payload: Buffer, out: JsonWriter) => void
+  /** In Protobuf, they depend on the payload's message type. */
+  readonly fieldTypes: (payload: Buffer) => FieldTypes
+}
 
 /** Enough for the largest record as base64. */
 const decodedBytesMax = 24 << 20

@@ -1,11 +1,10 @@
 // The decoder process. It parses schemas and decodes payloads for the broker, and exits when its IPC channel closes.
 
-import { isUtf8 } from 'node:buffer'
 import { createContext, Script } from 'node:vm'
-import { minifyJson } from '../../../wire/text/json-text.ts'
 import type { SchemaSource } from '../registry-client.ts'
 import { compileAvro } from './avro.ts'
-import { JsonWriter, type PayloadDecoder } from './json-writer.ts'
+import { compileJsonSchema } from './json-schema.ts'
+import { type CompiledSchema, JsonWriter } from './json-writer.ts'
 import { decodeTimeoutMs, type Result, responseLength, type WorkerRequest } from './messages.ts'
 import { compileProtobuf } from './protobuf.ts'
 
@@ -13,7 +12,7 @@ import { compileProtobuf } from './protobuf.ts'
 const responseMs = 50
 const errorLengthMax = 200
 
-const decoders = new Map<number, PayloadDecoder>()
+const decoders = new Map<number, CompiledSchema>()
 const context = createContext({ task: (): void => {} }) as { task: () => void }
 const callTask = new Script('task()')
 
@@ -35,13 +34,16 @@ function handle(request: WorkerRequest, results: Result[]): void {
     results.push(attempt(() => decoders.set(request.load, compile(request.source))))
     return
   }
-  const { schemas, ends, bytes } = request
+  const { schemas, ends, bytes, isForTypes } = request
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const deadline = performance.now() + responseMs
   let length = 0
   for (const [i, schema] of schemas.entries()) {
-    const decode = decoders.get(schema) as PayloadDecoder
-    const result = attempt(out => decode(buffer.subarray(ends[i - 1] ?? 0, ends[i]), out))
+    const { decode, fieldTypes } = decoders.get(schema) as CompiledSchema
+    const payload = buffer.subarray(ends[i - 1] ?? 0, ends[i])
+    const result = attempt(out =>
+      isForTypes ? out.write(JSON.stringify(fieldTypes(payload))) : decode(payload, out),
+    )
     results.push(result)
     length += typeof result === 'string' ? result.length : 0
     if (length >= responseLength || performance.now() >= deadline) return
@@ -58,15 +60,7 @@ function attempt(work: (out: JsonWriter) => unknown): Result {
   }
 }
 
-function compile(source: SchemaSource): PayloadDecoder {
+function compile(source: SchemaSource): CompiledSchema {
   if (source.type === 'AVRO') return compileAvro(source)
-  return source.type === 'PROTOBUF' ? compileProtobuf(source) : decodeJson
-}
-
-/** Keeps the source text of numbers. */
-function decodeJson(payload: Buffer, out: JsonWriter): void {
-  if (!isUtf8(payload)) throw new Error('the data is not UTF-8')
-  const text = payload.toString()
-  JSON.parse(text)
-  out.write(minifyJson(text))
+  return source.type === 'PROTOBUF' ? compileProtobuf(source) : compileJsonSchema(source)
 }

@@ -10,6 +10,8 @@ export type WorkerRequest =
       readonly schemas: readonly number[]
       readonly ends: readonly number[]
       readonly bytes: Uint8Array
+      /** Responds with the JSON of their `FieldTypes` instead. */
+      readonly isForTypes: boolean
     }
 
 /** JSON text, or an error. */

@@ -13,24 +13,28 @@ import {
 import * as wkt from '@bufbuild/protobuf/wkt'
 import type { SchemaSource } from '../registry-client.ts'
 import { AvroReader } from './avro-reader.ts'
-import type { PayloadDecoder } from './json-writer.ts'
+import type { CompiledSchema } from './json-writer.ts'
 import { builtinFiles } from './proto-builtins.ts'
 import { parseProtoText } from './proto-text.ts'
-import { writeProtobuf } from './protobuf-json.ts'
+import { sqlTypeOf, writeProtobuf } from './protobuf-json.ts'
 
 const { ENUM, GROUP, MESSAGE } = wkt.FieldDescriptorProto_Type
 
 let builtins: FileRegistry | undefined
 
 /** @throws if a file is invalid */
-export function compileProtobuf({ files }: SchemaSource): PayloadDecoder {
+export function compileProtobuf({ files }: SchemaSource): CompiledSchema {
   builtins ??= builtinFiles.map(parseProtoText).reduce(link, wellKnownTypes())
   const registry = files.map(({ text }) => parseFile(text)).reduce(link, builtins)
   const root = lastFile(registry)
-  return (payload, out) => {
-    const input = new AvroReader(payload)
-    const type = messageAt(root, input)
-    writeProtobuf(type, input.bytes(input.remaining), registry, out)
+  return {
+    decode: (payload, out) => {
+      const input = new AvroReader(payload)
+      const type = messageAt(root, input)
+      writeProtobuf(type, input.bytes(input.remaining), registry, out)
+    },
+    fieldTypes: payload =>
+      messageAt(root, new AvroReader(payload)).fields.map(field => [field.name, sqlTypeOf(field)]),
   }
 }
 

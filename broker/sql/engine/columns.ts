@@ -2,9 +2,10 @@
 
 import { isUtf8 } from 'node:buffer'
 import { utf8 } from '../../../wire/batches/batch-body.ts'
+import { type FieldTypes, schemaIdOf } from '../../../wire/schemas.ts'
 import { membersOf } from '../../../wire/text/json-text.ts'
 import type { Relation } from '../messages.ts'
-import { decodeSchemas, recordsOf, type ScannedRecord } from './records.ts'
+import { decodeField, recordsOf, type ScannedRecord } from './records.ts'
 
 export interface InferredColumn {
   readonly name: string
@@ -18,6 +19,8 @@ const sampleRecordsMax = 500
 const sampleBytesMax = 2 << 20
 const partitionRecordsMin = 25
 const inferredColumnsMax = 500
+/** DuckDB's limit. */
+const decimalDigitsMax = 38
 const metadataNames = [
   '_key',
   '_value',
@@ -41,20 +44,28 @@ export function inferColumns(relation: Relation): InferredColumn[] {
       }
     return records
   })
-  decodeSchemas(relation, sample, ['value'])
-  return columnsOfJson(
-    sample.flatMap(({ value }) => (value !== null && isUtf8(value) ? [utf8.decode(value)] : [])),
-  )
+  return columnsOfSample(valuesOf(relation, sample))
+}
+
+/** A record's value, and the types that its schema gives it. */
+export interface SampledValue {
+  readonly json: string
+  readonly types?: FieldTypes | undefined
 }
 
 /** The columns for these values, in the order of their first appearance. Only JSON objects count. */
-export function columnsOfJson(values: Iterable<string>): InferredColumn[] {
+export function columnsOfSample(values: Iterable<SampledValue>): InferredColumn[] {
   const fields = new Map<string, Set<string>>()
-  for (const text of values)
-    for (const { name, value } of fieldsOf(text.trim())) {
-      if (!fields.has(name) && fields.size < inferredColumnsMax) fields.set(name, new Set())
-      if (value !== 'null') fields.get(name)?.add(typeOfJson(value))
-    }
+  const add = (field: string, type: string | null): void => {
+    if (!fields.has(field) && fields.size < inferredColumnsMax) fields.set(field, new Set())
+    if (type !== null) fields.get(field)?.add(type)
+  }
+  for (const { json, types = [] } of values) {
+    for (const [field, type] of types) add(field, type === 'BIGINT' ? 'integer' : type)
+    const declared = new Map(types)
+    for (const { name, value } of fieldsOf(json))
+      add(name, typeOfValue(value, declared.get(name) ?? null))
+  }
   const used = new Set(metadataNames)
   const reserved = new Set([...fields.keys()].map(field => field.toLowerCase()))
   return [...fields].map(([field, types]) => {
@@ -68,8 +79,33 @@ export function columnsOfJson(values: Iterable<string>): InferredColumn[] {
   })
 }
 
+function valuesOf(relation: Relation, sample: readonly ScannedRecord[]): SampledValue[] {
+  const encoded = sample.filter(record => schemaIdOf(record, 'value') !== undefined)
+  const decoded = decodeField(relation, encoded, 'value', 'json')
+  // One record stands for all with its schema and fields. A Protobuf schema may have several message types.
+  const shapes = decoded.map((json, i) => {
+    const record = encoded[i] as ScannedRecord
+    const id = schemaIdOf(record, 'value') as Uint8Array
+    const names = fieldsOf(json ?? '').map(({ name }) => name)
+    return `${(id === record.value ? id.subarray(0, 5) : id).join()} ${names.join()}`
+  })
+  const examples = new Map(shapes.map((shape, i) => [shape, encoded[i] as ScannedRecord]))
+  const described = decodeField(relation, [...examples.values()], 'value', 'types')
+  const types = new Map(
+    [...examples.keys()].map((shape, i) => [shape, JSON.parse(described[i] ?? '[]') as FieldTypes]),
+  )
+  const indexes = new Map(encoded.map((record, i) => [record, i]))
+  return sample.flatMap(record => {
+    const i = indexes.get(record) ?? -1
+    const json = decoded[i] ?? undefined
+    if (json !== undefined) return { json, types: types.get(shapes[i] as string) }
+    return record.value !== null && isUtf8(record.value) ? { json: utf8.decode(record.value) } : []
+  })
+}
+
 /** The members of an object, with the source text of their values, since `JSON.parse` rounds numbers. */
-function fieldsOf(text: string): { readonly name: string; readonly value: string }[] {
+function fieldsOf(json: string): { readonly name: string; readonly value: string }[] {
+  const text = json.trim()
   try {
     JSON.parse(text)
   } catch {
@@ -81,6 +117,14 @@ function fieldsOf(text: string): { readonly name: string; readonly value: string
   }))
 }
 
+/** What a value adds to the type that its schema declares. */
+function typeOfValue(text: string, declared: string | null): string | null {
+  if (text === 'null') return null
+  if (declared === 'DECIMAL')
+    return `DECIMAL(${decimalDigitsMax},${/\.(\d+)/.exec(text)?.[1]?.length ?? 0})`
+  return declared === null || (declared === 'BIGINT' && text[0] !== '"') ? typeOfJson(text) : null
+}
+
 /** `integer` is one that a DOUBLE also holds exactly. */
 function typeOfJson(text: string): string {
   if (text === 'true' || text === 'false') return 'BOOLEAN'
@@ -88,7 +132,7 @@ function typeOfJson(text: string): string {
   if (text[0] === '"') return 'VARCHAR'
   if (/[.eE]/.test(text)) return Number.isFinite(Number(text)) ? 'DOUBLE' : 'VARCHAR'
   if (Number.isSafeInteger(Number(text))) return 'integer'
-  if (text.length > 38) return 'VARCHAR'
+  if (text.length > decimalDigitsMax) return 'VARCHAR'
   return BigInt.asIntN(64, BigInt(text)) === BigInt(text) ? 'BIGINT' : 'HUGEINT'
 }
 
@@ -99,5 +143,18 @@ function commonType(types: ReadonlySet<string>): string {
   if (areIn('integer', 'BIGINT')) return 'BIGINT'
   if (areIn('integer', 'BIGINT', 'HUGEINT')) return 'HUGEINT'
   if (areIn('integer', 'DOUBLE')) return 'DOUBLE'
+  if ([...types].some(type => type.startsWith('DECIMAL'))) return commonDecimal([...types])
   return others.length === 0 ? first : 'VARCHAR'
+}
+
+function commonDecimal(types: readonly string[]): string {
+  if (!types.every(type => type.startsWith('DECIMAL') || type === 'integer')) return 'VARCHAR'
+  let [whole, scale] = [0, 0]
+  for (const type of types) {
+    const [, digits = decimalDigitsMax, fraction = 0] = /(\d+),(\d+)/.exec(type) ?? []
+    whole = Math.max(whole, Number(digits) - Number(fraction))
+    scale = Math.max(scale, Number(fraction))
+  }
+  if (scale > decimalDigitsMax) return 'VARCHAR'
+  return `DECIMAL(${Math.min(whole + scale, decimalDigitsMax) || 1},${scale})`
 }

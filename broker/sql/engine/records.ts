@@ -3,7 +3,12 @@
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { noHeaders } from '../../../wire/batches/batch-body.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { hasSchema, type RecordField, recordFields } from '../../../wire/schemas.ts'
+import {
+  type DecodeOutput,
+  type RecordField,
+  recordFields,
+  schemaIdOf,
+} from '../../../wire/schemas.ts'
 import { decodeBlocking } from '../../batches/decode-blocking.ts'
 import type { Relation, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
 import { call } from './parent.ts'
@@ -58,25 +63,37 @@ export function decodeSchemas(
   records: readonly ScannedRecord[],
   fields: readonly RecordField[],
 ): void {
-  const needsKey = fields.includes('key') && !relation.isTable
-  const needsValue = fields.includes('value')
-  const encodedOf = ({ key, value, headers }: ScannedRecord) => ({
-    key: needsKey ? key : null,
-    value: needsValue ? value : null,
-    headers,
+  for (const field of fields) {
+    if (field === 'key' && relation.isTable) continue
+    const encoded = records.filter(record => schemaIdOf(record, field) !== undefined)
+    decodeField(relation, encoded, field, 'json').forEach((json, i) => {
+      if (json === null) return
+      const record = encoded[i] as ScannedRecord
+      const isText = field === 'key' && json[0] === '"'
+      record[field] = Buffer.from(isText ? (JSON.parse(json) as string) : json)
+      if (field === 'value') record.isDecoded = true
+    })
+  }
+}
+
+/** The records MUST name a schema for the field. @returns nothing if the broker has no registry */
+export function decodeField(
+  relation: Relation,
+  records: readonly ScannedRecord[],
+  field: RecordField,
+  output: DecodeOutput,
+): readonly (string | null)[] {
+  if (records.length === 0) return []
+  const headers = new Map<number, Uint8Array>()
+  const parts = records.map((record, i) => {
+    const id = schemaIdOf(record, field) as Uint8Array
+    if (id !== record[field]) headers.set(i, id)
+    return record[field] as Uint8Array
   })
-  const encoded = records.filter(record => hasSchema(encodedOf(record)))
-  if (encoded.length === 0) return
-  const results = call('decode', { relation: relation.name, records: encoded.map(encodedOf) })
-  results?.forEach(({ key, value }, i) => {
-    const record = encoded[i] as ScannedRecord
-    if (value?.json !== undefined) {
-      record.value = Buffer.from(value.json)
-      record.isDecoded = true
-    }
-    if (key?.json !== undefined)
-      record.key = Buffer.from(key.json[0] === '"' ? (JSON.parse(key.json) as string) : key.json)
-  })
+  let end = 0
+  const ends = parts.map(part => (end += part.length))
+  const data = Buffer.concat(parts)
+  return call('decode', { relation: relation.name, field, output, data, ends, headers }) ?? []
 }
 
 function* recordsIn(

@@ -1,8 +1,7 @@
 // Topics and tables as they were at one position of the log (docs/sql.md, "Consistency").
 
 import { LogloomError } from '../../../wire/errors.ts'
-import type { DecodedFields, EncodedRecord } from '../../../wire/schemas.ts'
-import type { Relation, ScanChunk, ScanFilter } from '../messages.ts'
+import type { DecodeRequest, ParentCalls, Relation, ScanChunk, ScanFilter } from '../messages.ts'
 import { decode } from './decode.ts'
 import { interleave } from './interleave.ts'
 import { PartitionReader, type Source } from './partition-reader.ts'
@@ -105,12 +104,8 @@ export class LogView {
   }
 
   /** See `ParentCalls.decode`. */
-  decode(
-    relation: Relation,
-    records: readonly EncodedRecord[],
-    signal?: AbortSignal,
-  ): Promise<readonly DecodedFields[] | undefined> {
-    return decode(this.request, relation.name, records, signal)
+  decode(request: DecodeRequest, signal?: AbortSignal): ReturnType<ParentCalls['decode']> {
+    return decode(this.request, request, signal)
   }
 
   private async *sample(relation: Relation, filter: ScanFilter, context: ScanContext): Chunks {

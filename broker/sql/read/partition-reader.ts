@@ -82,9 +82,9 @@ export class PartitionReader {
     }
   }
 
-  /** @throws if compaction has passed the position. `end` is the partition's end there. */
-  async checkUncompacted(end: number): Promise<void> {
-    if ((await this.fetch(end)).compacted === true) throw this.gapError('compacted', end, end)
+  /** Whether compaction has passed the position. `end` is the partition's end there. */
+  async isCompacted(end: number): Promise<boolean> {
+    return (await this.fetch(end)).compacted === true
   }
 
   /** The error for the missing offsets `[from, to)`. */

@@ -9,6 +9,7 @@
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { utf8 } from '../../../wire/batches/batch-body.ts'
 import { crc32 } from '../../../wire/bytes/crc32.ts'
+import type { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { partitionPoint } from '../../../wire/partition-point.ts'
 import {
@@ -52,13 +53,17 @@ const keyOverheadBytes = 64
 
 export class TableReader {
   private readonly source: TableSource
+  private readonly history: PartitionReader
 
   constructor(source: TableSource) {
     this.source = source
+    this.history = new PartitionReader(source, 0, fetchBytes)
   }
 
   /** All rows: the unchanged ones in key order, and then the others. */
   async *all(): Rows {
+    // If so, `end` may lie beyond changes that compaction has removed.
+    if (await this.history.isCompacted(this.source.end)) throw this.compacted()
     /** The last page has no `to`. */
     const pages: { readonly to: Uint8Array | undefined; readonly end: number }[] = []
     do {
@@ -90,6 +95,8 @@ export class TableReader {
       })
       yield (await Promise.all(found)).flat()
     }
+    const { end } = this.source
+    if (until > end && (await this.history.isCompacted(end))) throw this.compacted()
     yield* this.changed(until, key => uncertain.has(keyText(key)))
   }
 
@@ -109,8 +116,6 @@ export class TableReader {
   private async *changed(until: number, isHidden: IsHidden, divisor = 1, remainder = 0): Rows {
     const { end, start, time } = this.source
     if (until <= end) return
-    const history = new PartitionReader(this.source, 0, fetchBytes)
-    await history.checkUncompacted(end)
     const keys = await this.changedKeys(
       until,
       (key, offset) =>
@@ -120,10 +125,8 @@ export class TableReader {
       yield* this.changed(until, isHidden, 2 * divisor, remainder)
       return yield* this.changed(until, isHidden, 2 * divisor, remainder + divisor)
     }
-    // Compaction may have removed changes while they were read.
-    await history.checkUncompacted(end)
     if (keys.size === 0) return
-    for await (const page of history.backward(start, end)) {
+    for await (const page of this.history.backward(start, end)) {
       const latest = new Map<string, ScannedRow>()
       await walk(page, (key, record, revision) => {
         const text = keyText(key)
@@ -140,7 +143,7 @@ export class TableReader {
       if (keys.size === 0) return
     }
     // The other keys are new, unless the changelog has lost its start.
-    if (start > 0) throw history.gapError('trimmed', 0, start)
+    if (start > 0) throw this.history.gapError('trimmed', 0, start)
   }
 
   /** The time of each key's first change. Undefined if they are too many. */
@@ -150,7 +153,11 @@ export class TableReader {
   ): Promise<Map<string, number> | undefined> {
     const { changedBytesMax = 32 << 20, end, request, signal } = this.source
     const position = (await request('snapshot', {}, signal))['position'] as number
-    const changes = new PartitionReader({ ...this.source, position }, 0, fetchBytes)
+    const onGap = (error: LogloomError): never => {
+      throw error.code === 'LOG_LOST' ? error : this.compacted()
+    }
+    const changes = new PartitionReader({ ...this.source, position, onGap }, 0, fetchBytes)
+    let unread = until - end
     const keys = new Map<string, number>()
     let bytes = 0
     for await (const page of changes.forward(end, until)) {
@@ -161,8 +168,14 @@ export class TableReader {
         bytes += key.length + keyOverheadBytes
       })
       if (bytes > changedBytesMax) return undefined
+      unread -= page.records
     }
+    if (unread > 0) throw this.compacted()
     return keys
+  }
+
+  private compacted(): LogloomError {
+    return this.history.gapError('compacted', this.source.start, this.source.end)
   }
 }
 

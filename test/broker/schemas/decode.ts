@@ -1,8 +1,11 @@
 // Runs a decoder in the test's own process.
 
-import { JsonWriter, type PayloadDecoder } from '../../../broker/schemas/worker/json-writer.ts'
+import { type CompiledSchema, JsonWriter } from '../../../broker/schemas/worker/json-writer.ts'
 
-export function toJson(decode: PayloadDecoder, payload: Uint8Array | readonly number[]): string {
+export function toJson(
+  { decode }: CompiledSchema,
+  payload: Uint8Array | readonly number[],
+): string {
   const out = new JsonWriter()
   decode(Buffer.from(payload), out)
   return out.toString()
