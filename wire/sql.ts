@@ -77,3 +77,6 @@ export function uniqueNames(columns: readonly SqlColumn[]): string[] {
 /** False if the text certainly only reads. */
 export const mayWrite = (text: string): boolean =>
   /\b(insert|update|delete|merge|truncate|create|drop|alter|copy)\b/i.test(text)
+
+/** The topic setting that holds the column list of a `CREATE TABLE`. */
+export const sqlColumnsKey = 'logloom.sql.columns'

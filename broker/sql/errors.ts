@@ -6,12 +6,17 @@ export const sqlStates = {
   featureNotSupported: '0A000',
   dataException: '22000',
   invalidParameterValue: '22023',
+  uniqueViolation: '23505',
   activeTransaction: '25001',
+  readOnlyTransaction: '25006',
+  noActiveTransaction: '25P01',
   failedTransaction: '25P02',
   invalidStatementName: '26000',
+  invalidSavepoint: '3B001',
   syntaxError: '42601',
   undefinedObject: '42704',
   undefinedTable: '42P01',
+  duplicateTable: '42P07',
   ambiguousName: '42P09',
   outOfMemory: '53200',
   programLimitExceeded: '54000',
@@ -28,4 +33,9 @@ export function sqlError(
 ): LogloomError {
   const details = { sqlState: sqlStates[state] }
   return new LogloomError('SQL_ERROR', message, details, hint === undefined ? {} : { hint })
+}
+
+export function duplicateKey(table: string, key: string | null): LogloomError {
+  const message = `duplicate key: ${table} already has a row with the key ${JSON.stringify(key)}`
+  return sqlError('uniqueViolation', message, 'use another key, or INSERT … ON CONFLICT')
 }

@@ -66,6 +66,8 @@ export interface ScanFilter {
   readonly last?: number | undefined
   /** For a table, which then looks them up. The engine itself skips a topic's other keys. */
   readonly keys?: readonly string[] | undefined
+  /** The statement is about to insert `keys`. Only this scan sees what the statement has already written. */
+  readonly isForInsert?: boolean | undefined
 }
 
 /** A stored batch of either format, of which the records with offsets in `[from, to)` belong to the scan. */
@@ -105,6 +107,18 @@ export interface DecodeRequest {
   readonly headers: ReadonlyMap<number, Uint8Array>
 }
 
+/** A record to append. In a table it is a put, or a delete if `value` is null. */
+export interface Change {
+  readonly key: string | null
+  readonly value: string | null
+  readonly headers?: readonly (readonly [name: string, value: string])[]
+  readonly timestamp?: number
+  readonly partition?: number
+  /** That of the row that it replaces. Absent if there is none. */
+  readonly revision?: number | undefined
+  readonly expiresAt?: number | undefined
+}
+
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {
   /** A sample is for inferring columns, and does not count as a read of the transaction. @returns the scan's id */
@@ -113,6 +127,8 @@ export interface ParentCalls {
   readScan(request: { scan: number }): Promise<ScanChunk | undefined>
   /** @returns JSON, or null for what does not match its schema; undefined if the broker has no schema registry */
   decode(request: DecodeRequest): Promise<readonly (string | null)[] | undefined>
+  /** At most about 1 MiB at a time. */
+  write(request: { relation: string; changes: readonly Change[] }): Promise<void>
 }
 
 /** A statement with a result set sends its columns once, and then its rows in chunks of at most about 1 MiB. */

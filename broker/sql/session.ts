@@ -1,113 +1,278 @@
-// Runs the statements of one client, one at a time. The command line, HTTP, the SDK and PostgreSQL's protocol all use
-// it, and differ only in their requester and engine.
+// Runs the statements of one client, one at a time, and groups them into transactions as PostgreSQL does. The command
+// line, HTTP, the SDK and PostgreSQL's protocol all use it, and differ only in their requester and engine.
 
-import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import type { SqlCell, SqlSummary } from '../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
+import { sqlError } from './errors.ts'
 import { splitStatements } from './lexer.ts'
-import type {
-  ExportTarget,
-  Job,
-  ParentCalls,
-  Relation,
-  ResultEvent,
-  ScanChunk,
-} from './messages.ts'
-import { LogView, type ScanProgress } from './read/log-view.ts'
+import type { Relation, ResultEvent } from './messages.ts'
+import { LogView } from './read/log-view.ts'
 import type { Requester } from './read/requester.ts'
+import {
+  type Description,
+  describeJob,
+  type JobOptions,
+  runJob,
+  type StatementContext,
+  summaryOf,
+} from './run-job.ts'
+import { type ClassifiedStatement, type Control, classify, endsTransaction } from './statement.ts'
+import { backOff, Committer, retryTimeoutMs } from './write/committer.ts'
+import { createTable, dropTable } from './write/ddl.ts'
+import { parseCreateTable } from './write/parse-ddl.ts'
+import { Transaction } from './write/transaction.ts'
 
-export interface ExecuteOptions {
-  /** `$1`, `$2` and so on. Each statement of the text takes those that it names. */
-  readonly values?: readonly SqlParameter[] | undefined
-  /** Reads at this log position, and rejects writes. */
+export type { Description }
+
+export interface ExecuteOptions extends JobOptions {
+  /** Reads at this log position, also inside a transaction, and rejects writes. */
   readonly asOf?: number | undefined
-  /** Lets a write commit in several transactions. */
-  readonly isBulk?: boolean | undefined
-  /** For the last statement. */
-  readonly output?: ExportTarget | undefined
+  /** Rejects writes, unless the transaction was begun with `READ WRITE`. */
+  readonly isReadOnly?: boolean | undefined
   /** Leaves the implicit transaction open for further calls, until {@link SqlSession.sync}. */
   readonly isPipelined?: boolean | undefined
-  /** Called after each chunk that a scan has read. */
-  readonly onProgress?: ((progress: Readonly<ScanProgress>) => void) | undefined
-  readonly signal?: AbortSignal | undefined
+}
+
+export interface SessionOptions {
+  /** No response can then be lost, so the session needs no producer id. */
+  readonly isInBroker?: boolean
 }
 
 /** For each statement: `columns` and any `rows` if it has a result set, and then `end`. */
 export type SqlEvent = ResultEvent | { readonly type: 'end'; readonly summary: SqlSummary }
 
-export interface Description {
-  /** The type of each parameter, or `UNKNOWN`. */
-  readonly parameters: readonly string[]
-  /** Undefined without a result set. */
-  readonly columns: readonly SqlColumn[] | undefined
-}
+/** The characters of results that are withheld until their transaction has committed. */
+const withheldLengthMax = 4 << 20
 
 export class SqlSession {
   /** `open` after `BEGIN`, and `failed` from an error in that transaction until it ends. */
   status: 'idle' | 'open' | 'failed' = 'idle'
   private readonly request: Requester
   private readonly engine: Engine
+  private readonly options: SessionOptions
+  private readonly committer: Committer
+  /** Implicit while the status is `idle`. */
+  private transaction: Transaction | undefined
 
-  constructor(request: Requester, engine: Engine) {
+  constructor(request: Requester, engine: Engine, options: SessionOptions = {}) {
     this.request = request
     this.engine = engine
+    this.options = options
+    this.committer = new Committer(request, options.isInBroker !== true)
   }
 
   /**
-   * Runs the statements of a text. Those outside `BEGIN` … `COMMIT` are one implicit transaction, which has committed
-   * once the generator is done. Returning early cancels the statement and rolls an implicit transaction back.
+   * Runs the statements of a text. Those outside `BEGIN` … `COMMIT` are one implicit transaction, which commits before
+   * its last `end`. Returning early cancels the statement, and rolls an implicit transaction back unless `isPipelined`.
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
-    const view = await LogView.open(this.request, options.asOf, options.signal)
-    for (const statement of splitStatements(text)) {
-      const result = yield* this.run('execute', statement.text, view, options)
-      yield { type: 'end', summary: { ...result, position: view.position } }
+    try {
+      const statements = splitStatements(text).map(each => classify(each.text))
+      let group: ClassifiedStatement[] = []
+      for (const [i, statement] of statements.entries()) {
+        group.push(statement)
+        const isLast = i === statements.length - 1
+        const isBulk = options.isBulk === true && this.isBetweenTransactions()
+        const isAlone = isBulk && group.length === 1 && statement.kind !== 'control'
+        if (!isLast && !isAlone && !endsTransaction(statement)) continue
+        const output = isLast ? options.output : undefined
+        yield* this.runWithRetries(group, { ...options, isBulk: isAlone, output })
+        group = []
+      }
+      if (options.isPipelined !== true) await this.sync(options.signal)
+    } catch (error) {
+      this.fail()
+      throw error
+    } finally {
+      if (this.status === 'idle' && options.isPipelined !== true) this.transaction = undefined
     }
   }
 
   /** Describes one statement without running it. */
   async describe(text: string, options: ExecuteOptions = {}): Promise<Description> {
-    const view = await LogView.open(this.request, options.asOf, options.signal)
-    const events = this.run('describe', text, view, options)
-    let columns: readonly SqlColumn[] | undefined
-    for (;;) {
-      const { done, value } = await events.next()
-      if (done) return { parameters: value.parameters ?? [], columns }
-      if (value.type === 'columns') columns = value.columns
-    }
+    const [statement] = splitStatements(text).map(each => classify(each.text))
+    const { kind = 'control' } = statement ?? {}
+    if (kind !== 'control') this.requireNotFailed()
+    const query =
+      statement?.kind === 'create' ? parseCreateTable(statement.text).query : statement?.text
+    if (kind === 'control' || kind === 'drop' || query === undefined)
+      return { parameters: [], columns: undefined }
+    const transaction = this.transaction ?? new Transaction(this.request)
+    const description = await describeJob(await this.contextOf(transaction, options), query)
+    return kind === 'create' ? { ...description, columns: undefined } : description
   }
 
   /** Commits the implicit transaction that `isPipelined` has left open, if any. */
-  async sync(_signal?: AbortSignal): Promise<void> {}
+  async sync(signal?: AbortSignal): Promise<void> {
+    if (this.status === 'idle') await this.end()?.commit(this.committer, signal)
+  }
+
+  /** Reports an error from outside the session: it fails an open transaction, and rolls an implicit one back. */
+  fail(): void {
+    if (this.status === 'idle') this.end()
+    else this.status = 'failed'
+  }
+
+  /** A session of the same client that is in no transaction. */
+  fork(): SqlSession {
+    return new SqlSession(this.request, this.engine, this.options)
+  }
 
   /** The topics and tables that the caller may describe. */
   async relations(signal?: AbortSignal): Promise<readonly Relation[]> {
     return (await LogView.open(this.request, undefined, signal)).relations(undefined, signal)
   }
 
-  private async *run(type: Job['type'], text: string, view: LogView, options: ExecuteOptions) {
-    const { values = [], isBulk = false, output, signal } = options
-    const relations = await view.relations(text, signal)
-    const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
-    const progress = { recordsRead: 0, recordsTotal: 0 }
-    const scans: AsyncGenerator<ScanChunk, void>[] = []
-    const calls: ParentCalls = {
-      openScan: async ({ relation, filter, isSample }) => {
-        const context = { progress: isSample ? { ...progress } : progress, isSample, signal }
-        return scans.push(view.scan(named(relation), filter, context)) - 1
-      },
-      readScan: async ({ scan }) => {
-        const chunk = (await scans[scan]?.next())?.value
-        options.onProgress?.(progress)
-        return chunk ?? undefined
-      },
-      decode: request => view.decode(request, signal),
-    }
-    try {
-      const job = { type, text, values, relations, isBulk, output }
-      const result = yield* this.engine.run(job, calls, signal)
-      return { ...result, recordsRead: progress.recordsRead }
-    } finally {
-      await Promise.all(scans.map(scan => scan.return()))
+  /**
+   * Runs statements of one transaction. If they are all of it, a conflict runs them again for as long as that cannot be
+   * observed, so the results of a transaction that writes are withheld until it has committed.
+   */
+  private async *runWithRetries(
+    statements: readonly ClassifiedStatement[],
+    options: ExecuteOptions,
+  ): AsyncGenerator<SqlEvent, void> {
+    const isWriting = statements.some(({ kind }) => kind !== 'read' && kind !== 'control')
+    const deadline = performance.now() + retryTimeoutMs
+    const { succeeded } = this.committer
+    let canRetry = this.isBetweenTransactions()
+    for (let attempt = 0; ; attempt++) {
+      const withheld: SqlEvent[] = []
+      /** Those that stay true if the transaction is rolled back. */
+      let unaffected = 0
+      let length = 0
+      try {
+        for (const [i, statement] of statements.entries()) {
+          const isLast = i === statements.length - 1
+          const output = isLast ? options.output : undefined
+          for await (const event of this.run(statement, { ...options, output })) {
+            withheld.push(event)
+            if (event.type === 'rows') length += lengthOf(event.rows)
+            if (event.type === 'columns' || (event.type === 'end' && isLast)) continue
+            if (isWriting && (event.type === 'end' || length <= withheldLengthMax)) continue
+            canRetry = false
+            unaffected = 0
+            yield* withheld.splice(0)
+          }
+          if (this.transaction?.hasWrites !== true) unaffected = withheld.length
+        }
+        if (options.isPipelined !== true) await this.sync(options.signal)
+        return yield* withheld
+      } catch (error) {
+        const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
+        canRetry &&= this.committer.succeeded === succeeded && performance.now() < deadline
+        if (!isConflict || !canRetry) {
+          const ended = withheld.findLastIndex(({ type }) => type === 'end') + 1
+          const count = this.status === 'idle' ? unaffected : ended
+          this.fail()
+          yield* withheld.slice(0, count)
+          throw error
+        }
+        this.end()
+        await backOff(attempt, options.signal)
+      }
     }
   }
+
+  private async *run(
+    statement: ClassifiedStatement,
+    options: ExecuteOptions,
+  ): AsyncGenerator<SqlEvent, void> {
+    options.signal?.throwIfAborted()
+    const transaction = (this.transaction ??= new Transaction(this.request))
+    if (statement.kind === 'control')
+      return yield {
+        type: 'end',
+        summary: await this.control(statement.control, transaction, options),
+      }
+    this.requireNotFailed()
+    const { kind, text } = statement
+    if (kind !== 'read' && options.asOf !== undefined)
+      throw sqlError(
+        'readOnlyTransaction',
+        'cannot write at an earlier position',
+        'leave out asOf (--as-of)',
+      )
+    if (kind !== 'read' && (transaction.isReadOnly ?? options.isReadOnly))
+      throw sqlError('readOnlyTransaction', 'cannot write in a read-only transaction')
+    if (kind !== 'read' && options.output !== undefined)
+      throw sqlError('featureNotSupported', 'only a query can be exported to Parquet')
+    const isBulk = options.isBulk === true && kind !== 'read'
+    const context = await this.contextOf(transaction, { ...options, isBulk })
+    const { succeeded } = this.committer
+    let summary: SqlSummary
+    if (kind === 'create') summary = yield* createTable(context, parseCreateTable(text))
+    else if (kind === 'drop') summary = await dropTable(context, text)
+    else {
+      summary = (yield* runJob(context, text)).summary
+      transaction.endStatement()
+    }
+    if (options.isBulk === true) this.end()
+    if (this.status === 'open' && this.committer.succeeded > succeeded) {
+      const warning = `${summary.command} takes effect at once: ROLLBACK does not undo it`
+      summary = { ...summary, warnings: [...summary.warnings, warning] }
+    }
+    yield { type: 'end', summary }
+  }
+
+  private async control(
+    { command, isReadOnly, savepoint }: Control,
+    transaction: Transaction,
+    { signal }: ExecuteOptions,
+  ): Promise<SqlSummary> {
+    const { status } = this
+    const noTransaction = 'there is no transaction in progress'
+    if (command !== 'ROLLBACK' && command !== 'COMMIT') this.requireNotFailed()
+    if (savepoint !== undefined) {
+      if (status === 'idle') throw sqlError('noActiveTransaction', noTransaction, 'use BEGIN first')
+      transaction.savepoint(command, savepoint)
+      this.status = 'open'
+      return summaryOf(command)
+    }
+    if (command === 'BEGIN' || command === 'SET') {
+      transaction.isReadOnly = isReadOnly ?? transaction.isReadOnly
+      if (command === 'SET') return summaryOf(command)
+      this.status = 'open'
+      return summaryOf(command, status === 'open' ? ['a transaction is already in progress'] : [])
+    }
+    this.end()
+    if (status === 'failed') return summaryOf('ROLLBACK')
+    if (command === 'COMMIT') await transaction.commit(this.committer, signal)
+    return summaryOf(command, status === 'idle' ? [noTransaction] : [])
+  }
+
+  private async contextOf(
+    current: Transaction,
+    options: ExecuteOptions,
+  ): Promise<StatementContext> {
+    const { request, engine, committer } = this
+    const transaction =
+      options.asOf === undefined ? current : new Transaction(request, options.asOf)
+    const view = await transaction.beginStatement(options.signal)
+    return { ...options, request, engine, committer, transaction, view }
+  }
+
+  private isBetweenTransactions(): boolean {
+    return this.transaction === undefined
+  }
+
+  private requireNotFailed(): void {
+    if (this.status !== 'failed') return
+    const message = 'the transaction has failed, so statements are ignored until it ends'
+    throw sqlError('failedTransaction', message, 'use ROLLBACK')
+  }
+
+  /** @returns the transaction that has ended */
+  private end(): Transaction | undefined {
+    const { transaction } = this
+    this.transaction = undefined
+    this.status = 'idle'
+    return transaction
+  }
+}
+
+function lengthOf(rows: readonly (readonly SqlCell[])[]): number {
+  let length = 0
+  for (const row of rows) for (const cell of row) length += 8 + (cell?.length ?? 0)
+  return length
 }

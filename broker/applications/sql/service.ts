@@ -36,7 +36,11 @@ export class SqlService {
     // Loaded lazily, since most brokers never run SQL.
     const { SqlSession } = await import('../../sql/session.ts')
     const request = requesterFor(this.context, caller, account, () => this.check(caller))
-    return new SqlSession(request, { run: (...args) => this.run(caller, ...args) })
+    return new SqlSession(
+      request,
+      { run: (...args) => this.run(caller, ...args) },
+      { isInBroker: true },
+    )
   }
 
   private async *run(caller: SqlCaller, job: Job, calls: ParentCalls, signal?: AbortSignal) {

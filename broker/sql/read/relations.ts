@@ -5,6 +5,7 @@
 
 import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
 import { nameOf, tokenize } from '../lexer.ts'
 import type { Relation } from '../messages.ts'
@@ -96,7 +97,7 @@ async function describe(
     const hint = 'read at a newer position'
     throw new LogloomError('UNKNOWN_TOPIC', message, { topic, created }, { hint })
   }
-  const definition = config['logloom.sql.columns']
+  const definition = config[sqlColumnsKey]
   const isTable = table === true
   return { name: topic, topicId, isTable, partitions, recordsEstimate: records, definition }
 }

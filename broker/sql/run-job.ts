@@ -1,0 +1,122 @@
+// Runs one statement in the engine, and serves the engine's calls from a transaction.
+
+import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
+import type { Engine } from './engine-process.ts'
+import { namesIn } from './lexer.ts'
+import type {
+  ExportTarget,
+  Job,
+  ParentCalls,
+  Relation,
+  ResultEvent,
+  ScanChunk,
+} from './messages.ts'
+import { LogView, type ScanProgress } from './read/log-view.ts'
+import type { Requester } from './read/requester.ts'
+import { BulkWriter } from './write/bulk-writer.ts'
+import type { Committer } from './write/committer.ts'
+import type { Transaction } from './write/transaction.ts'
+
+export interface JobOptions {
+  /** `$1`, `$2` and so on. Each statement of the text takes those that it names. */
+  readonly values?: readonly SqlParameter[] | undefined
+  /** Outside `BEGIN`, lets each statement commit by itself, in as many transactions as it needs. */
+  readonly isBulk?: boolean | undefined
+  /** For the last statement. */
+  readonly output?: ExportTarget | undefined
+  /** Called after each chunk that a scan has read. */
+  readonly onProgress?: ((progress: Readonly<ScanProgress>) => void) | undefined
+  readonly signal?: AbortSignal | undefined
+}
+
+export interface StatementContext extends JobOptions {
+  readonly request: Requester
+  readonly engine: Engine
+  readonly committer: Committer
+  readonly transaction: Transaction
+  readonly view: LogView
+}
+
+/** A relation that does not exist yet. `create` is called before a write in bulk mode. */
+export interface PlannedRelation {
+  readonly relation: Relation
+  readonly create?: () => Promise<unknown>
+}
+
+export interface Description {
+  /** The type of each parameter, or `UNKNOWN`. */
+  readonly parameters: readonly string[]
+  /** Undefined without a result set. */
+  readonly columns: readonly SqlColumn[] | undefined
+}
+
+/** A statement with one of these words can concern relations that it does not name. */
+const catalogWord =
+  /^(information_schema|pg_(catalog|class|tables|attribute)|duckdb_(tables|columns|constraints)|sqlite_(master|schema))$/
+const listing = /^(show|desc|describe)(\s+all)?(\s+tables\b|$)|\bquery(_table)?\s*\(/i
+
+export async function describeJob(
+  context: StatementContext,
+  text: string,
+  planned?: PlannedRelation,
+): Promise<Description> {
+  const events = runJob({ ...context, isBulk: false }, text, planned, 'describe')
+  let columns: readonly SqlColumn[] | undefined
+  for (;;) {
+    const { done, value } = await events.next()
+    if (done) return { parameters: value.parameters, columns }
+    if (value.type === 'columns') columns = value.columns
+  }
+}
+
+export async function* runJob(
+  context: StatementContext,
+  text: string,
+  planned?: PlannedRelation,
+  type: Job['type'] = 'execute',
+): AsyncGenerator<ResultEvent, { summary: SqlSummary; parameters: readonly string[] }> {
+  const { transaction, view, values = [], isBulk = false, output, signal } = context
+  const isListing = listing.test(text) || [...namesIn(text)].some(name => catalogWord.test(name))
+  const relations = await transaction.relations(text, signal, isListing)
+  if (planned !== undefined) relations.push(planned.relation)
+  const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
+  const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined
+  const progress = { recordsRead: 0, recordsTotal: 0 }
+  const scans: AsyncGenerator<ScanChunk, void>[] = []
+  const calls: ParentCalls = {
+    openScan: async ({ relation, filter, isSample }) => {
+      let source: Pick<LogView, 'scan'> = transaction
+      if (relation === planned?.relation.name) source = { scan: async function* () {} }
+      else if (bulk !== undefined && filter.isForInsert === true) {
+        await bulk.flush()
+        source = await LogView.open(context.request, undefined, signal)
+      }
+      const scanContext = { progress: isSample ? { ...progress } : progress, isSample, signal }
+      return scans.push(source.scan(named(relation), filter, scanContext)) - 1
+    },
+    readScan: async ({ scan }) => {
+      const chunk = (await scans[scan]?.next())?.value
+      context.onProgress?.(progress)
+      return chunk ?? undefined
+    },
+    write: async ({ relation, changes }) => (bulk ?? transaction).write(named(relation), changes),
+    decode: request => view.decode(request, signal),
+  }
+  try {
+    const job = { type, text, values, relations, isBulk, output }
+    const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)
+    await bulk?.flush()
+    const { recordsRead } = progress
+    return { summary: { ...result, recordsRead, position: view.position }, parameters }
+  } catch (error) {
+    const cause = await view.explain(error, signal).catch(() => error)
+    throw bulk === undefined ? cause : await bulk.stop(cause)
+  } finally {
+    await Promise.all([bulk?.stop(), ...scans.map(scan => scan.return())])
+  }
+}
+
+/** The summary of a statement that reads nothing. */
+export function summaryOf(command: string, warnings: readonly string[] = []): SqlSummary {
+  return { command, rowCount: 0, recordsRead: 0, recordsUnreadable: 0, warnings }
+}

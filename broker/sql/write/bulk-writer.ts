@@ -1,0 +1,87 @@
+// Commits the writes of one statement in as many transactions as they need, one at a time, while the engine computes
+// the next. Each commit checks only the rows that it replaces, so no concurrent update is lost.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { duplicateKey } from '../errors.ts'
+import type { Change, Relation } from '../messages.ts'
+import type { Committer } from './committer.ts'
+import { WriteSet } from './write-set.ts'
+
+export class BulkWriter {
+  private readonly committer: Committer
+  private readonly signal: AbortSignal | undefined
+  private readonly beforeCommit: (() => Promise<unknown>) | undefined
+  private relation: Relation | undefined
+  private writes = new WriteSet()
+  private inFlight: Promise<void> = Promise.resolve()
+  private isStopped = false
+  private rowsWritten = 0
+
+  constructor(
+    committer: Committer,
+    signal: AbortSignal | undefined,
+    beforeCommit?: () => Promise<unknown>,
+  ) {
+    this.committer = committer
+    this.signal = signal
+    this.beforeCommit = beforeCommit
+  }
+
+  async write(relation: Relation, changes: readonly Change[]): Promise<void> {
+    this.relation = relation
+    for (const change of changes) {
+      // The second write of a key must be checked against the first.
+      if (this.writes.hasRow(relation.name, change.key)) await this.startCommit()
+      while (this.writes.tryAdd(relation, change) !== undefined) await this.startCommit()
+    }
+  }
+
+  /** Resolves once all writes so far are committed. */
+  async flush(): Promise<void> {
+    await this.startCommit()
+    await this.inFlight
+  }
+
+  /** Discards the unsent writes, and waits for the commit in flight. @returns `error` with the progress made */
+  async stop(error?: unknown): Promise<unknown> {
+    this.isStopped = true
+    const cause = await this.inFlight.then(
+      () => error,
+      (failure: unknown) => failure,
+    )
+    if (!(cause instanceof LogloomError)) return cause
+    const { code, message, details, hint } = cause
+    const { rowsWritten } = this
+    const progress = `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error`
+    const wire = { ...details, code, hint, retriable: false, rowsWritten }
+    return LogloomError.fromWire({ ...wire, message: `${progress}: ${message}` })
+  }
+
+  private async startCommit(): Promise<void> {
+    await this.inFlight
+    const { relation, writes } = this
+    this.writes = new WriteSet()
+    if (relation === undefined || writes.isEmpty || this.isStopped) return
+    this.inFlight = this.commit(relation, writes)
+    // The next call reports it.
+    this.inFlight.catch(() => {})
+  }
+
+  private async commit({ name, topicId, isTable }: Relation, writes: WriteSet): Promise<void> {
+    const changes = writes.changesOf(name)
+    const checks = isTable ? changes.map(({ key, revision = null }) => ({ key, revision })) : []
+    const tables = isTable ? [{ table: name, topicId, checks }] : []
+    await this.beforeCommit?.()
+    await writes.commit(this.committer, { tables }, this.signal).catch((error: unknown) => {
+      const isConflict = error instanceof LogloomError && error.code === 'CONFLICT'
+      const failed = isConflict ? checks[Number(error.details['check'])] : undefined
+      if (failed === undefined) throw error
+      if (failed.revision === null) throw duplicateKey(name, failed.key)
+      const message = `row ${JSON.stringify(failed.key)} of ${name} was changed concurrently`
+      const hint = 'run the statement again for the remaining rows'
+      throw new LogloomError('CONFLICT', message, { table: name }, { hint })
+    })
+    this.rowsWritten += changes.length
+  }
+}

@@ -1,0 +1,169 @@
+// A serializable transaction with optimistic concurrency control. It reads at one position of the log, sees its own
+// writes, and commits them in one request on the condition that the table rows it has read are unchanged.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { sqlError } from '../errors.ts'
+import { namesIn } from '../lexer.ts'
+import type { Change, Relation, ScanChunk, ScanFilter } from '../messages.ts'
+import { LogView, type ScanContext } from '../read/log-view.ts'
+import type { Requester } from '../read/requester.ts'
+import type { Committer } from './committer.ts'
+import { idOf, ReadSet } from './read-set.ts'
+import { WriteSet } from './write-set.ts'
+
+const sqlSavepointsMax = 100
+
+export class Transaction {
+  /** Undefined unless a statement has set it. */
+  isReadOnly: boolean | undefined
+  private readonly request: Requester
+  private readonly asOf: number | undefined
+  private view!: LogView
+  private readonly scanned = new Set<string>()
+  private readonly reads = new ReadSet()
+  private writes = new WriteSet()
+  /** `writes` with those of the running statement, which its own scans must not see. */
+  private staged: WriteSet | undefined
+  /** DDL since the position: the relations that were created, and null for those that were dropped. */
+  private readonly redefined = new Map<string, Relation | null>()
+  private readonly savepoints: { readonly name: string; writes: WriteSet }[] = []
+
+  constructor(request: Requester, asOf?: number) {
+    this.request = request
+    this.asOf = asOf
+  }
+
+  get hasWrites(): boolean {
+    return !this.writes.isEmpty
+  }
+
+  /** The position follows the log until the first scan. */
+  async beginStatement(signal: AbortSignal | undefined): Promise<LogView> {
+    this.staged = undefined
+    if (this.scanned.size > 0) return this.view
+    this.view = await LogView.open(this.request, this.asOf, signal)
+    this.redefined.clear()
+    return this.view
+  }
+
+  /** Without this call, the statement's writes are discarded. */
+  endStatement(): void {
+    this.writes = this.staged ?? this.writes
+    this.staged = undefined
+  }
+
+  /** Like {@link LogView.relations}. */
+  async relations(text: string, signal?: AbortSignal, isListing = false): Promise<Relation[]> {
+    const relations = await this.view.relations(text, signal, isListing)
+    if (this.redefined.size === 0) return relations
+    const names = namesIn(text)
+    const created = [...this.redefined.values()].filter(each => each !== null)
+    return [
+      ...relations.filter(({ name }) => !this.redefined.has(name)),
+      ...created.filter(({ name }) => isListing || names.has(name.toLowerCase())),
+    ]
+  }
+
+  /** Like {@link LogView.scan}, with this transaction's writes. A sample is not checked at the commit. */
+  async *scan(
+    relation: Relation,
+    filter: ScanFilter,
+    context: ScanContext,
+  ): AsyncGenerator<ScanChunk, void> {
+    const { name, isTable } = relation
+    const { isSample = false } = context
+    const own = ((filter.isForInsert && this.staged) || this.writes).changesOf(name)
+    const replaced = new Set(isTable ? own.map(({ key }) => idOf(key)) : [])
+    const keys = filter.keys?.filter(key => !replaced.has(idOf(key)))
+    const chunks = this.redefined.has(name)
+      ? []
+      : this.view.scan(relation, { ...filter, keys }, context)
+    if (!isSample) this.scanned.add(name)
+    for await (const chunk of isTable && !isSample
+      ? this.reads.track(relation, keys, chunks)
+      : chunks)
+      if (replaced.size === 0) yield chunk
+      else yield { rows: (chunk.rows ?? []).filter(({ key }) => !replaced.has(idOf(key))) }
+    const wanted = isTable && filter.keys !== undefined ? new Set(filter.keys) : undefined
+    const bytesOf = (text: string | null) => (text === null ? null : Buffer.from(text))
+    const rows = own
+      .filter(({ key, value }) => !isTable || (value !== null && (wanted?.has(key ?? '') ?? true)))
+      .map(({ key, value, expiresAt }) => ({ key: bytesOf(key), value: bytesOf(value), expiresAt }))
+    if (rows.length > 0) yield { rows }
+  }
+
+  /** @throws LIMIT_EXCEEDED */
+  write(relation: Relation, changes: readonly Change[]): void {
+    this.staged ??= this.writes.copy()
+    for (const change of changes) {
+      const exceeded = this.staged.tryAdd(relation, change)
+      if (exceeded === undefined) continue
+      const { limit, description } = exceeded
+      const message =
+        `the transaction writes more than ${limit} ${description}, so nothing was written: ` +
+        'bulk mode commits a large write in several transactions'
+      const hint =
+        'outside BEGIN, use --bulk, { bulk: true }, "bulk": true or SET logloom.bulk = on'
+      throw new LogloomError('LIMIT_EXCEEDED', message, { limit }, { hint })
+    }
+  }
+
+  /** @throws CONFLICT, and like {@link Committer.send} */
+  async commit(committer: Committer, signal: AbortSignal | undefined): Promise<void> {
+    if (!this.hasWrites) return
+    const conditions = await this.reads.conditions(async table =>
+      this.redefined.has(table.name) ? 0 : this.view.endOf(table, signal),
+    )
+    await this.writes.commit(committer, conditions, signal).catch((error: unknown) => {
+      if (!(error instanceof LogloomError)) throw error
+      if (error.code === 'INVALID_REQUEST' && error.details['field'] === 'expect')
+        throw new LogloomError(
+          'UNSUPPORTED_VERSION',
+          'a write that reads more than 1000 rows (commitCheckedRowsMax) needs a broker of 0.8.0 or newer',
+          {},
+          { hint: 'upgrade the broker, select the rows by key, or use bulk mode' },
+        )
+      if (error.code !== 'CONFLICT' && error.code !== 'OFFSET_CONFLICT') throw error
+      const table = String(error.details['table'] ?? error.details['topic'])
+      const message = `could not serialize the transaction: rows that it read from ${table} have changed`
+      const hint = 'nothing was written: run the transaction again'
+      throw new LogloomError('CONFLICT', message, { table }, { hint })
+    })
+  }
+
+  created(relation: Relation): void {
+    this.redefined.set(relation.name, relation)
+  }
+
+  /** A drop cannot be undone, so rows that were copied from the relation must not depend on a later commit. */
+  checkDrop(name: string): void {
+    if (!this.scanned.has(name) || this.redefined.has(name) || this.writes.copy(name).isEmpty)
+      return
+    const message = `cannot drop ${name} in a transaction that has read it and has uncommitted writes`
+    throw sqlError('activeTransaction', message, 'COMMIT first: DROP TABLE takes effect at once')
+  }
+
+  dropped(name: string): void {
+    this.redefined.set(name, null)
+    this.reads.delete(name)
+    this.writes = this.writes.copy(name)
+    for (const savepoint of this.savepoints) savepoint.writes = savepoint.writes.copy(name)
+  }
+
+  /** Reads stay checked after a rollback to a savepoint, since the client has seen them. */
+  savepoint(command: string, name: string): void {
+    const { savepoints } = this
+    if (command === 'SAVEPOINT') {
+      if (savepoints.length < sqlSavepointsMax)
+        return void savepoints.push({ name, writes: this.writes })
+      const message = `a transaction can have ${sqlSavepointsMax} savepoints (sqlSavepointsMax)`
+      const hint = 'RELEASE those that are no longer needed'
+      throw new LogloomError('LIMIT_EXCEEDED', message, { limit: sqlSavepointsMax }, { hint })
+    }
+    const index = savepoints.findLastIndex(each => each.name === name)
+    const found = savepoints[index]
+    if (found === undefined) throw sqlError('invalidSavepoint', `savepoint ${name} does not exist`)
+    if (command === 'ROLLBACK') this.writes = found.writes
+    savepoints.length = command === 'ROLLBACK' ? index + 1 : index
+  }
+}
