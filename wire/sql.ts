@@ -80,3 +80,5 @@ export const mayWrite = (text: string): boolean =>
 
 /** The topic setting that holds the column list of a `CREATE TABLE`. */
 export const sqlColumnsKey = 'logloom.sql.columns'
+/** It fits in a string of Kafka's protocol. */
+export const sqlColumnsBytesMax = 32_000

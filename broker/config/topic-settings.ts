@@ -1,6 +1,7 @@
 // The topic settings of Kafka 4.4: their types, defaults and allowed values, and whether they have an effect here.
 // Validation, `describeTopic` and Kafka's DescribeConfigs all read this table.
 
+import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import type { Settings } from './settings.ts'
 
@@ -64,6 +65,11 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   'leader.replication.throttled.replicas': ignored('list', ''),
   'local.retention.bytes': ignored('long', '-2'),
   'local.retention.ms': ignored('long', '-2'),
+  [sqlColumnsKey]: {
+    type: 'string',
+    default: '',
+    doc: 'The columns that SQL sees, as in CREATE TABLE. Without it they are inferred.',
+  },
   [tableConfigKey]: {
     type: 'boolean',
     default: 'false',
@@ -165,13 +171,13 @@ export interface DescribedSetting {
   readonly noEffect: string | undefined
 }
 
-/** All settings of a topic with these overrides, by name. `logloom.table` is listed only for tables. */
+/** All settings of a topic with these overrides, by name. Logloom's own are listed only if they are set. */
 export function describeTopicSettings(
   settings: Settings,
   config: Config,
 ): readonly DescribedSetting[] {
   return Object.entries(topicSettings)
-    .filter(([name]) => name !== tableConfigKey || name in config)
+    .filter(([name]) => !name.startsWith('logloom.') || name in config)
     .map(([name, definition]) => {
       const { default: fallback } = definition
       const defaultValue = typeof fallback === 'string' ? fallback : String(fallback(settings))

@@ -2,7 +2,6 @@
 // docs/kafka.md lists which can be changed.
 
 import { configSources } from '../../wire/kafka/messages/configs.ts'
-import { tableConfigKey } from '../../wire/tables.ts'
 import type { Settings } from '../config/settings.ts'
 import { describeTopicSettings, topicSetting } from '../config/topic-settings.ts'
 
@@ -65,7 +64,7 @@ export function describeTopicConfigs(
       // In Kafka's order.
       value: name === 'cleanup.policy' ? value.split(',').sort().join(',') : value,
       // This also keeps MirrorMaker from copying it to a Kafka cluster.
-      readOnly: name === tableConfigKey,
+      readOnly: name.startsWith('logloom.'),
       isSensitive: false,
       source: configSources[source],
       type: configTypes[type],

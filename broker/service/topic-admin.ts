@@ -3,6 +3,7 @@
 import { mapSliced, nextSlice } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
@@ -268,7 +269,7 @@ export async function describeTopic(
   return {
     topic: topic.name,
     topicId: topic.id,
-    config: mayReadConfig ? settableConfig(topic.config) : producerConfig(topic.config),
+    config: mayReadConfig ? settableConfig(topic.config) : clientConfig(topic.config),
     ...(!brief && mayReadConfig && { settings: settingsOf(context, topic.config) }),
     ...(topic.config[tableConfigKey] === 'true' && { table: true }),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
@@ -285,9 +286,10 @@ export async function describeTopic(
   }
 }
 
-/** The part of a topic's settings that the SDK needs in order to produce. */
-function producerConfig({ 'max.message.bytes': limit }: TopicState['config']): Frame {
-  return limit === undefined ? {} : { 'max.message.bytes': limit }
+/** The settings that producers and SQL need, and therefore get without `describeConfigs`. */
+function clientConfig(config: TopicState['config']): Frame {
+  const keys = ['max.message.bytes', sqlColumnsKey].filter(key => key in config)
+  return Object.fromEntries(keys.map(key => [key, config[key]]))
 }
 
 export async function listOffsets(

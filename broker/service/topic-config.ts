@@ -3,6 +3,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
 import { quantities } from '../../wire/text/units.ts'
 import type { Settings } from '../config/settings.ts'
 import {
@@ -11,7 +12,7 @@ import {
   topicSetting,
   topicSettings,
 } from '../config/topic-settings.ts'
-import { kafka4Level } from '../state/feature-level.ts'
+import { kafka4Level, sqlLevel } from '../state/feature-level.ts'
 import type { TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { messageBytesMax } from './record-limits.ts'
@@ -48,6 +49,10 @@ export function topicConfigOf(
       config[key] = textOf(key, value)
       continue
     }
+    if (key === sqlColumnsKey) {
+      config[key] = sqlColumnsOf(context, textOf(key, value))
+      continue
+    }
     const definition = topicSetting(key)
     if (definition === undefined || (definition.doc === undefined && source === 'native'))
       throw new LogloomError(
@@ -67,6 +72,16 @@ export function topicConfigOf(
   }
   checkMessageBytes(context.settings, config)
   return config
+}
+
+/** Only SQL parses the list. @throws INVALID_CONFIG; UNSUPPORTED_VERSION while a node could not restore or keep it */
+function sqlColumnsOf({ broker }: GatewayContext, list: string): string {
+  broker.levels.require(`CREATE TABLE (${sqlColumnsKey})`, sqlLevel)
+  const [key, limit, actual] = [sqlColumnsKey, sqlColumnsBytesMax, Buffer.byteLength(list)]
+  if (actual > 0 && actual <= limit) return list
+  const message = `${key} has ${actual} bytes: use 1 to ${limit} (sqlColumnsBytesMax)`
+  const hint = 'use a column list such as "id bigint, name text", or unset it'
+  throw new LogloomError('INVALID_CONFIG', message, { key, limit, actual }, { hint })
 }
 
 /** Validates the keys that a native client resets. @throws INVALID_CONFIG */

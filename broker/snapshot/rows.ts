@@ -8,6 +8,7 @@ import { getU64, putU64 } from '../../wire/bytes/u64.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
 import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
+import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import { readAnyBinding } from '../security/check-binding.ts'
 import { readClientQuota, readEntity } from '../security/client-quota.ts'
@@ -202,7 +203,8 @@ function configOf(value: unknown): Readonly<Record<string, string>> {
     throw new RowsError(`too many configuration keys: ${keys.length}`)
   for (const key of keys) {
     text(key, 'a configuration key', configLengthMax)
-    text(config[key], 'a configuration value', configLengthMax)
+    const lengthMax = key === sqlColumnsKey ? sqlColumnsBytesMax : configLengthMax
+    text(config[key], 'a configuration value', lengthMax)
   }
   return { ...(config as Record<string, string>) }
 }

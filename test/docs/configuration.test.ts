@@ -6,7 +6,6 @@ import { describe, expect, it } from 'vitest'
 import { resolveSettings, settingsTable } from '../../broker/config/settings.ts'
 import { describeTopicConfigs } from '../../broker/kafka/config-defs.ts'
 import { topicConfigKeys } from '../../broker/service/topic-config.ts'
-import { tableConfigKey } from '../../wire/tables.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { withSettings } from './settings-lists.ts'
 
@@ -35,9 +34,9 @@ describe('docs/configuration.md', () => {
       const actual = value in settings ? settings[value as keyof typeof settings] : value
       return `${name}=${String(actual)}`
     })
-    // The setting that makes a table has no default, and is described below the list.
+    // Logloom's own settings have no default, and are described below the list.
     const actual = topicConfigKeys
-      .filter(key => key !== tableConfigKey)
+      .filter(key => !key.startsWith('logloom.'))
       .map(key => `${key}=${defaults.get(key) ?? ''}`)
     expect(documented.sort()).toEqual(actual.sort())
   })

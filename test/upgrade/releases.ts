@@ -13,9 +13,10 @@ const commits = {
   '0.4.0': '41db4e1795aa3e8f9a52492f9fe8338560370d07',
   '0.5.0': '7dfdeeef2ef7776b662be6243c16bf538122fec5',
   '0.6.0': 'ad6654d7d4c86be7cae190a3f2980b4bfc211264',
+  '0.7.0': '3600e26331d4110d1069ed6b3a3a25b04277a51b',
 } as const
 
-export const lastRelease = '0.6.0'
+export const lastRelease = '0.7.0'
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')

@@ -43,13 +43,13 @@ export async function commit(
   request: TableCommitRequest,
   caller: Caller,
 ): Promise<Frame> {
-  const { tables, batches = [], commit: consumed, ack, producer } = request
+  const { tables, batches = [], expect, commit: consumed, ack, producer } = request
   checkRequest(request)
   if (!isLogged(request)) return testOnly(context, request)
   let topics: readonly TopicState[] = []
   const { response, added } = await publishWith(
     context,
-    { batches, commit: consumed, ack, producer },
+    { batches, expect, commit: consumed, ack, producer },
     caller,
     async () => {
       if (!tables.every(element => isKnown(context, element))) await context.broker.fresh()
@@ -88,9 +88,10 @@ async function testOnly(context: GatewayContext, request: TableCommitRequest): P
   }
 }
 
-/** A lane has no gaps, so a request with a sequence number is logged even if it writes nothing. */
-function isLogged({ tables, batches = [], commit, ack, producer }: TableCommitRequest): boolean {
-  if ((producer ?? commit ?? ack) !== undefined) return true
+/** Also true without writes if it has a sequence number, since a lane has no gaps, or `expect`, which apply tests. */
+function isLogged(request: TableCommitRequest): boolean {
+  const { tables, batches = [], expect = [], commit, ack, producer } = request
+  if ((producer ?? commit ?? ack) !== undefined || expect.length > 0) return true
   return batches.length > 0 || tables.some(({ writes = [] }) => writes.length > 0)
 }
 

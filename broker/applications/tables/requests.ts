@@ -7,7 +7,7 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import { intersectRanges, type KeyRange, rangeOfPrefix } from '../../../wire/tables.ts'
 import { invalid, optRows, optStrings, producerOf, rows } from '../../gateway/parse/fields.ts'
 import { commit } from '../../gateway/parse/groups.ts'
-import { publishedBatches } from '../../gateway/parse/records.ts'
+import { expectations, publishedBatches } from '../../gateway/parse/records.ts'
 import { acknowledge } from '../../gateway/parse/share-groups.ts'
 import type { CreateTopicRequest, PublishRequest } from '../../service/requests.ts'
 import type { Check } from './state/conditions.ts'
@@ -45,7 +45,7 @@ export interface TableCommit extends TableRef {
 }
 
 export interface TableCommitRequest
-  extends Pick<PublishRequest, 'batches' | 'commit' | 'ack' | 'producer'> {
+  extends Pick<PublishRequest, 'batches' | 'expect' | 'commit' | 'ack' | 'producer'> {
   readonly tables: readonly TableCommit[]
   readonly leases?: readonly string[] | undefined
 }
@@ -89,14 +89,14 @@ function parseRange(frame: Frame): KeyRange | undefined {
 export function parseCommit(frame: Frame): TableCommitRequest {
   const commitFields = optMap(frame, 'commit')
   const ackFields = optMap(frame, 'ack')
-  // Ignoring these fields of `publish` would lose records or skip a condition.
-  for (const field of ['records', 'expect'])
-    if ((frame[field] ?? null) !== null)
-      throw invalid(frame, `field ${field} is not supported`, field)
+  // Ignoring this field of `publish` would lose records.
+  if ((frame['records'] ?? null) !== null)
+    throw invalid(frame, 'field records is not supported', 'records')
   return {
     tables: rows(frame, 'tables', parseTableCommit),
     leases: optStrings(frame, 'leases'),
     batches: publishedBatches(frame),
+    expect: expectations(frame),
     commit: commitFields === undefined ? undefined : commit({ op: 'commit', ...commitFields }),
     ack: ackFields === undefined ? undefined : acknowledge({ op: 'commit', ...ackFields }),
     producer: producerOf(frame),

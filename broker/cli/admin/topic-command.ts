@@ -3,6 +3,7 @@
 import type { Command } from 'commander'
 import type { TopicDescription } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
@@ -137,11 +138,13 @@ export function describeTopic(
     const size = tables.find(({ table }) => table === name)
     if (o.format === 'json')
       return writeJson({ ...topic, ...(size && { rows: size.rows, rowBytes: size.bytes }) })
-    const config = Object.entries(topic.config).map(([key, value]) => `${key}=${value}`)
+    const { [sqlColumnsKey]: columns, ...others } = topic.config
+    const config = Object.entries(others).map(([key, value]) => `${key}=${value}`)
     const fields = formatFields({
       NAME: topic.topic,
       ID: topic.topicId,
       ...(size && { TABLE: `${pluralize(size.rows, 'row')}, ${formatBytes(size.bytes)}` }),
+      ...(columns !== undefined && { COLUMNS: columns.replace(/\s+/g, ' ') }),
       PARTITIONS: topic.partitions.length,
       CREATED: new Date(topic.createdAt).toISOString(),
       RETENTION: describeRetention(topic),
@@ -165,7 +168,9 @@ export function requireTable({ topic, table }: TopicDescription): void {
 
 function formatSettings({ settings }: TopicDescription): string {
   if (settings === undefined) return ''
-  const rows = settings.map(({ name, value, source, note = '' }) => [name, value, source, note])
+  const rows = settings
+    .filter(({ name }) => name !== sqlColumnsKey)
+    .map(({ name, value, source, note = '' }) => [name, value, source, note])
   const hasNotes = settings.some(({ note }) => note !== undefined)
   return `${formatTable(['SETTING', 'VALUE', 'SOURCE', hasNotes ? 'NOTE' : ''], rows)}\n`
 }

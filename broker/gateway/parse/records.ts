@@ -40,6 +40,14 @@ export function produce(frame: Frame): ProduceRequest {
   }
 }
 
+export function expectations(frame: Frame): PublishRequest['expect'] {
+  return optRows(frame, 'expect', row => ({
+    topic: str(row, 'topic'),
+    partition: uint(row, 'partition'),
+    offset: uint(row, 'offset'),
+  }))
+}
+
 export function publish(frame: Frame): PublishRequest {
   const commitFields = optMap(frame, 'commit')
   const ackFields = optMap(frame, 'ack')
@@ -48,11 +56,7 @@ export function publish(frame: Frame): PublishRequest {
     batches,
     // Absent and nil mean the same. One of the two fields is required.
     records: batches === undefined ? recordsOf(frame) : undefined,
-    expect: optRows(frame, 'expect', row => ({
-      topic: str(row, 'topic'),
-      partition: uint(row, 'partition'),
-      offset: uint(row, 'offset'),
-    })),
+    expect: expectations(frame),
     commit: commitFields === undefined ? undefined : commit({ op: 'publish', ...commitFields }),
     ack: ackFields === undefined ? undefined : acknowledge({ op: 'publish', ...ackFields }),
     producer: producerOf(frame),

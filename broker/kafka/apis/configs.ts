@@ -10,6 +10,7 @@ import {
   listConfigResources as listApi,
   resourceTypes,
 } from '../../../wire/kafka/messages/configs.ts'
+import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import {
@@ -108,7 +109,7 @@ async function configsOf(
   throw new ApiError(kafkaError.invalidRequest, `unknown broker ${name.slice(0, 100)}`)
 }
 
-/** Resets all configs that are not in the request to their defaults, except those that the topic's kind implies. */
+/** Resets all configs that are not in the request to their defaults, except the topic's kind and SQL columns. */
 export const alterConfigs = defineHandler({
   api: alterApi,
   versions: [0, 2],
@@ -117,7 +118,9 @@ export const alterConfigs = defineHandler({
       return alterResource(ctx, resource, validateOnly, before => {
         const config = parseConfigEntries(configs)
         const kept = { ...hooksOf(ctx.context, { config: before })?.defaults.config, ...config }
-        return { config, unset: Object.keys(before).filter(name => kept[name] === undefined) }
+        // Tools leave out what is shown as read-only.
+        const isReset = (name: string): boolean => !(name in kept) && name !== sqlColumnsKey
+        return { config, unset: Object.keys(before).filter(isReset) }
       })
     }
     return { resources: await allSliced(resources, alter) }

@@ -246,7 +246,7 @@ it('input beyond a limit is rejected by its name, and nothing is logged', async 
     ['commit', writing({ key: 'k', ttlMs: 1 }), 'a delete cannot expire'],
     ['commit', writing({ ...put, lease: long }), 'grantLease'],
     ['commit', writing(), 'checks or writes'],
-    ['commit', { ...writing(put), expect: [] }, 'expect is not supported'],
+    ['commit', { ...writing(put), records: [] }, 'records is not supported'],
   ]
   for (const [op, fields, reason] of cases)
     expect((await raw.errorOf(op, { table: 't', ...fields })).message).toContain(reason)
