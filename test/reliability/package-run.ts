@@ -1,5 +1,5 @@
 // Tests the package as users get it: packs it, installs it in an empty directory without install scripts, imports it,
-// starts its broker and uses its CLI.
+// starts its broker and uses its CLI. SQL is tried first without DuckDB, and then after the command that its error names.
 
 import { execFile, spawn } from 'node:child_process'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
@@ -54,13 +54,7 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     '{"name":"empty","version":"1.0.0","private":true,"type":"module"}',
   )
   const tarball = join(directory, packed.filename.replaceAll('/', '-').replace('@', ''))
-  // vitest.config.ts renames the variable.
-  const certificates = process.env['REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS']
-  await execute(
-    'npm',
-    ['install', '--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund', tarball],
-    { cwd: home, env: { ...process.env, NODE_EXTRA_CA_CERTS: certificates } },
-  )
+  await npm(home, ['install', tarball])
   faults.push(...sbomFaults(home), ...(await importFaults(home)))
   const used = await useBroker(home)
   return {
@@ -70,6 +64,16 @@ export async function packageRun(directory: string): Promise<PackageReport> {
     recordsRead: used.records,
     faults: [...faults, ...used.faults],
   }
+}
+
+async function npm(home: string, args: readonly string[]): Promise<void> {
+  // vitest.config.ts renames the variable.
+  const certificates = process.env['REGISTRY_CA_CERTS'] ?? process.env['NODE_EXTRA_CA_CERTS']
+  const options = ['--ignore-scripts', '--prefer-offline', '--no-audit', '--no-fund']
+  await execute('npm', [...args, ...options], {
+    cwd: home,
+    env: { ...process.env, NODE_EXTRA_CA_CERTS: certificates },
+  })
 }
 
 /** The SBOM must list the installed dependencies. */
@@ -109,6 +113,38 @@ async function importFaults(home: string): Promise<readonly string[]> {
   }
 }
 
+/** `url` is a broker with two records in `greetings`. */
+async function sqlFaults(home: string, url: string): Promise<readonly string[]> {
+  const bin = join(home, 'node_modules/.bin/logloom')
+  const outputOf = (file: string, args: readonly string[]): Promise<string> =>
+    execute(file, args, { cwd: home, timeout: 60_000 }).then(
+      ({ stdout }) => stdout,
+      ({ stderr }: { stderr: string }) => stderr,
+    )
+  const count = ['sql', "select 'n=' || count(*) from greetings", '--url', url]
+  const start = ['start', '--sql', '--port', '0', '--data', 'sql-data']
+  const errors = [await outputOf(bin, count), await outputOf(bin, start)]
+  const [command, ...others] = errors.map(
+    error => /SQL_UNAVAILABLE[^]*`npm (install --save-exact @duckdb\/\S+)`/.exec(error)?.[1],
+  )
+  if (command === undefined || others[0] !== command) return [`without DuckDB: ${errors.join()}`]
+  // A global installation does not hoist DuckDB's dependencies either.
+  await npm(home, [...command.split(' '), '--install-strategy=shallow'])
+  const script = `
+    const { startBroker } = await import('logloom')
+    const { connect } = await import('logloom/client')
+    const broker = await startBroker({ loglet: 'memory', port: 0, sql: true })
+    const client = await connect(broker.url)
+    await client.producer().send('t', { value: '{"n":2}' })
+    console.log('n=' + (await client.sql('select n from t')).rows[0].n)
+    await client.close()
+    await broker.close()`
+  writeFileSync(join(home, 'sql.js'), script)
+  return [await outputOf(bin, count), await outputOf(process.execPath, ['sql.js'])]
+    .filter(output => !/\bn=2\b/.test(output))
+    .map(output => `with DuckDB: ${output}`)
+}
+
 async function useBroker(
   home: string,
 ): Promise<{ readonly records: number; readonly faults: readonly string[] }> {
@@ -136,11 +172,13 @@ async function useBroker(
     const consume = ['consume', 'greetings', '-o', 'beginning', '-e', '--url', url]
     const { stdout } = await execute(bin, consume, { cwd: home })
     const records = stdout.trim().split('\n').length
+    const ofSql = await sqlFaults(home, url)
     broker.kill('SIGTERM')
     const code = await exited
     return {
       records,
       faults: [
+        ...ofSql,
         ...(records === 2 ? [] : [`${records} records instead of 2: ${stdout}`]),
         ...(code === 0 ? [] : [`the broker exited with ${code}`]),
       ],
