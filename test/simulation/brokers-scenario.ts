@@ -264,7 +264,7 @@ export class BrokersRun {
           defer: process.defer,
           log,
           store: new SimStore(store, process, () => this.checker?.onCommit(store)),
-          applications: applications.map(({ state }) => state),
+          applications: applications.flatMap(({ state }) => state ?? []),
           checkpointsDir,
           checkpoints,
           checkpointSizes: tinyCheckpointSizes,

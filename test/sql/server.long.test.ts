@@ -192,11 +192,18 @@ describe('the caller', () => {
     const client = await broker.connect()
     for (const topic of ['open', 'closed'])
       await client.producer().send(topic, { value: '{"n":1}' })
-    await client.admin().createAcls([
-      { principal, resource: 'topic', name: 'open', operation: 'read' },
-      { principal, resource: 'topic', name: 'closed', operation: 'describe' },
-      { principal, resource: 'topic', name: 'mine', operation: 'all' },
-    ])
+    await client
+      .admin()
+      .createAcls([
+        { principal, resource: 'topic', name: 'open', operation: 'read' },
+        { principal, resource: 'topic', name: 'closed', operation: 'describe' },
+        ...(['create', 'read', 'write'] as const).map(operation => ({
+          principal,
+          resource: 'topic' as const,
+          name: 'mine',
+          operation,
+        })),
+      ])
   })
   afterAll(() => broker.close())
 

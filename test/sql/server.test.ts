@@ -52,7 +52,7 @@ describe('trust', () => {
 
   it('admits administrators and sqlPrincipals, and logs the others', async () => {
     const grant = { resource: 'cluster', name: 'logloom', operation: 'alter' }
-    const read = { principal: 'User:reader', resource: 'topic', name: '*', operation: 'all' }
+    const read = { principal: 'User:reader', resource: 'topic', name: '*', operation: 'read' }
     await client.call('createAcls', { bindings: [{ principal: 'User:ops', ...grant }, read] })
     for (const token of [broker.adminToken, await keyOf('User:ops'), await keyOf('User:analyst')])
       expect(await codesFor(token)).toEqual([trusted, trusted])
@@ -61,10 +61,10 @@ describe('trust', () => {
     await expect.poll(() => broker.logged.join('\n')).toMatch(/User:reader.*"op":"sql"/)
   })
 
-  it("rejects a scoped token, even an administrator's with all grants, and the session cookie", async () => {
+  it('rejects a scoped token, even one that may alter the cluster, and the session cookie', async () => {
     const grants = [
-      { resource: 'cluster', name: 'logloom', pattern: 'literal', operations: ['all'] },
-      { resource: 'topic', name: '*', pattern: 'literal', operations: ['all'] },
+      { resource: 'cluster', name: 'logloom', pattern: 'literal', operations: ['alter'] },
+      { resource: 'topic', name: '*', pattern: 'literal', operations: ['read', 'write'] },
     ]
     const { token } = await client.call('mintToken', { grants })
     expect(await codesFor(token as string)).toEqual(Array(2).fill('AUTHORIZATION_FAILED'))

@@ -3,10 +3,11 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optArray, optBool, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { SqlParameter, SqlSummary } from '../../../wire/sql.ts'
+import { mayWrite, type SqlParameter, type SqlSummary } from '../../../wire/sql.ts'
 import { sqlError } from '../../sql/errors.ts'
-import { splitStatements, tokenize } from '../../sql/lexer.ts'
+import { splitStatements } from '../../sql/lexer.ts'
 import type { ExecuteOptions, SqlEvent, SqlSession } from '../../sql/session.ts'
+import { type ClassifiedStatement, classify, endsInTransaction } from '../../sql/statement.ts'
 
 export interface Query extends Pick<ExecuteOptions, 'values' | 'asOf' | 'isBulk'> {
   readonly text: string
@@ -47,8 +48,7 @@ export async function* runQuery(
       else if (summaries.length === resultIndex) yield event
   } catch (error) {
     // `retriable` promises that the whole request had no effect.
-    const mayHaveWritten = summaries.length > 0 || fields.isBulk === true
-    if (!mayHaveWritten || !(error instanceof LogloomError)) throw error
+    if (!mayWrite(text) || !(error instanceof LogloomError)) throw error
     throw LogloomError.fromWire({ ...error.toWire(), retriable: false })
   }
   const warnings = [...new Set(summaries.flatMap(summary => summary.warnings))]
@@ -57,17 +57,15 @@ export async function* runQuery(
 
 /** @throws SQL_ERROR if there is no statement, or a transaction would stay open */
 function resultIndexOf(text: string): number {
-  const verbs = splitStatements(text).map(statement => {
-    const [first] = tokenize(statement.text)
-    return first?.text.toUpperCase() ?? ''
-  })
-  if (verbs.length === 0) throw sqlError('syntaxError', 'the text has no statement')
-  const lastOf = (pattern: RegExp): number => verbs.findLastIndex(verb => pattern.test(verb))
-  if (lastOf(/^(BEGIN|START)$/) > lastOf(/^(COMMIT|END|ROLLBACK|ABORT)$/))
+  const statements = splitStatements(text).map(statement => classify(statement.text))
+  if (statements.length === 0) throw sqlError('syntaxError', 'the text has no statement')
+  if (endsInTransaction(text))
     throw sqlError(
       'activeTransaction',
       'the text begins a transaction and does not end it',
       'send the whole transaction, with its COMMIT, in one text',
     )
-  return Math.max(0, lastOf(/^(?!(COMMIT|END)$)/))
+  const isResult = (statement: ClassifiedStatement): boolean =>
+    statement.kind !== 'control' || statement.control.command !== 'COMMIT'
+  return Math.max(0, statements.findLastIndex(isResult))
 }

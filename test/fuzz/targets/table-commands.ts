@@ -39,7 +39,7 @@ import { generateBatch, reseal } from './batches.ts'
 const seedBytes = 4
 const now = 1_700_000_000_000
 const lmdbKeyBytesMax = 1978
-const states = applications.map(({ state }) => state)
+const states = applications.flatMap(({ state }) => state ?? [])
 const leases = ['a', 'ab', 'x'.repeat(64)]
 const longKey = (extra: number): string => 'k'.repeat(tableLimits.rowKeyBytesMax + extra)
 const keys = ['a', 'a\0', 'b', 'ü', '\u{10ffff}', longKey(0)]
