@@ -7,7 +7,8 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { featureLevel } from '../../broker/state/feature-level.ts'
 import { connect } from '../../client/index.ts'
-import { cliPath, startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
+import { sqlColumnsKey } from '../../wire/sql.ts'
+import { cliPath, runCli, startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { type Bucket, read, startBucket, write } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
@@ -58,6 +59,30 @@ it(
         expect(await read(broker)).toEqual(['old', 'new'])
         await broker.kill('SIGTERM')
         expect(levelOf(data)).toBe(featureLevel)
+      }),
+    ),
+  300_000,
+)
+
+it(
+  'the last release rejects a snapshot with declared SQL columns',
+  () =>
+    withLastRelease(({ cli }) =>
+      withDirectory(async directory => {
+        const config = { [sqlColumnsKey]: 'id int primary key' }
+        const file = join(directory, 'declared.snapshot')
+        const source = await startBrokerProcess({ data: join(directory, 'source') })
+        const client = await connect(source.url)
+        await client.admin().createTable('declared', { config })
+        await client.close()
+        await runCli(['snapshot', 'create', file, '--url', source.url])
+        await source.kill('SIGTERM')
+        const old = await startBrokerProcess({ data: join(directory, 'old'), cli })
+        const restored = await runCli(['snapshot', 'restore', file, '--url', old.url])
+        const listed = await runCli(['topic', 'list', '--url', old.url])
+        await old.kill('SIGTERM')
+        expect(restored.stderr).toContain(sqlColumnsKey)
+        expect(listed.stdout).not.toContain('declared')
       }),
     ),
   300_000,

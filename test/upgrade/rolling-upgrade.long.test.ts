@@ -21,9 +21,10 @@ import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
+import { declaredColumns } from './sql-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 
-it.each(['0.2.0', lastRelease] as const)(
+it.each(['0.2.0', '0.6.0', lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   async version => {
     await withRelease(version, before =>
@@ -32,10 +33,11 @@ it.each(['0.2.0', lastRelease] as const)(
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
-          const gates =
-            version === '0.2.0'
-              ? [tables, ...storageGates(directory)]
-              : [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches]
+          const gates = {
+            '0.2.0': [tables, ...storageGates(directory)],
+            '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
+            [lastRelease]: [declaredColumns],
+          }[version]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
           expect(faults).toEqual([])

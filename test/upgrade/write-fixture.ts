@@ -9,6 +9,7 @@ import { execFileSync } from 'node:child_process'
 import { mkdir, writeFile } from 'node:fs/promises'
 import { join, resolve } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
+import { sqlColumnsKey } from '../../wire/sql.ts'
 import {
   type BrokerProcess,
   startBrokerProcess,
@@ -139,6 +140,7 @@ async function fill(release: Release, url: string): Promise<Omit<Expected, 'cont
   // This segment is closed before it is archived, so its data is synced.
   await admin.switchLog(`striped:2:${small},sync=1000ms`)
   await fillTable(sdk)
+  await fillDeclaredTable(sdk)
   await compact(sdk, url)
   const connection = await release.openConnection(url, {})
   await commit(connection)
@@ -179,6 +181,14 @@ async function fillTable(sdk: Sdk): Promise<void> {
     tx.put(stock, 'fruit/0', `after ${(await tx.get(stock, 'fruit/0'))?.value}`)
     tx.send('shipments', { value: 'with a row', timestamp: writtenAt })
   })
+}
+
+/** As `CREATE TABLE` and `INSERT` store it. The column list is longer than any other setting may be. */
+async function fillDeclaredTable(sdk: Sdk): Promise<void> {
+  const columns = `id bigint primary key, price decimal(10, 2), note text default '${'n'.repeat(1000)}'`
+  const config = { [sqlColumnsKey]: columns, 'min.compaction.lag.ms': String(centuryMs) }
+  await sdk.admin().createTable('prices', { config })
+  await sdk.table('prices').put('1', '{"id":1,"price":"9.90","note":null}')
 }
 
 /** A compacted topic with only the newest record of each key, including tombstones. */
