@@ -1,25 +1,30 @@
 // The entry point of the engine process: runs jobs until its parent ends. The argument is a JSON `EngineOptions`.
 
-import { DuckDBInstance } from '@duckdb/node-api'
-import { sqlError } from '../errors.ts'
-import { emit, nextJob, send, terminate } from './parent.ts'
+import type { EngineMessage, Job } from '../messages.ts'
+import { query } from './duckdb.ts'
+import { toSqlError } from './duckdb-errors.ts'
+import { runJob } from './job.ts'
+import { nextJob, send, terminate } from './parent.ts'
+import { endScans } from './scan.ts'
 
 // Notices the parent's end while DuckDB computes.
 process.stdin.on('close', terminate).resume()
 
-const connection = await (await DuckDBInstance.create(':memory:')).connect()
 for (;;) {
   const job = nextJob()
+  // The transaction also gives the plan and the execution the same now().
+  await query('begin')
+  const message = await attempt(job)
+  await query('rollback')
+  send(message)
+}
+
+async function attempt(job: Job): Promise<EngineMessage> {
   try {
-    const result = await connection.runAndReadAll(job.text)
-    const types = result.columnTypes()
-    const columns = result.columnNames().map((name, i) => ({ name, type: String(types[i]) }))
-    const rows = result.getRows().map(row => row.map(cell => (cell === null ? null : String(cell))))
-    emit({ type: 'columns', columns })
-    emit({ type: 'rows', rows })
-    const summary = { command: 'SELECT', rowCount: rows.length, recordsUnreadable: 0, warnings: [] }
-    send({ type: 'done', result: summary })
+    const outcome = await runJob(job)
+    const { recordsUnreadable, warnings } = endScans()
+    return { type: 'done', result: { ...outcome, recordsUnreadable, warnings } }
   } catch (error) {
-    send({ type: 'failed', error: sqlError('syntaxError', (error as Error).message).toWire() })
+    return { type: 'failed', error: toSqlError(endScans().failure ?? error, job).toWire() }
   }
 }

@@ -1,0 +1,189 @@
+// Decides whether a JSON value fits a column's type. DuckDB's own casts would round, truncate or guess, and their
+// errors cannot name the record.
+
+import { type DuckDBType, DuckDBTypeId } from '@duckdb/node-api'
+import { cellKindOf } from '../../../wire/sql.ts'
+import { elementsOf, membersOf } from '../../../wire/text/json-text.ts'
+import { floatText, typeName } from './results.ts'
+
+/** From the source text of a JSON value other than null, to text that DuckDB casts exactly, or to undefined. */
+export type Conversion = (json: string) => string | undefined
+
+const date = String.raw`(?<year>\d{4,5})-(?<month>\d\d)-(?<day>\d\d)(?: \(BC\))?`
+const zone = String.raw`(?:Z|[+-](?:0\d|1[0-5])(?::?[0-5]\d)?)?`
+const utc = '(?:Z|[+-]00(?::?00)?)?'
+const time = (digits: number): string =>
+  String.raw`(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.(?=\d)\d{0,${digits}}0*)?`
+const timestamp = (digits: number, suffix: string): string =>
+  String.raw`-?infinity|${date}(?:[T ](?:${time(digits)}${suffix}|(?:[01]\d|2[0-3]):[0-5]\d))?`
+
+const patterns: Partial<Record<DuckDBTypeId, string>> = {
+  [DuckDBTypeId.DATE]: `-?infinity|${date}`,
+  [DuckDBTypeId.TIME]: String.raw`${time(6)}|(?:[01]\d|2[0-3]):[0-5]\d|24:00:00`,
+  [DuckDBTypeId.TIME_NS]: time(9),
+  [DuckDBTypeId.TIME_TZ]: time(6) + zone,
+  [DuckDBTypeId.TIMESTAMP]: timestamp(6, utc),
+  [DuckDBTypeId.TIMESTAMP_S]: timestamp(0, utc),
+  [DuckDBTypeId.TIMESTAMP_MS]: timestamp(3, utc),
+  [DuckDBTypeId.TIMESTAMP_NS]: timestamp(9, utc),
+  [DuckDBTypeId.TIMESTAMP_TZ]: timestamp(6, zone),
+  [DuckDBTypeId.TIMESTAMP_TZ_NS]: timestamp(9, zone),
+  [DuckDBTypeId.UUID]: String.raw`[\da-fA-F]{8}(?:-[\da-fA-F]{4}){3}-[\da-fA-F]{12}`,
+  [DuckDBTypeId.BIT]: '[01]+',
+}
+
+export function conversionTo(type: DuckDBType): Conversion {
+  if (type.alias === 'JSON' || type.typeId === DuckDBTypeId.VARIANT) return json => json
+  if (cellKindOf(typeName(type)) === 'integer') return integerConversion(type)
+  switch (type.typeId) {
+    case DuckDBTypeId.VARCHAR:
+      return json => stringOf(json) ?? json
+    case DuckDBTypeId.BOOLEAN:
+      return json => (json === 'true' || json === 'false' ? json : undefined)
+    case DuckDBTypeId.DOUBLE:
+      return floatConversion(Number, String)
+    case DuckDBTypeId.FLOAT:
+      return floatConversion(Math.fround, floatText)
+    case DuckDBTypeId.DECIMAL:
+      return json => plainDecimal(stringOf(json) ?? json, type.width - type.scale, type.scale)
+    case DuckDBTypeId.ENUM:
+      return stringConversion(text => type.values.includes(text))
+    case DuckDBTypeId.BLOB:
+      return json => {
+        const bytes = Buffer.from(stringOf(json) ?? '', 'base64')
+        const isBase64 = bytes.toString('base64') === stringOf(json)
+        return isBase64 ? bytes.toString('hex').replace(/../g, '\\x$&') : undefined
+      }
+    case DuckDBTypeId.LIST:
+    case DuckDBTypeId.ARRAY: {
+      const item = itemConversion(type.valueType)
+      return json => {
+        const items = json.startsWith('[') ? Array.from(elementsOf(json), item) : [undefined]
+        const isSized = type.typeId === DuckDBTypeId.LIST || items.length === type.length
+        return isSized && !items.includes(undefined) ? `[${items.join()}]` : undefined
+      }
+    }
+    case DuckDBTypeId.STRUCT: {
+      const items = new Map(
+        type.entryNames.map(name => [name, itemConversion(type.typeForEntry(name))]),
+      )
+      // Like the fields of a record that are no columns, unknown members are ignored.
+      return objectConversion(members =>
+        Array.from(items, ([name, item]) => [quoted(name), ':', item(members.get(name) ?? 'null')]),
+      )
+    }
+    case DuckDBTypeId.MAP: {
+      const [key, item] = [itemConversion(type.keyType), itemConversion(type.valueType)]
+      const isBare = /integer|float|boolean/.test(cellKindOf(typeName(type.keyType)))
+      return objectConversion(members =>
+        Array.from(members, ([name, json]) => [
+          key(isBare ? name : JSON.stringify(name)),
+          '=',
+          item(json),
+        ]),
+      )
+    }
+    default: {
+      const pattern = new RegExp(`^(?:${patterns[type.typeId] ?? '.*'})$`)
+      return stringConversion(text => {
+        const match = pattern.exec(text)
+        return match !== null && (match.groups?.['day'] === undefined || isDate(match.groups))
+      })
+    }
+  }
+}
+
+/** Accepts 1.0 and 1e3, and a string only for an integer that `JSON.parse` would change. */
+function integerConversion(type: DuckDBType): Conversion {
+  const range = 'max' in type ? (type as { min: number | bigint; max: number | bigint }) : undefined
+  return json => {
+    const text = stringOf(json)
+    if (text !== undefined && Number.isSafeInteger(Number(text))) return undefined
+    const digits = plainDecimal(text ?? json, 1000, 0)
+    if (digits === undefined || range === undefined) return digits
+    return BigInt(digits) >= range.min && BigInt(digits) <= range.max ? digits : undefined
+  }
+}
+
+/** Fractions are approximate by nature, but an integer must keep its digits. */
+function floatConversion(
+  round: (value: number) => number,
+  print: (value: number) => string,
+): Conversion {
+  return json => {
+    if (/^"(NaN|-?Infinity)"$/.test(json)) return stringOf(json)
+    const value = round(Number(json))
+    if (!Number.isFinite(value)) return undefined
+    const isExact = !/^-?\d+$/.test(json) || BigInt(value) === BigInt(json) || print(value) === json
+    return isExact ? json : undefined
+  }
+}
+
+/** A number without an exponent, if it has at most so many significant digits before and after the point. */
+function plainDecimal(text: string, wholeMax: number, fractionMax: number): string | undefined {
+  const [, sign, whole, fraction = '', exponent = '0'] =
+    /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(text) ?? []
+  if (whole === undefined) return undefined
+  const all = whole + fraction
+  const first = all.search(/[1-9]/)
+  if (first < 0) return '0'
+  let end = all.length
+  while (all[end - 1] === '0') end--
+  const digits = all.slice(first, end)
+  const point = whole.length - first + Number(exponent)
+  if (point > wholeMax || digits.length - point > fractionMax) return undefined
+  if (point >= digits.length) return sign + digits.padEnd(point, '0')
+  if (point <= 0) return `${sign}0.${'0'.repeat(-point)}${digits}`
+  return `${sign}${digits.slice(0, point)}.${digits.slice(point)}`
+}
+
+function isDate({ year, month, day }: Record<string, string>): boolean {
+  const utcDate = new Date(Date.UTC(2000 + (Number(year) % 400), Number(month) - 1, Number(day)))
+  return utcDate.getUTCMonth() === Number(month) - 1
+}
+
+function stringOf(json: string): string | undefined {
+  if (!json.startsWith('"')) return undefined
+  return json.includes('\\') ? (JSON.parse(json) as string) : json.slice(1, -1)
+}
+
+function stringConversion(fits: (text: string) => boolean): Conversion {
+  return json => {
+    const text = stringOf(json)
+    return text !== undefined && fits(text) ? text : undefined
+  }
+}
+
+/** To an item in DuckDB's syntax for nested values, such as `{'a': ['x', NULL]}`. */
+function itemConversion(type: DuckDBType): Conversion {
+  const convert = conversionTo(type)
+  const isNested = type.alias !== 'JSON' && cellKindOf(typeName(type)) === 'json'
+  return source => {
+    const json = source.trim()
+    if (json === 'null') return 'NULL'
+    const text = convert(json)
+    return text === undefined || isNested ? text : quoted(text)
+  }
+}
+
+function objectConversion(
+  entriesOf: (members: ReadonlyMap<string, string>) => (string | undefined)[][],
+): Conversion {
+  return json => {
+    if (!json.startsWith('{')) return undefined
+    const members = new Map<string, string>()
+    for (const { nameFrom, nameTo, to } of membersOf(json))
+      members.set(
+        stringOf(json.slice(nameFrom, nameTo)) as string,
+        json.slice(json.indexOf(':', nameTo) + 1, to),
+      )
+    const entries = entriesOf(members)
+    return entries.flat().includes(undefined)
+      ? undefined
+      : `{${entries.map(parts => parts.join('')).join()}}`
+  }
+}
+
+function quoted(text: string): string {
+  return `'${text.replace(/['\\]/g, '\\$&')}'`
+}

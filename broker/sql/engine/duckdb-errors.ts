@@ -1,0 +1,87 @@
+// Gives DuckDB's errors a SQLSTATE and a hint. Its API has only their text, which starts with the kind of error.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
+import { sqlError, sqlStates } from '../errors.ts'
+import { quoteName, quoteString } from '../lexer.ts'
+import type { Job } from '../messages.ts'
+import { options } from './duckdb.ts'
+
+/** The first match applies. */
+const states: readonly (readonly [RegExp, keyof typeof sqlStates])[] = [
+  [/^Parser /, 'syntaxError'],
+  [/^(Catalog|Binder) .*(Table with name|Referenced table)/, 'undefinedTable'],
+  [/^Catalog .*already exists/, 'duplicateTable'],
+  [/^(Catalog|Binder) .*(Function|function with name|No function matches)/, 'undefinedFunction'],
+  [/^Catalog /, 'undefinedObject'],
+  [/^Binder .*(Referenced (update )?column|does not have a column)/, 'undefinedColumn'],
+  [/^Binder .*Ambiguous reference/, 'ambiguousColumn'],
+  [/^Binder .*(GROUP BY clause|aggregate)/, 'groupingError'],
+  [/^(Binder|Mismatch Type|Invalid type|Parameter Not) /, 'syntaxErrorOrAccessRuleViolation'],
+  [/^Constraint .*NOT NULL/, 'notNullViolation'],
+  [/^Constraint .*CHECK/, 'checkViolation'],
+  [/^Constraint /, 'uniqueViolation'],
+  [/^[\w ]+: Division by zero/i, 'divisionByZero'],
+  [/^Out of Range |^Conversion .*out of range for the destination/, 'numericValueOutOfRange'],
+  [/^Conversion /, 'invalidTextRepresentation'],
+  [/^Invalid Input /, 'dataException'],
+  [/^Out of Memory |bad_alloc/, 'outOfMemory'],
+  [/^Permission /, 'insufficientPrivilege'],
+  [/^(Not implemented|Missing Extension|Extension Autoloading) /i, 'featureNotSupported'],
+  [/^(IO|HTTP) /, 'ioError'],
+]
+
+export function toSqlError(error: unknown, job: Job): LogloomError {
+  if (error instanceof LogloomError) return error
+  const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
+  const state = states.find(([pattern]) => pattern.test(text))?.[1] ?? 'internalError'
+  // The excerpt after the message may be of our own SQL.
+  const [, message = text, excerpt = '', line = ''] =
+    /^(?:[\w ]+ Error: )?(.*?)(\n+LINE \d+: (?:\.\.\.)?([^\n]*?)(?:\.\.\.)?\n *\^+)?\s*$/s.exec(
+      text,
+    ) ?? []
+  const [summary = ''] = message.split('\n')
+  if (/extension/i.test(message) && /\b(INSTALL|LOAD)\b/.test(message))
+    return sqlError('featureNotSupported', summary, "DuckDB's extensions are not available")
+  if (state === 'outOfMemory') {
+    const { memoryBytes } = options
+    const limit = memoryBytes === undefined ? '' : ` ${formatBytes(memoryBytes)}`
+    return sqlError(
+      state,
+      `the statement needs more than the memory limit${limit}`,
+      'sort, join or group fewer rows',
+    )
+  }
+  if (state === 'insufficientPrivilege')
+    return sqlError(state, summary, 'SQL in the broker cannot use files; logloom sql can')
+  const relation = /^Table with name "?(.+?)"? does not exist/.exec(summary)?.[1]
+  if (relation !== undefined) {
+    // DuckDB knows only the topics that the statement names, so it would suggest system tables.
+    const hint = unquotedNameHint(job.text) ?? 'SHOW TABLES lists the topics and tables'
+    const details = { sqlState: sqlStates.undefinedTable, relation }
+    return new LogloomError(
+      'SQL_ERROR',
+      `relation ${quoteName(relation)} does not exist`,
+      details,
+      { hint },
+    )
+  }
+  const isOwn = job.text.includes(line) && !line.includes('logloom_scan')
+  return sqlError(state, message + (isOwn ? excerpt : ''), hintOf(state, summary, job.text))
+}
+
+function hintOf(state: string, summary: string, statement: string): string | undefined {
+  if (state === 'syntaxError') return unquotedNameHint(statement)
+  if (summary.startsWith('Malformed JSON'))
+    return 'skip such records with json_valid(_value), or use try(…)'
+  const column = /(?:column|named) "([^"]+)"/.exec(summary)?.[1]
+  if (state !== 'undefinedColumn' || column === undefined) return undefined
+  return `DESCRIBE lists the columns; read any other JSON field with _value->>${quoteString(column)}`
+}
+
+function unquotedNameHint(statement: string): string | undefined {
+  const pattern =
+    /\b(?:from|join|into|update|describe|summarize)\s+(?:public\.|(?!public\.))(\w+(?:[.-]\w+)+)/i
+  const name = pattern.exec(statement)?.[1]
+  return name === undefined ? undefined : `quote a name with dots or hyphens: ${quoteName(name)}`
+}

@@ -1,0 +1,74 @@
+// The DuckDB instance of this process: in memory, with one connection, and with settings that no statement can change.
+
+import { createRequire } from 'node:module'
+import { DuckDBInstance, type DuckDBPreparedStatement, type DuckDBValue } from '@duckdb/node-api'
+import type { EngineOptions } from '../engine-process.ts'
+
+/** The low-level API. It is a dependency of the other package, and may be installed inside it. */
+export const bindings = createRequire(import.meta.resolve('@duckdb/node-api'))(
+  '@duckdb/node-bindings',
+) as typeof import('@duckdb/node-bindings')
+
+export const options = JSON.parse(process.argv[2] as string) as EngineOptions
+
+/**
+ * Statements are planned on empty tables (plan.ts). These optimizers would draw conclusions from that, make the plan
+ * impossible to serialize, or change what the filters of a scan apply to.
+ */
+const disabledOptimizers = [
+  'statistics_propagation',
+  'row_group_pruner',
+  'partitioned_execution',
+  'late_materialization',
+  'type_pushdown',
+  'scalar_fn_pushdown',
+  'window_rewriter',
+]
+
+const { isConfined, memoryBytes, threads = isConfined ? 1 : undefined } = options
+export const instance = await DuckDBInstance.create(':memory:', {
+  autoinstall_known_extensions: 'false',
+  autoload_known_extensions: 'false',
+  allow_community_extensions: 'false',
+  allow_persistent_secrets: 'false',
+  // The process can be killed at any time, and would leave its temporary files behind.
+  temp_directory: '',
+  ...(memoryBytes === undefined ? {} : { memory_limit: `${memoryBytes}B` }),
+  ...(threads === undefined ? {} : { threads: String(threads) }),
+})
+
+export const connection = await instance.connect()
+await connection.run(`
+  set disabled_optimizers = '${disabledOptimizers.join()}';
+  set TimeZone = 'UTC';
+  set Calendar = 'gregorian';
+  create schema public;
+  use public;
+  set enable_external_access = ${!isConfined};
+  set lock_configuration = true`)
+
+/** Runs one of our own statements. */
+export async function query(sql: string, values?: DuckDBValue[]): Promise<DuckDBValue[][]> {
+  const result = await connection.run(sql, values)
+  try {
+    return await result.getRows()
+  } finally {
+    result.closeSync()
+  }
+}
+
+/**
+ * Prepares exactly one statement. Never leave a prepared statement or a result to the garbage collector: collecting it
+ * while a table function runs deadlocks the process.
+ */
+export async function withPrepared<T>(
+  sql: string,
+  use: (prepared: DuckDBPreparedStatement) => T | Promise<T>,
+): Promise<T> {
+  const prepared = await connection.prepare(sql)
+  try {
+    return await use(prepared)
+  } finally {
+    prepared.destroySync()
+  }
+}

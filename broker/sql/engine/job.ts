@@ -1,0 +1,139 @@
+// Runs one statement: declares its relations as empty tables, plans it on them, replaces those that it reads with views
+// of the log, and then runs its unchanged text. The caller rolls all of that back.
+
+import { type DuckDBPreparedStatement, DuckDBTypeId, StatementType } from '@duckdb/node-api'
+import { sqlError } from '../errors.ts'
+import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
+import type { Job, JobResult } from '../messages.ts'
+import { query, withPrepared } from './duckdb.ts'
+import { bind, literalOf, replaceParameters } from './parameters.ts'
+import { emit } from './parent.ts'
+import { planOf } from './plan.ts'
+import { declareRelations } from './relations.ts'
+import { columnsOf, streamResult, typeName } from './results.ts'
+import { selectRecords } from './scan.ts'
+
+export type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
+
+const queryStart =
+  /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
+const writeStart = /^(insert|update|delete|merge)$/
+
+export async function runJob(job: Job): Promise<Outcome> {
+  // Hook for writes (1): CREATE TABLE, DROP TABLE and the like.
+  const { statement, isExplained } = withoutExplain(job.text)
+  const relations = await declareRelations(job)
+  if (job.type === 'describe') return describe(job)
+
+  const plan = await planOf(statement, job.values, relations)
+  // Reports an invalid statement in terms of tables, not of the views below.
+  if (!plan.isKnown) await withPrepared(job.text, () => {})
+  for (const relation of relations) {
+    const filter = plan.scans.get(relation.name)
+    if (filter === undefined) continue
+    const name = `public.${quoteName(relation.name)}`
+    await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
+  }
+  if (plan.targets.length > 0) {
+    if (isExplained) throw sqlError('featureNotSupported', 'EXPLAIN takes only queries')
+    // Hook for writes (2): a target that the statement reads is now a view too.
+    throw sqlError('featureNotSupported', 'writes are not supported')
+  }
+  if (job.output !== undefined) return exportResult(job, job.output.path)
+  return withPrepared(job.text, async prepared => {
+    requireQuery(prepared)
+    bind(prepared, job.values)
+    const rowCount = await streamResult(await prepared.stream())
+    return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }
+  })
+}
+
+/** Also rejects other kinds of statement, before DuckDB sees them: for some, preparing already has effects. */
+function withoutExplain(text: string): { statement: string; isExplained: boolean } {
+  let isExplained = false
+  let isInOptions = false
+  const tokens = [...tokenize(text)]
+  for (const [i, token] of tokens.entries()) {
+    const word = token.text.toLowerCase()
+    const next = tokens[i + 1]?.text.toLowerCase() ?? ''
+    if (i === 0 && word === 'explain') isExplained = true
+    else if (isInOptions) isInOptions = word !== ')'
+    else if (isExplained && word === '(' && /^(analy[sz]e|format)$/.test(next)) isInOptions = true
+    else if (queryStart.test(word) || writeStart.test(word))
+      return { statement: text.slice(token.start), isExplained }
+    else if (!isExplained || !/^analy[sz]e$/.test(word)) throw unsupported(token.text)
+  }
+  throw sqlError('syntaxError', 'syntax error at end of input')
+}
+
+function unsupported(word: string): Error {
+  const commands =
+    /^(alter|analyze|attach|call|checkpoint|comment|connect|copy|create|deallocate|detach|drop|execute|export|force|import|install|load|pragma|prepare|reset|set|truncate|use|vacuum)$/i
+  return commands.test(word)
+    ? sqlError('featureNotSupported', `${word.toUpperCase()} is not supported`)
+    : sqlError('syntaxError', `syntax error at or near "${word.slice(0, 100)}"`)
+}
+
+function requireQuery({ statementType }: DuckDBPreparedStatement): void {
+  // MULTI is a PIVOT, which first creates a type for its columns.
+  const allowed: StatementType[] = [
+    StatementType.SELECT,
+    StatementType.EXPLAIN,
+    StatementType.MULTI,
+  ]
+  if (!allowed.includes(statementType))
+    throw sqlError(
+      'featureNotSupported',
+      `this ${StatementType[statementType]} statement is not supported`,
+    )
+}
+
+async function exportResult({ text, values }: Job, path: string): Promise<Outcome> {
+  await withPrepared(text, requireQuery)
+  return withPrepared(`copy (${text}\n) to ${quoteString(path)} (format parquet)`, async copy => {
+    bind(copy, values)
+    const result = await copy.run()
+    const { rowsChanged: rowCount } = result
+    result.closeSync()
+    return { command: 'SELECT', rowCount }
+  })
+}
+
+async function describe({ text, values }: Job): Promise<Outcome> {
+  const { types, statementType } = await withPrepared(text, prepared => {
+    const types: string[] = []
+    for (let index = 1; index <= prepared.parameterCount; index++) {
+      const isKnown = prepared.parameterTypeId(index) !== DuckDBTypeId.INVALID
+      types[Number(prepared.parameterName(index)) - 1] = isKnown
+        ? typeName(prepared.parameterType(index))
+        : 'UNKNOWN'
+    }
+    return {
+      types: Array.from(types, (type = 'UNKNOWN') => type),
+      statementType: prepared.statementType,
+    }
+  })
+  if (statementType === StatementType.MULTI)
+    throw sqlError(
+      'featureNotSupported',
+      'the columns of this PIVOT depend on the data',
+      'list them: ON column IN (…)',
+    )
+  const isQuery = statementType === StatementType.SELECT || statementType === StatementType.EXPLAIN
+  if (isQuery || namesIn(text).has('returning')) {
+    // While the type of one parameter is unknown, DuckDB knows no column either.
+    const typed = (unknown: string): string =>
+      replaceParameters(text, i => {
+        if (typeof values[i] !== 'string' && (values[i] ?? null) !== null)
+          return literalOf(values[i] ?? null)
+        return types[i] === 'UNKNOWN' ? unknown : `null::${types[i]}`
+      })
+    const columns = await withPrepared(typed("''"), columnsOf)
+    emit({ type: 'columns', columns })
+  }
+  return {
+    command: StatementType[statementType].replace('_INTO', ''),
+    rowCount: 0,
+    parameters: types,
+  }
+}

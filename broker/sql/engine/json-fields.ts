@@ -1,0 +1,196 @@
+// Finds chosen members of a JSON object in its UTF-8 bytes, in one pass that allocates nothing. It accepts what
+// `JSON.parse` accepts, and as there, the last of two members with the same name wins.
+
+import { isUtf8 } from 'node:buffer'
+
+/** How a value is written. `absent` includes `null`, and `other` is a boolean, an array or an object. */
+export const forms = {
+  absent: 0,
+  string: 1,
+  escapedString: 2,
+  integer: 3,
+  fraction: 4,
+  exponent: 5,
+  other: 6,
+} as const
+
+const quote = 0x22
+const comma = 0x2c
+const minus = 0x2d
+const zero = 0x30
+const colon = 0x3a
+const backslash = 0x5c
+const openBracket = 0x5b
+const openBrace = 0x7b
+/** Added to an opening bracket or brace, gives the closing one. */
+const closing = 2
+/** Returned instead of a position. */
+const invalid = 2 ** 30 - 1
+
+export class JsonFields {
+  /** For each name, its value's form and its source text `[from, to)` in the last object. */
+  readonly forms: Uint8Array
+  readonly from: Int32Array
+  readonly to: Int32Array
+  private readonly names: readonly string[]
+  private readonly nameBytes: readonly Buffer[]
+  private readonly indexesByLength: (number[] | undefined)[] = []
+  /** Of the last value skipped. */
+  private form = 0
+  /** All bytes of all strings, ORed. */
+  private bits = 0
+
+  constructor(names: readonly string[]) {
+    this.names = names
+    this.nameBytes = names.map(name => Buffer.from(name))
+    this.nameBytes.forEach(({ length }, i) => {
+      this.indexesByLength[length] = [...(this.indexesByLength[length] ?? []), i]
+    })
+    this.forms = new Uint8Array(names.length)
+    this.from = new Int32Array(names.length)
+    this.to = new Int32Array(names.length)
+  }
+
+  /** @returns false unless `[start, end)` is a JSON object */
+  parse(bytes: Buffer, start: number, end: number): boolean {
+    for (let i = 0; i < this.forms.length; i++) this.forms[i] = forms.absent
+    this.bits = 0
+    let at = skipBlank(bytes, start, end)
+    if (at >= end || bytes[at] !== openBrace) return false
+    at = skipBlank(bytes, at + 1, end)
+    if (bytes[at] !== openBrace + closing)
+      for (;;) {
+        const nameFrom = at
+        if (at >= end || bytes[at] !== quote) return false
+        at = this.skipString(bytes, at, end)
+        if (at >= end) return false
+        const index = this.indexOf(bytes, nameFrom, at)
+        at = skipBlank(bytes, at, end)
+        if (bytes[at] !== colon) return false
+        const from = skipBlank(bytes, at + 1, end)
+        at = this.skipValue(bytes, from, end)
+        if (at >= end) return false
+        if (index >= 0) {
+          this.forms[index] = this.form
+          this.from[index] = from
+          this.to[index] = at
+        }
+        at = skipBlank(bytes, at, end)
+        if (bytes[at] !== comma) break
+        at = skipBlank(bytes, at + 1, end)
+      }
+    if (bytes[at] !== openBrace + closing || skipBlank(bytes, at + 1, end) !== end) return false
+    return this.bits < 0x80 || isUtf8(bytes.subarray(start, end))
+  }
+
+  /** Of the quoted name that was just skipped, or -1. */
+  private indexOf(bytes: Buffer, from: number, to: number): number {
+    if (this.form === forms.escapedString)
+      return this.names.indexOf(JSON.parse(bytes.toString('utf8', from, to)) as string)
+    const length = to - from - 2
+    const indexes = length < this.indexesByLength.length ? this.indexesByLength[length] : undefined
+    if (indexes === undefined) return -1
+    for (let i = 0; i < indexes.length; i++) {
+      const name = this.nameBytes[indexes[i] as number] as Buffer
+      let same = 0
+      while (same < length && name[same] === bytes[from + 1 + same]) same++
+      if (same === length) return indexes[i] as number
+    }
+    return -1
+  }
+
+  private skipValue(bytes: Buffer, at: number, end: number): number {
+    if (at >= end) return invalid
+    const first = bytes[at]
+    if (first === quote) return this.skipString(bytes, at, end)
+    if (first === openBrace || first === openBracket) return this.skipNested(bytes, at, end)
+    const word = first === 0x74 ? 'true' : first === 0x66 ? 'false' : first === 0x6e ? 'null' : ''
+    if (word === '') return this.skipNumber(bytes, at, end)
+    for (let i = 1; i < word.length; i++) if (bytes[at + i] !== word.charCodeAt(i)) return invalid
+    this.form = word === 'null' ? forms.absent : forms.other
+    return at + word.length
+  }
+
+  private skipString(bytes: Buffer, from: number, end: number): number {
+    let bits = 0
+    this.form = forms.string
+    for (let at = from + 1; at < end; at++) {
+      const byte = bytes[at] as number
+      bits |= byte
+      if (byte > quote && byte !== backslash) continue
+      if (byte === quote) {
+        this.bits |= bits
+        return at + 1
+      }
+      if (byte < 0x20) break
+      if (byte !== backslash) continue
+      this.form = forms.escapedString
+      const escaped = String.fromCharCode(bytes[++at] ?? 0)
+      const isValid =
+        escaped === 'u'
+          ? /^[\da-f]{4}$/i.test(bytes.toString('latin1', at + 1, at + 5))
+          : '"\\/bfnrt'.includes(escaped)
+      if (!isValid) break
+    }
+    return invalid
+  }
+
+  private skipNumber(bytes: Buffer, from: number, end: number): number {
+    let at = bytes[from] === minus ? from + 1 : from
+    at = bytes[at] === zero ? at + 1 : skipDigits(bytes, at, end)
+    this.form = forms.integer
+    if (at < end && bytes[at] === 0x2e) {
+      this.form = forms.fraction
+      at = skipDigits(bytes, at + 1, end)
+    }
+    if (at < end && ((bytes[at] as number) | 0x20) === 0x65) {
+      this.form = forms.exponent
+      const isSigned = bytes[at + 1] === minus || bytes[at + 1] === 0x2b
+      at = skipDigits(bytes, at + (isSigned ? 2 : 1), end)
+    }
+    return at
+  }
+
+  /** Does not recurse, so any depth is safe. */
+  private skipNested(bytes: Buffer, from: number, end: number): number {
+    const open: number[] = []
+    for (let at = from; at < end; ) {
+      const first = bytes[at] as number
+      const isOpening = first === openBrace || first === openBracket
+      if (isOpening) open.push(first)
+      at = skipBlank(bytes, isOpening ? at + 1 : this.skipValue(bytes, at, end), end)
+      if (!isOpening || bytes[at] === first + closing) {
+        while (at < end && bytes[at] === (open[open.length - 1] as number) + closing) {
+          open.pop()
+          this.form = forms.other
+          if (open.length === 0) return at + 1
+          at = skipBlank(bytes, at + 1, end)
+        }
+        if (bytes[at] !== comma) break
+        at = skipBlank(bytes, at + 1, end)
+      }
+      if (open[open.length - 1] === openBracket) continue
+      if (bytes[at] !== quote) break
+      at = skipBlank(bytes, this.skipString(bytes, at, end), end)
+      if (bytes[at] !== colon) break
+      at = skipBlank(bytes, at + 1, end)
+    }
+    return invalid
+  }
+}
+
+function skipBlank(bytes: Buffer, from: number, end: number): number {
+  let at = from
+  for (; at < end; at++) {
+    const byte = bytes[at] as number
+    if (byte > 0x20 || (byte !== 0x20 && byte !== 0x0a && byte !== 0x0d && byte !== 0x09)) break
+  }
+  return at
+}
+
+/** Requires at least one. */
+function skipDigits(bytes: Buffer, from: number, end: number): number {
+  let at = from
+  while (at < end && ((bytes[at] as number) - zero) >>> 0 < 10) at++
+  return at > from ? at : invalid
+}

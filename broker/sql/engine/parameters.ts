@@ -1,0 +1,67 @@
+// A statement's parameters: bound for its execution, and as literals of the same type for its plan.
+
+import type { DuckDBPreparedStatement } from '@duckdb/node-api'
+import type { SqlParameter } from '../../../wire/sql.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { sqlError } from '../errors.ts'
+import { quoteString, tokenize } from '../lexer.ts'
+
+/** Binds those of `values` that the statement names. */
+export function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]): void {
+  for (let index = 1; index <= prepared.parameterCount; index++) {
+    const name = prepared.parameterName(index)
+    const value = values[Number(name) - 1]
+    if (value === undefined)
+      throw sqlError(
+        'undefinedParameter',
+        `there is no parameter $${name}: the statement was given ${pluralize(values.length, 'value')}`,
+        'number the parameters $1, $2 and so on, and pass a value for each',
+      )
+    if (value === null) prepared.bindNull(index)
+    else if (typeof value === 'string') prepared.bindVarchar(index, value)
+    else if (typeof value === 'boolean') prepared.bindBoolean(index, value)
+    else if (value instanceof Uint8Array) prepared.bindBlob(index, value)
+    else {
+      const type = numberTypeOf(value)
+      if (type === 'DOUBLE') prepared.bindDouble(index, Number(value))
+      else if (type === 'INTEGER') prepared.bindInteger(index, Number(value))
+      else if (type === 'BIGINT') prepared.bindBigInt(index, BigInt(value))
+      else if (type === 'HUGEINT') prepared.bindHugeInt(index, BigInt(value))
+      else prepared.bindBigNum(index, BigInt(value))
+    }
+  }
+}
+
+export function literalOf(value: SqlParameter): string {
+  if (typeof value === 'string') return quoteString(value)
+  if (value === null || typeof value === 'boolean') return String(value)
+  if (value instanceof Uint8Array) return `unhex('${Buffer.from(value).toString('hex')}')`
+  return `'${Object.is(value, -0) ? '-0' : value}'::${numberTypeOf(value)}`
+}
+
+/** Replaces each parameter by an expression, unless that is undefined. `index` is 0 for `$1`. */
+export function replaceParameters(
+  text: string,
+  expressionOf: (index: number) => string | undefined,
+): string {
+  let result = ''
+  let copied = 0
+  let highest = 0
+  for (const token of tokenize(text)) {
+    if (token.kind !== 'parameter') continue
+    const number = token.text === '?' ? highest + 1 : Number(token.text.slice(1))
+    highest = Math.max(highest, number)
+    const expression = expressionOf(number - 1)
+    if (expression === undefined) continue
+    result += `${text.slice(copied, token.start)}(${expression})`
+    copied = token.start + token.text.length
+  }
+  return result + text.slice(copied)
+}
+
+function numberTypeOf(value: number | bigint) {
+  if (typeof value === 'number' && (!Number.isSafeInteger(value) || Object.is(value, -0)))
+    return 'DOUBLE'
+  const fits = (bits: number): boolean => BigInt.asIntN(bits, BigInt(value)) === BigInt(value)
+  return fits(32) ? 'INTEGER' : fits(64) ? 'BIGINT' : fits(128) ? 'HUGEINT' : 'BIGNUM'
+}

@@ -1,0 +1,61 @@
+// Finds out from DuckDB's plan which relations a statement writes, and what it can read of each.
+//
+// The plan is made on empty tables, because DuckDB tells a table function nothing about filters. Its format is no
+// contract, so whatever is not understood counts as "reads everything".
+
+import type { SqlParameter } from '../../../wire/sql.ts'
+import type { ScanFilter } from '../messages.ts'
+import { options, query } from './duckdb.ts'
+import { literalOf, replaceParameters } from './parameters.ts'
+import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
+import type { TypedRelation } from './relations.ts'
+
+export interface Plan {
+  /** False if DuckDB gave no plan. All relations are then read whole, and none is a target. */
+  readonly isKnown: boolean
+  /** The relations that it writes. A `SELECT` can have some too, in its `WITH` clause. */
+  readonly targets: readonly string[]
+  /** By relation. There is no entry for those that it does not read. */
+  readonly scans: ReadonlyMap<string, ScanFilter>
+}
+
+export async function planOf(
+  statement: string,
+  values: readonly SqlParameter[],
+  relations: readonly TypedRelation[],
+): Promise<Plan> {
+  const scans = new Map<string, ScanFilter>()
+  if (relations.length === 0) return { isKnown: true, targets: [], scans }
+  const text = replaceParameters(statement, i =>
+    values[i] === undefined ? undefined : literalOf(values[i]),
+  )
+  const bound = await serializePlan(text, false)
+  const optimized =
+    bound && !options.isPushdownDisabled ? await serializePlan(text, true) : undefined
+  for (const relation of relations) {
+    const isScan = ({ node }: Operator): boolean => node.function_data?.table === relation.name
+    // The optimizer only narrows a scan: a relation whose scans it has removed is still not left empty.
+    if (bound?.some(isScan) !== false)
+      scans.set(relation.name, filterOf(relation, optimized?.filter(isScan) ?? []))
+  }
+  const targets = new Set(bound?.flatMap(({ node }) => node.table_info?.table ?? []))
+  return { isKnown: bound !== undefined, targets: [...targets], scans }
+}
+
+/** @returns all operators, or undefined if the statement is invalid or its plan cannot be serialized */
+async function serializePlan(text: string, optimize: boolean): Promise<Operator[] | undefined> {
+  const rows = await query(`select json_serialize_plan($1::varchar, optimize := ${optimize})`, [
+    text,
+  ])
+  // As numbers, constants would lose digits, and NaN and Infinity would not parse.
+  const json = (rows[0]?.[0] as string).replace(
+    /("(?:value|upper|lower)":)(-?(?:\d[\d.eE+-]*|NaN|Infinity))/g,
+    '$1"$2"',
+  )
+  const { plans } = JSON.parse(json) as { plans?: PlanNode[] }
+  if (plans?.length !== 1) return undefined
+  const operators: Operator[] = [{ node: plans[0] as PlanNode, parent: undefined }]
+  for (const parent of operators)
+    for (const node of parent.node.children ?? []) operators.push({ node, parent })
+  return operators
+}

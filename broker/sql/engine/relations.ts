@@ -1,0 +1,126 @@
+// Declares the topics and tables of a job to DuckDB, as empty tables with their columns and constraints.
+
+import type { DuckDBType } from '@duckdb/node-api'
+import { sqlError } from '../errors.ts'
+import { nameOf, namesIn, quoteName, tokenize } from '../lexer.ts'
+import type { Job, Relation } from '../messages.ts'
+import { inferColumns } from './columns.ts'
+import { query, withPrepared } from './duckdb.ts'
+import { typeName } from './results.ts'
+
+export interface Column {
+  readonly name: string
+  /** As in SQL. */
+  readonly type: string
+  /** The JSON member that it is read from. Absent for a metadata column. */
+  readonly field?: { readonly name: string; readonly type: DuckDBType }
+}
+
+export interface TypedRelation extends Relation {
+  readonly columns: readonly Column[]
+  /** The declared primary key of a table. It is read from the row's key. */
+  readonly key: Column | undefined
+}
+
+const topicMetadata: readonly Column[] = [
+  { name: '_partition', type: 'INTEGER' },
+  { name: '_offset', type: 'BIGINT' },
+  { name: '_timestamp', type: 'TIMESTAMP WITH TIME ZONE' },
+  { name: '_key', type: 'VARCHAR' },
+  { name: '_value', type: 'VARCHAR' },
+  { name: '_headers', type: 'JSON' },
+]
+const tableMetadata: readonly Column[] = [
+  { name: '_key', type: 'VARCHAR' },
+  { name: '_value', type: 'VARCHAR' },
+  { name: '_revision', type: 'BIGINT' },
+]
+
+export function metadataColumns(isTable: boolean): readonly Column[] {
+  return isTable ? tableMetadata : topicMetadata
+}
+
+/** Creates the tables in the schema `public`. */
+export async function declareRelations(job: Job): Promise<TypedRelation[]> {
+  const names = namesIn(job.text)
+  const relations: TypedRelation[] = []
+  for (const relation of unambiguous(job, names)) relations.push(await declare(relation, names))
+  return relations
+}
+
+/**
+ * Rejects a column list that could do more than declare columns, or that a scan could not honor. It comes from a topic
+ * setting, so its author may not be the user whose files this process can read.
+ */
+export function checkDefinition(relation: string, definition: string): void {
+  const reject = (problem: string): never => {
+    throw sqlError('invalidTableDefinition', `the columns of ${quoteName(relation)} ${problem}`)
+  }
+  let depth = 0
+  let previous = ''
+  for (const token of tokenize(`${definition}\n`)) {
+    depth += token.text === '(' ? 1 : token.text === ')' ? -1 : 0
+    if (depth < 0 || token.kind === 'unterminated' || /^[;`]|\0/.test(token.text))
+      reject('are not a column list')
+    if (previous === 'collate' || (token.text === '(' && forbiddenCalls.test(previous)))
+      reject(`cannot use ${previous}`)
+    previous =
+      token.kind === 'word' || token.kind === 'quotedName' ? nameOf(token).toLowerCase() : ''
+    if (token.kind === 'quotedName' && previous === 'collate') previous = ''
+  }
+  if (depth > 0) reject('are not a column list')
+}
+
+/** DuckDB itself rejects subqueries in defaults and constraints. These functions bind SQL or read the environment. */
+const forbiddenCalls =
+  /^(json_\w*serialize\w*|current_setting|current_query|getenv|getvariable|union)$/
+
+async function declare(relation: Relation, names: ReadonlySet<string>): Promise<TypedRelation> {
+  const { definition, isTable } = relation
+  if (definition !== undefined) checkDefinition(relation.name, definition)
+  const inferred = definition === undefined ? inferColumns(relation) : []
+  const isDefault = (name: string): boolean =>
+    definition === undefined &&
+    (name === '_value' ? inferred.length === 0 : name !== '_headers' && name !== '_revision')
+  const metadata = metadataColumns(isTable).filter(({ name }) => names.has(name) || isDefault(name))
+  const leading = metadata.filter(({ name }) => isTable && name === '_key' && isDefault(name))
+  const list = [...leading, ...inferred, ...metadata.slice(leading.length)].map(
+    ({ name, type }) => `${quoteName(name)} ${type}`,
+  )
+  if (definition !== undefined) list.unshift(`${definition}\n`)
+  const table = `public.${quoteName(relation.name)}`
+  await withPrepared(`create table ${table} (${list.join()})`, async create =>
+    (await create.run()).closeSync(),
+  )
+
+  const fields = new Map(inferred.map(({ name, field }) => [name, field]))
+  const columns = await withPrepared(`from ${table}`, select =>
+    Array.from({ length: select.columnCount }, (_, i): Column => {
+      const [name, type] = [select.columnName(i), select.columnType(i)]
+      const field = { name: fields.get(name) ?? name, type }
+      return metadata.find(each => each.name === name) ?? { name, type: typeName(type), field }
+    }),
+  )
+  const described = definition !== undefined && isTable ? await query(`describe ${table}`) : []
+  const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
+  return { ...relation, columns, key: keys.length === 1 ? keys[0] : undefined }
+}
+
+/** DuckDB ignores the case of names, and topics do not. Of those that differ only in case, the exact spelling wins. */
+function unambiguous({ relations, text }: Job, names: ReadonlySet<string>): Relation[] {
+  const spellings = new Set(Array.from(tokenize(text), nameOf))
+  const groups = new Map<string, Relation[]>()
+  for (const relation of relations) {
+    const name = relation.name.toLowerCase()
+    groups.set(name, [...(groups.get(name) ?? []), relation])
+  }
+  return Array.from(groups, ([name, group]) => {
+    const exact = group.length > 1 ? group.filter(each => spellings.has(each.name)) : group
+    if (exact.length === 1 || !names.has(name)) return exact[0] ?? (group[0] as Relation)
+    throw sqlError(
+      'ambiguousName',
+      `the topics ${group.map(each => quoteName(each.name)).join(' and ')} differ only in case`,
+      'a statement can use one of them, spelled exactly',
+    )
+  })
+}

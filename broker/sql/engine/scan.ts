@@ -1,0 +1,296 @@
+// The table function through which DuckDB reads records. It fetches them when DuckDB asks for rows, so `LIMIT` ends the
+// reading, and it parses and checks only the fields that DuckDB asks for.
+//
+// Fields are passed as text and cast in SQL. The SQL has no checks of its own, since those would hinder the optimizer.
+
+import { isUtf8 } from 'node:buffer'
+import { BIGINT, DuckDBTableFunction, INTEGER, TIMESTAMPTZ, VARCHAR } from '@duckdb/node-api'
+import type { DataChunk } from '@duckdb/node-bindings'
+import { type RecordField, recordFields } from '../../../wire/schemas.ts'
+import { cellKindOf } from '../../../wire/sql.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { jsonHeaders } from '../../batches/json-record.ts'
+import { sqlError } from '../errors.ts'
+import { quoteName, quoteString } from '../lexer.ts'
+import type { JobResult, ScanFilter } from '../messages.ts'
+import { conversionTo } from './conversions.ts'
+import { bindings, connection } from './duckdb.ts'
+import { forms, JsonFields } from './json-fields.ts'
+import { RecordCursor } from './record-cursor.ts'
+import type { Column, TypedRelation } from './relations.ts'
+import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
+
+interface Source {
+  readonly relation: TypedRelation
+  readonly filter: ScanFilter
+  readonly columns: readonly Column[]
+}
+
+/** Sets a row from the cursor's record. */
+type Writer = (row: number) => void
+
+const chunkBytesMax = 4 << 20
+const quotedLengthMax = 100
+const nativeTypes = {
+  _partition: INTEGER,
+  _offset: BIGINT,
+  _revision: BIGINT,
+  _timestamp: TIMESTAMPTZ,
+}
+/** An integer of at most so many characters fits the type. */
+const safeLengths: Record<string, number> = { INTEGER: 9, BIGINT: 18, HUGEINT: 38, DOUBLE: 15 }
+
+let sources: Source[] = []
+let scans: Scan[] = []
+let failure: unknown
+
+/** The text of a `SELECT` that reads these columns of a relation. It is valid until {@link endScans}. */
+export function selectRecords(
+  relation: TypedRelation,
+  filter: ScanFilter,
+  columns: readonly Column[] = relation.columns,
+): string {
+  const list = columns.map(({ name, type }) => {
+    const text = quoteName(name) + (type === 'VARIANT' ? '::JSON' : '')
+    return `${text}::${type} as ${quoteName(name)}`
+  })
+  return `select ${list.join()} from logloom_scan(${sources.push({ relation, filter, columns }) - 1})`
+}
+
+/** Forgets the scans of a job. `failure` is the error that ended one, of which DuckDB passes on only the message. */
+export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & {
+  failure: unknown
+} {
+  // A self-join sees the same records twice.
+  const worst = new Map<string, Scan>()
+  for (const scan of scans)
+    if (scan.unreadable > (worst.get(scan.relation.name)?.unreadable ?? 0))
+      worst.set(scan.relation.name, scan)
+  const warnings = Array.from(worst.values(), ({ relation, unreadable, firstProblem }) => {
+    const records = pluralize(unreadable, relation.isTable ? 'unreadable row' : 'unreadable record')
+    return `${quoteName(relation.name)} has ${records}, read as nulls; the first is at ${firstProblem}`
+  })
+  const recordsUnreadable = [...worst.values()].reduce((sum, scan) => sum + scan.unreadable, 0)
+  const result = { recordsUnreadable, warnings, failure }
+  sources = []
+  scans = []
+  failure = undefined
+  return result
+}
+
+connection.registerTableFunction(
+  DuckDBTableFunction.create({
+    name: 'logloom_scan',
+    parameterTypes: [INTEGER],
+    supportsProjectionPushdown: true,
+    bindFunction(info) {
+      const source = sources[info.getParameter(0) as number]
+      if (source === undefined) return info.setError('logloom_scan is internal')
+      // DuckDB asks for the first column if it needs none, and that one must not make us parse.
+      info.addResultColumn('logloom row', INTEGER)
+      for (const column of source.columns) info.addResultColumn(column.name, nativeTypeOf(column))
+      info.setCardinality(estimateOf(source), false)
+      info.setBindData(source)
+    },
+    initFunction(info) {
+      const source = info.bindData as Source
+      const columns = info.getColumnIndexes().map(index => source.columns[index - 1])
+      info.setInitData(scans[scans.push(new Scan(source, columns)) - 1] as Scan)
+    },
+    mainFunction(info, output) {
+      try {
+        output.rowCount = (info.initData as Scan).fill(output.chunk)
+      } catch (error) {
+        failure ??= error
+        info.setError((error as Error).message)
+      }
+    },
+  }),
+)
+
+function nativeTypeOf({ name, field }: Column) {
+  return (field === undefined && nativeTypes[name as keyof typeof nativeTypes]) || VARCHAR
+}
+
+function estimateOf({ relation, filter }: Source): number {
+  const { partitions, fromOffset = 0, toOffset = Infinity, keys } = filter
+  const count = partitions?.length ?? relation.partitions
+  const records = Math.min(
+    (relation.recordsEstimate * count) / relation.partitions,
+    (toOffset - fromOffset) * count,
+    (relation.isTable ? keys?.length : undefined) ?? Infinity,
+  )
+  return records > 1 ? Math.ceil(records) : 1
+}
+
+class Scan {
+  readonly relation: TypedRelation
+  unreadable = 0
+  firstProblem = ''
+  private readonly cursor: RecordCursor
+  private readonly builders: VectorBuilder[] = []
+  private readonly texts: TextVectorBuilder[] = []
+  private readonly writers: Writer[] = []
+  private readonly fieldWriters: Writer[] = []
+  private readonly fields: JsonFields
+  /** Why the current record is unreadable. */
+  private problem: string | undefined
+
+  constructor({ relation, filter }: Source, columns: readonly (Column | undefined)[]) {
+    this.relation = relation
+    const parsed = columns.filter(column => column?.field !== undefined && column !== relation.key)
+    this.fields = new JsonFields(parsed.map(column => column?.field?.name as string))
+    const needs = (field: RecordField): boolean =>
+      columns.some(column => column?.name === `_${field}`) ||
+      (field === 'value' && parsed.length > 0)
+    this.cursor = new RecordCursor(relation, filter, recordFields.filter(needs))
+    for (const column of columns) {
+      const type = column === undefined ? INTEGER : nativeTypeOf(column)
+      const builder =
+        type === VARCHAR ? new TextVectorBuilder() : new VectorBuilder(type === INTEGER ? 4 : 8)
+      this.builders.push(builder)
+      if (column === undefined) continue
+      if (!(builder instanceof TextVectorBuilder))
+        this.writers.push(this.numberWriter(column, builder))
+      else {
+        this.texts.push(builder)
+        const index = parsed.indexOf(column)
+        if (index < 0) this.writers.push(this.textWriter(column, builder))
+        else this.fieldWriters.push(this.fieldWriter(column, index, builder))
+      }
+    }
+  }
+
+  /** @returns the number of rows, which is 0 only at the end */
+  fill(chunk: DataChunk): number {
+    const { cursor, writers, fieldWriters } = this
+    let count = 0
+    while (count < rowsMax && (count % 16 !== 0 || !this.isFull())) {
+      if (!cursor.next()) {
+        // The rows so far may be enough for a LIMIT.
+        if (count > 0 || !cursor.load()) break
+        continue
+      }
+      for (const write of writers) write(count)
+      if (fieldWriters.length > 0 && this.parse()) for (const write of fieldWriters) write(count)
+      if (this.problem !== undefined && this.unreadable++ === 0)
+        this.firstProblem = `${this.location()}: ${this.problem}`
+      this.problem = undefined
+      count++
+    }
+    for (const [i, builder] of this.builders.entries())
+      builder.flush(bindings.data_chunk_get_vector(chunk, i), count)
+    return count
+  }
+
+  private isFull(): boolean {
+    return this.texts.reduce((sum, { heapBytes }) => sum + heapBytes, 0) > chunkBytesMax
+  }
+
+  private parse(): boolean {
+    const { bytes, from, to } = this.cursor.value
+    if (from < 0) return false
+    if (this.fields.parse(bytes, from, to)) return true
+    this.problem = this.cursor.isEncoded()
+      ? 'its value could not be decoded with a schema'
+      : 'its value is not a JSON object'
+    return false
+  }
+
+  private numberWriter({ name }: Column, builder: VectorBuilder): Writer {
+    const { cursor } = this
+    return row => {
+      const value =
+        name === '_partition'
+          ? cursor.partition
+          : name === '_timestamp'
+            ? cursor.timestamp
+            : cursor.offset
+      if (value < 0) return
+      if (name !== '_timestamp') builder.setInteger(row, value)
+      else builder.setInteger(row, value, 1000)
+    }
+  }
+
+  /** For `_headers`, `_value`, `_key` and a primary key. */
+  private textWriter(column: Column, builder: TextVectorBuilder): Writer {
+    const { cursor } = this
+    if (column.name === '_headers' && column.field === undefined)
+      return row =>
+        builder.setText(
+          row,
+          JSON.stringify((jsonHeaders(cursor.headers()) as { headers: object }).headers),
+        )
+    const part = column.name === '_value' && column.field === undefined ? 'value' : 'key'
+    const isCanonical = keyCheckOf(column)
+    const slice = cursor[part]
+    return row => {
+      const { bytes, from, to } = slice
+      if (from < 0) return
+      if (!isText(bytes, from, to)) this.problem ??= `its ${part} is not UTF-8`
+      else if (isCanonical?.(bytes.toString('utf8', from, to)) === false)
+        throw this.mismatch(column, JSON.stringify(bytes.toString('utf8', from, to)), '_key')
+      else builder.setBytes(row, bytes, from, to)
+    }
+  }
+
+  private fieldWriter(column: Column, index: number, builder: TextVectorBuilder): Writer {
+    const { fields } = this
+    const { value } = this.cursor
+    const { name, type } = column.field as NonNullable<Column['field']>
+    const convert = conversionTo(type)
+    const [isJson, isVarchar, isDouble] = ['JSON', 'VARCHAR', 'DOUBLE'].map(
+      each => each === column.type,
+    )
+    const safeLength = safeLengths[column.type] ?? 0
+    return row => {
+      const form = fields.forms[index]
+      if (form === forms.absent) return
+      const from = fields.from[index] as number
+      const to = fields.to[index] as number
+      if (isVarchar && form === forms.string)
+        return builder.setBytes(row, value.bytes, from + 1, to - 1)
+      const fitsAsItIs =
+        isJson ||
+        (form === forms.integer && to - from <= safeLength) ||
+        (form === forms.fraction && isDouble && to - from < 300)
+      if (fitsAsItIs) return builder.setBytes(row, value.bytes, from, to)
+      const json = value.bytes.toString('utf8', from, to)
+      const text = convert(json)
+      if (text === undefined) throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
+      builder.setText(row, text)
+    }
+  }
+
+  private mismatch({ name, type }: Column, json: string, alternative: string): Error {
+    const value = json.length > quotedLengthMax ? `${json.slice(0, quotedLengthMax)}…` : json
+    return sqlError(
+      'dataException',
+      `column ${quoteName(name)} of ${quoteName(this.relation.name)} is ${type}, but has the value ${value} at ${this.location()}`,
+      `read it as text with ${alternative}`,
+    )
+  }
+
+  private location(): string {
+    const { key, partition, offset } = this.cursor
+    if (this.relation.isTable)
+      return `key ${JSON.stringify(key.bytes.toString('utf8', key.from, Math.min(key.to, key.from + quotedLengthMax)))}`
+    return offset < 0 ? 'a record of this transaction' : `partition ${partition}, offset ${offset}`
+  }
+}
+
+/** A lookup finds a key only in the form in which DuckDB writes it, so a scan must not accept `007` for 7 either. */
+function keyCheckOf({ type, field }: Column): ((key: string) => boolean) | undefined {
+  if (field === undefined) return undefined
+  const convert = conversionTo(field.type)
+  if (type === 'UUID') return key => convert(JSON.stringify(key)) === key.toLowerCase()
+  return cellKindOf(type) === 'integer'
+    ? key => !key.includes('"') && convert(key) === key
+    : undefined
+}
+
+function isText(bytes: Buffer, from: number, to: number): boolean {
+  let at = from
+  if (to - from <= 128) while (at < to && (bytes[at] as number) < 0x80) at++
+  return at === to || isUtf8(bytes.subarray(at, to))
+}
