@@ -38,6 +38,9 @@ export const instance = await DuckDBInstance.create(':memory:', {
 })
 
 export const connection = await instance.connect()
+/** For statements that must run while `connection` streams a result. */
+export const sideConnection = await instance.connect()
+await sideConnection.run("set TimeZone = 'UTC'; set Calendar = 'gregorian'")
 await connection.run(`
   set disabled_optimizers = '${disabledOptimizers.join()}';
   set TimeZone = 'UTC';
@@ -48,8 +51,12 @@ await connection.run(`
   set lock_configuration = true`)
 
 /** Runs one of our own statements. */
-export async function query(sql: string, values?: DuckDBValue[]): Promise<DuckDBValue[][]> {
-  const result = await connection.run(sql, values)
+export async function query(
+  sql: string,
+  values?: DuckDBValue[],
+  on = connection,
+): Promise<DuckDBValue[][]> {
+  const result = await on.run(sql, values)
   try {
     return await result.getRows()
   } finally {
@@ -64,8 +71,9 @@ export async function query(sql: string, values?: DuckDBValue[]): Promise<DuckDB
 export async function withPrepared<T>(
   sql: string,
   use: (prepared: DuckDBPreparedStatement) => T | Promise<T>,
+  on = connection,
 ): Promise<T> {
-  const prepared = await connection.prepare(sql)
+  const prepared = await on.prepare(sql)
   try {
     return await use(prepared)
   } finally {

@@ -6,21 +6,22 @@ import { sqlError } from '../errors.ts'
 import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
 import type { Job, JobResult } from '../messages.ts'
 import { query, withPrepared } from './duckdb.ts'
-import { bind, literalOf, replaceParameters } from './parameters.ts'
+import { literalOf, replaceParameters, withBound } from './parameters.ts'
 import { emit } from './parent.ts'
 import { planOf } from './plan.ts'
 import { declareRelations } from './relations.ts'
 import { columnsOf, streamResult, typeName } from './results.ts'
 import { selectRecords } from './scan.ts'
+import { parseWrite } from './write/parse-write.ts'
+import { runWrite } from './write/run-write.ts'
 
 export type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
 
 const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
-const writeStart = /^(insert|update|delete|merge)$/
+const writeStart = /^(insert|update|delete|merge|truncate)$/
 
 export async function runJob(job: Job): Promise<Outcome> {
-  // Hook for writes (1): CREATE TABLE, DROP TABLE and the like.
   const { statement, isExplained } = withoutExplain(job.text)
   const relations = await declareRelations(job)
   if (job.type === 'describe') return describe(job)
@@ -28,21 +29,24 @@ export async function runJob(job: Job): Promise<Outcome> {
   const plan = await planOf(statement, job.values, relations)
   // Reports an invalid statement in terms of tables, not of the views below.
   if (!plan.isKnown) await withPrepared(job.text, () => {})
+  const write = isExplained ? undefined : parseWrite(statement)
+  const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
+  if (plan.targets.length > (target === undefined ? 0 : 1))
+    throw sqlError(
+      'featureNotSupported',
+      `a write inside ${isExplained ? 'EXPLAIN' : 'WITH'} is not supported`,
+    )
   for (const relation of relations) {
     const filter = plan.scans.get(relation.name)
     if (filter === undefined) continue
     const name = `public.${quoteName(relation.name)}`
     await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
   }
-  if (plan.targets.length > 0) {
-    if (isExplained) throw sqlError('featureNotSupported', 'EXPLAIN takes only queries')
-    // Hook for writes (2): a target that the statement reads is now a view too.
-    throw sqlError('featureNotSupported', 'writes are not supported')
-  }
+  if (write !== undefined && target !== undefined)
+    return { command: write.command, rowCount: await runWrite(job, write, target, plan) }
   if (job.output !== undefined) return exportResult(job, job.output.path)
-  return withPrepared(job.text, async prepared => {
+  return withBound(job.text, job.values, async prepared => {
     requireQuery(prepared)
-    bind(prepared, job.values)
     const rowCount = await streamResult(await prepared.stream())
     return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }
   })
@@ -68,7 +72,7 @@ function withoutExplain(text: string): { statement: string; isExplained: boolean
 
 function unsupported(word: string): Error {
   const commands =
-    /^(alter|analyze|attach|call|checkpoint|comment|connect|copy|create|deallocate|detach|drop|execute|export|force|import|install|load|pragma|prepare|reset|set|truncate|use|vacuum)$/i
+    /^(alter|analyze|attach|call|checkpoint|comment|connect|copy|create|deallocate|detach|drop|execute|export|force|import|install|load|pragma|prepare|reset|set|use|vacuum)$/i
   return commands.test(word)
     ? sqlError('featureNotSupported', `${word.toUpperCase()} is not supported`)
     : sqlError('syntaxError', `syntax error at or near "${word.slice(0, 100)}"`)
@@ -90,13 +94,16 @@ function requireQuery({ statementType }: DuckDBPreparedStatement): void {
 
 async function exportResult({ text, values }: Job, path: string): Promise<Outcome> {
   await withPrepared(text, requireQuery)
-  return withPrepared(`copy (${text}\n) to ${quoteString(path)} (format parquet)`, async copy => {
-    bind(copy, values)
-    const result = await copy.run()
-    const { rowsChanged: rowCount } = result
-    result.closeSync()
-    return { command: 'SELECT', rowCount }
-  })
+  return withBound(
+    `copy (${text}\n) to ${quoteString(path)} (format parquet)`,
+    values,
+    async copy => {
+      const result = await copy.run()
+      const { rowsChanged: rowCount } = result
+      result.closeSync()
+      return { command: 'SELECT', rowCount }
+    },
+  )
 }
 
 async function describe({ text, values }: Job): Promise<Outcome> {

@@ -5,18 +5,41 @@ import type { SqlParameter } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { sqlError } from '../errors.ts'
 import { quoteString, tokenize } from '../lexer.ts'
+import { connection, withPrepared } from './duckdb.ts'
 
-/** Binds those of `values` that the statement names. */
-export function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]): void {
-  for (let index = 1; index <= prepared.parameterCount; index++) {
-    const name = prepared.parameterName(index)
-    const value = values[Number(name) - 1]
-    if (value === undefined)
-      throw sqlError(
-        'undefinedParameter',
-        `there is no parameter $${name}: the statement was given ${pluralize(values.length, 'value')}`,
-        'number the parameters $1, $2 and so on, and pass a value for each',
-      )
+/** Like {@link withPrepared}, with those of `values` bound that the statement names. */
+export async function withBound<T>(
+  text: string,
+  values: readonly SqlParameter[],
+  use: (prepared: DuckDBPreparedStatement) => Promise<T>,
+  on = connection,
+): Promise<T> {
+  const named = new Set<number>()
+  replaceParameters(text, index => void named.add(index))
+  const indexes = [...named].sort((a, b) => a - b)
+  const own = indexes.map(index => {
+    const value = values[index]
+    if (value !== undefined) return value
+    throw sqlError(
+      'undefinedParameter',
+      `there is no parameter $${index + 1}: the statement was given ${pluralize(values.length, 'value')}`,
+      'number the parameters $1, $2 and so on, and pass a value for each',
+    )
+  })
+  // DuckDB cannot bind $2 in a statement without $1.
+  const numbers = new Map(indexes.map((index, i) => [index, `$${i + 1}`]))
+  const hasGaps = indexes.some((index, i) => index !== i)
+  const bindAndUse = (prepared: DuckDBPreparedStatement): Promise<T> => {
+    bind(prepared, own)
+    return use(prepared)
+  }
+  const renumbered = hasGaps ? replaceParameters(text, index => numbers.get(index)) : text
+  return withPrepared(renumbered, bindAndUse, on)
+}
+
+function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]): void {
+  for (const [i, value] of values.entries()) {
+    const index = i + 1
     if (value === null) prepared.bindNull(index)
     else if (typeof value === 'string') prepared.bindVarchar(index, value)
     else if (typeof value === 'boolean') prepared.bindBoolean(index, value)

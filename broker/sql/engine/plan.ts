@@ -13,10 +13,12 @@ import type { TypedRelation } from './relations.ts'
 export interface Plan {
   /** False if DuckDB gave no plan. All relations are then read whole, and none is a target. */
   readonly isKnown: boolean
-  /** The relations that it writes. A `SELECT` can have some too, in its `WITH` clause. */
+  /** The target of each of its writes. A `SELECT` can have some too, in its `WITH` clause. */
   readonly targets: readonly string[]
   /** By relation. There is no entry for those that it does not read. */
   readonly scans: ReadonlyMap<string, ScanFilter>
+  /** Before optimization. */
+  readonly root?: PlanNode | undefined
 }
 
 export async function planOf(
@@ -38,8 +40,8 @@ export async function planOf(
     if (bound?.some(isScan) !== false)
       scans.set(relation.name, filterOf(relation, optimized?.filter(isScan) ?? []))
   }
-  const targets = new Set(bound?.flatMap(({ node }) => node.table_info?.table ?? []))
-  return { isKnown: bound !== undefined, targets: [...targets], scans }
+  const targets = bound?.flatMap(({ node }) => node.table_info?.table ?? []) ?? []
+  return { isKnown: bound !== undefined, targets, scans, root: bound?.[0]?.node }
 }
 
 /** @returns all operators, or undefined if the statement is invalid or its plan cannot be serialized */
@@ -49,7 +51,7 @@ async function serializePlan(text: string, optimize: boolean): Promise<Operator[
   ])
   // As numbers, constants would lose digits, and NaN and Infinity would not parse.
   const json = (rows[0]?.[0] as string).replace(
-    /("(?:value|upper|lower)":)(-?(?:\d[\d.eE+-]*|NaN|Infinity))/g,
+    /("(?:value|upper|lower)":)(-?(?:\d[\d.eE+-]*|nan|inf(?:inity)?))/gi,
     '$1"$2"',
   )
   const { plans } = JSON.parse(json) as { plans?: PlanNode[] }

@@ -36,9 +36,15 @@ export class RecordCursor {
   private index = 0
 
   /** `fields` are decoded with their schemas. */
-  constructor(relation: Relation, filter: ScanFilter, fields: readonly RecordField[]) {
+  constructor(
+    relation: Relation,
+    filter: ScanFilter,
+    fields: readonly RecordField[],
+    chunks?: Iterator<ScannedRecord[], void>,
+  ) {
     const keys = relation.isTable ? undefined : filter.keys
-    this.chunks = recordsOf(relation, filter, { fields: keys ? ['key', ...fields] : fields })
+    this.chunks =
+      chunks ?? recordsOf(relation, filter, { fields: keys ? ['key', ...fields] : fields })
     this.keys = keys && new Set(keys)
     this.fromTimestamp = filter.fromTimestamp ?? 0
   }

@@ -79,15 +79,18 @@ async function declare(relation: Relation, names: ReadonlySet<string>): Promise<
   const { definition, isTable } = relation
   if (definition !== undefined) checkDefinition(relation.name, definition)
   const inferred = definition === undefined ? inferColumns(relation) : []
+  const isKeyedByText = isTable && !namesIn(definition ?? '').has('primary')
   const isDefault = (name: string): boolean =>
-    definition === undefined &&
-    (name === '_value' ? inferred.length === 0 : name !== '_headers' && name !== '_revision')
+    (name === '_key' && isKeyedByText) ||
+    (definition === undefined &&
+      (name === '_value' ? inferred.length === 0 : name !== '_headers' && name !== '_revision'))
   const metadata = metadataColumns(isTable).filter(({ name }) => names.has(name) || isDefault(name))
   const leading = metadata.filter(({ name }) => isTable && name === '_key' && isDefault(name))
   const list = [...leading, ...inferred, ...metadata.slice(leading.length)].map(
     ({ name, type }) => `${quoteName(name)} ${type}`,
   )
   if (definition !== undefined) list.unshift(`${definition}\n`)
+  if (isKeyedByText) list.push('primary key (_key)')
   const table = `public.${quoteName(relation.name)}`
   await withPrepared(`create table ${table} (${list.join()})`, async create =>
     (await create.run()).closeSync(),
@@ -101,7 +104,7 @@ async function declare(relation: Relation, names: ReadonlySet<string>): Promise<
       return metadata.find(each => each.name === name) ?? { name, type: typeName(type), field }
     }),
   )
-  const described = definition !== undefined && isTable ? await query(`describe ${table}`) : []
+  const described = isTable && !isKeyedByText ? await query(`describe ${table}`) : []
   const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
   return { ...relation, columns, key: keys.length === 1 ? keys[0] : undefined }
 }

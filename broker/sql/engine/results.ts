@@ -3,6 +3,7 @@
 import {
   type DuckDBBlobValue,
   type DuckDBDataChunk,
+  type DuckDBDateValue,
   type DuckDBListValue,
   type DuckDBMapValue,
   type DuckDBResult,
@@ -36,11 +37,11 @@ export function columnsOf(
 }
 
 /** Sends the columns and rows to the parent, and closes the result. @returns the number of rows */
-export async function streamResult(result: DuckDBResult): Promise<number> {
+export async function streamResult(result: DuckDBResult, send = emit): Promise<number> {
   try {
     const types = result.columnTypes()
     let chunk = await result.fetchChunk()
-    emit({ type: 'columns', columns: columnsOf(result) })
+    send({ type: 'columns', columns: columnsOf(result) })
     let count = 0
     for (; chunk !== null && chunk.rowCount > 0; chunk = await result.fetchChunk()) {
       let rows: SqlCell[][] = []
@@ -49,11 +50,11 @@ export async function streamResult(result: DuckDBResult): Promise<number> {
         rows.push(row)
         for (const cell of row) length += 4 + (cell?.length ?? 0)
         if (length < eventLengthMax) continue
-        emit({ type: 'rows', rows })
+        send({ type: 'rows', rows })
         rows = []
         length = 0
       }
-      if (rows.length > 0) emit({ type: 'rows', rows })
+      if (rows.length > 0) send({ type: 'rows', rows })
       count += chunk.rowCount
       // Frees its memory now, since the garbage collector does not know how much that is.
       chunk.reset()
@@ -100,6 +101,11 @@ function formatOf(type: DuckDBType): Format {
       return type.alias === 'JSON' ? value => strictJson(value as string) : String
     case DuckDBTypeId.FLOAT:
       return value => floatText(value as number)
+    case DuckDBTypeId.DATE:
+      return value => {
+        const { isFinite: isDate, days } = value as DuckDBDateValue
+        return isDate ? String(value) : days > 0 ? 'infinity' : '-infinity'
+      }
     case DuckDBTypeId.BLOB:
       return value => Buffer.from((value as DuckDBBlobValue).bytes).toString('base64')
     case DuckDBTypeId.TIMESTAMP:

@@ -17,6 +17,7 @@ import { conversionTo } from './conversions.ts'
 import { bindings, connection } from './duckdb.ts'
 import { forms, JsonFields } from './json-fields.ts'
 import { RecordCursor } from './record-cursor.ts'
+import type { ScannedRecord } from './records.ts'
 import type { Column, TypedRelation } from './relations.ts'
 import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
 
@@ -24,6 +25,8 @@ interface Source {
   readonly relation: TypedRelation
   readonly filter: ScanFilter
   readonly columns: readonly Column[]
+  /** Records that were already read, instead of those of `filter`. It can be scanned once. */
+  readonly chunks: Iterator<ScannedRecord[], void> | undefined
 }
 
 /** Sets a row from the cursor's record. */
@@ -49,12 +52,13 @@ export function selectRecords(
   relation: TypedRelation,
   filter: ScanFilter,
   columns: readonly Column[] = relation.columns,
+  chunks?: Source['chunks'],
 ): string {
   const list = columns.map(({ name, type }) => {
     const text = quoteName(name) + (type === 'VARIANT' ? '::JSON' : '')
     return `${text}::${type} as ${quoteName(name)}`
   })
-  return `select ${list.join()} from logloom_scan(${sources.push({ relation, filter, columns }) - 1})`
+  return `select ${list.join()} from logloom_scan(${sources.push({ relation, filter, columns, chunks }) - 1})`
 }
 
 /** Forgets the scans of a job. `failure` is the error that ended one, of which DuckDB passes on only the message. */
@@ -136,14 +140,14 @@ class Scan {
   /** Why the current record is unreadable. */
   private problem: string | undefined
 
-  constructor({ relation, filter }: Source, columns: readonly (Column | undefined)[]) {
+  constructor({ relation, filter, chunks }: Source, columns: readonly (Column | undefined)[]) {
     this.relation = relation
     const parsed = columns.filter(column => column?.field !== undefined && column !== relation.key)
     this.fields = new JsonFields(parsed.map(column => column?.field?.name as string))
     const needs = (field: RecordField): boolean =>
       columns.some(column => column?.name === `_${field}`) ||
       (field === 'value' && parsed.length > 0)
-    this.cursor = new RecordCursor(relation, filter, recordFields.filter(needs))
+    this.cursor = new RecordCursor(relation, filter, recordFields.filter(needs), chunks)
     for (const column of columns) {
       const type = column === undefined ? INTEGER : nativeTypeOf(column)
       const builder =

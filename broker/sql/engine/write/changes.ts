@@ -1,0 +1,158 @@
+// Encodes the rows that a statement has written as records. A value is a JSON object whose members have the forms of
+// wire/sql.ts. An update replaces only the members that it has changed, and keeps the source text of all others.
+
+import { isUtf8 } from 'node:buffer'
+import { hasSchema } from '../../../../wire/schemas.ts'
+import { cellJson, cellKindOf, type SqlCell } from '../../../../wire/sql.ts'
+import { membersOf } from '../../../../wire/text/json-text.ts'
+import { sqlError } from '../../errors.ts'
+import type { Change } from '../../messages.ts'
+import { conversionTo } from '../conversions.ts'
+import { recordsOf, type ScannedRecord } from '../records.ts'
+import type { TypedRelation } from '../relations.ts'
+
+type Cells = readonly SqlCell[]
+
+export class ChangeEncoder {
+  private readonly relation: TypedRelation
+  private readonly fields: readonly { index: number; name: string; encode(cell: SqlCell): string }[]
+  /** The index of each metadata column. */
+  private readonly metadata = new Map<string, number>()
+  private isSchemaChecked = false
+
+  constructor(relation: TypedRelation) {
+    this.relation = relation
+    this.fields = relation.columns.flatMap(({ name, type, field }, index) => {
+      if (field === undefined) this.metadata.set(name, index)
+      if (field === undefined) return []
+      const kind = cellKindOf(type)
+      // As a string, a large integer would change the inferred type.
+      const isBare = kind === 'integer' && relation.definition === undefined
+      const start = `${JSON.stringify(field.name)}:`
+      const isPlain = type === 'VARCHAR' || (kind !== 'text' && kind !== 'json')
+      const read = isPlain ? undefined : conversionTo(field.type)
+      const encode = (cell: SqlCell): string => {
+        const json = isBare ? String(cell) : cellJson(kind, cell)
+        // Every later scan of the column would fail.
+        if (cell !== null && read !== undefined && read(json) === undefined)
+          throw sqlError('dataException', `cannot store ${json.slice(0, 100)} in ${name} (${type})`)
+        return start + json
+      }
+      return { index, name: field.name, encode }
+    })
+  }
+
+  /** `after` and `before` have the relation's columns. `before` and `stored` are absent for a new row. */
+  encode(key: string | null, after: Cells, before?: Cells, stored?: ScannedRecord): Change {
+    const { name, definition, isTable, partitions } = this.relation
+    const changed = (column: string): SqlCell | undefined => {
+      const index = this.metadata.get(column) ?? -1
+      return index < 0 || after[index] === (before?.[index] ?? null) ? undefined : after[index]
+    }
+    const whole = changed('_value')
+    if (definition !== undefined && whole !== undefined)
+      throw unsupported(`cannot write _value, because ${name} has declared columns`)
+    if (this.relation.key !== undefined && changed('_key') !== undefined)
+      throw unsupported(`cannot write _key, because it is the primary key of ${name}`)
+    if (stored?.leased === true)
+      throw unsupported(
+        `cannot update row ${JSON.stringify(key)} of ${name}, because it has a lease`,
+        'only the holder of the lease can keep it: use the SDK, or delete the row',
+      )
+    const isComplete = definition !== undefined && before === undefined
+    const fields = this.fields.filter(
+      ({ index }) => isComplete || after[index] !== (before?.[index] ?? null),
+    )
+    let value = whole !== undefined ? whole : stored === undefined ? null : this.textOf(stored, key)
+    if (fields.length > 0 || (before === undefined && !this.metadata.has('_value'))) {
+      if (before === undefined) this.checkNoSchema()
+      const members = fields.map(({ index, encode }) => encode(after[index] ?? null))
+      value = `{${(value === null ? members : this.merge(value, key, fields, members)).join()}}`
+    }
+    if (isTable) {
+      if (value !== null) return { key, value, expiresAt: stored?.expiresAt }
+      throw sqlError('notNullViolation', `a row of ${name} needs a value`, 'set _value or a field')
+    }
+    const [headers, time, partition] = ['_headers', '_timestamp', '_partition'].map(changed)
+    if (
+      typeof partition === 'string' &&
+      !(Number(partition) >= 0 && Number(partition) < partitions)
+    )
+      throw sqlError('dataException', `${name} has no partition ${partition}`, 'omit _partition')
+    if (typeof time === 'string' && !(Date.parse(time) >= 0))
+      throw sqlError('dataException', `_timestamp must be between 1970 and 9999, not ${time}`)
+    return {
+      key,
+      value,
+      ...(typeof headers === 'string' && { headers: headersOf(headers) }),
+      ...(typeof time === 'string' && { timestamp: Date.parse(time) }),
+      ...(typeof partition === 'string' && { partition: Number(partition) }),
+    }
+  }
+
+  private textOf({ value, isDecoded }: ScannedRecord, key: string | null): string {
+    if (value !== null && isDecoded !== true && isUtf8(value)) return Buffer.from(value).toString()
+    throw this.notAnObject(key)
+  }
+
+  /** The members of `value`, with `members` in place of those named by `fields`, or after them. */
+  private merge(
+    value: string,
+    key: string | null,
+    fields: readonly { name: string }[],
+    members: readonly string[],
+  ): string[] {
+    const text = value.trim()
+    if (!text.startsWith('{') || !isJson(text)) throw this.notAnObject(key)
+    const merged = new Map<string, string>()
+    for (const { nameFrom, nameTo, to } of membersOf(text))
+      merged.set(JSON.parse(text.slice(nameFrom, nameTo)) as string, text.slice(nameFrom, to))
+    for (const [i, { name }] of fields.entries()) merged.set(name, members[i] as string)
+    return [...merged.values()]
+  }
+
+  /** Consumers that expect a schema could not read JSON. */
+  private checkNoSchema(): void {
+    if (this.isSchemaChecked || this.relation.definition !== undefined) return
+    this.isSchemaChecked = true
+    for (const records of recordsOf(this.relation, { last: 1 }, { isSample: true, fields: [] }))
+      if (records.some(record => hasSchema({ ...record, key: null })))
+        throw unsupported(
+          `cannot insert JSON into ${this.relation.name}, because its values have a schema`,
+          "use a producer with the registry's serializer",
+        )
+  }
+
+  private notAnObject(key: string | null): Error {
+    const message = `the value of ${JSON.stringify(key)} in ${this.relation.name} is not a JSON object`
+    return sqlError('dataException', message, 'write _value as a whole, or delete the row')
+  }
+}
+
+function unsupported(message: string, hint = 'write the columns instead'): Error {
+  return sqlError('featureNotSupported', message, hint)
+}
+
+function isJson(text: string): boolean {
+  try {
+    JSON.parse(text)
+    return true
+  } catch {
+    return false
+  }
+}
+
+/** A list stands for a repeated header. */
+function headersOf(json: string): [string, string][] {
+  const invalid = (): never => {
+    const message = `_headers must be a JSON object of strings, not ${json.slice(0, 100)}`
+    throw sqlError('dataException', message)
+  }
+  return Object.entries(
+    json.trim().startsWith('{') ? (JSON.parse(json) as object) : invalid(),
+  ).flatMap(([name, values]: [string, unknown]) =>
+    [values]
+      .flat()
+      .map((value): [string, string] => [name, typeof value === 'string' ? value : invalid()]),
+  )
+}

@@ -1,0 +1,132 @@
+// Runs an INSERT, UPDATE, DELETE or MERGE in parts of bounded size, where its meaning allows that. All relations,
+// the target too, are already views of the log, so its subqueries see neither the copy nor its own writes.
+
+import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
+import { sqlError } from '../../errors.ts'
+import { namesIn, quoteName } from '../../lexer.ts'
+import type { Job, ScanFilter } from '../../messages.ts'
+import { connection, query, sideConnection } from '../duckdb.ts'
+import { withBound } from '../parameters.ts'
+import type { Plan } from '../plan.ts'
+import { recordsOf, type ScannedRecord } from '../records.ts'
+import type { TypedRelation } from '../relations.ts'
+import { columnsOf } from '../results.ts'
+import type { Write } from './parse-write.ts'
+import { WorkTable, workSchema } from './work-table.ts'
+
+const partRowsMax = 32_768
+const partBytesMax = 8 << 20
+const sourceTable = 'logloom source'
+
+/** @returns the row count */
+export async function runWrite(
+  job: Job,
+  write: Write,
+  target: TypedRelation,
+  plan: Plan,
+): Promise<number> {
+  const isInsert = write.command === 'INSERT'
+  if (!target.isTable && (!isInsert || write.isUpsert))
+    throw sqlError(
+      'featureNotSupported',
+      `${target.name} is a topic, so it takes only a plain INSERT`,
+      'CREATE TABLE with a primary key makes a table, whose rows can change',
+    )
+  checkRounding(job, target, plan)
+  if (write.query !== undefined) return insertQuery(job, write, write.query, target)
+  const canSplit = !isInsert && write.isRowWise
+  const table = new WorkTable(job, write, target, canSplit ? sideConnection : connection)
+  const parts = isInsert ? [[]] : partsOf(target, plan.scans.get(target.name) ?? {}, canSplit)
+  let rowCount = 0
+  for (const rows of parts)
+    rowCount += await table.withSchemas(() => table.run(write.textFor(workSchema), rows))
+  return rowCount
+}
+
+/** An assignment rounds. That is expected of a declared type, but not of one that was inferred from whole numbers. */
+function checkRounding({ text }: Job, target: TypedRelation, plan: Plan): void {
+  const isInferred = target.definition === undefined
+  const hasInteger = target.columns.some(({ field, type }) => field && type === 'BIGINT')
+  if (!isInferred || !hasInteger || namesIn(text).has('bigint') || !hasRounding(plan.root)) return
+  throw sqlError(
+    'dataException',
+    `a fraction would be rounded, because a column of ${target.name} was inferred as BIGINT`,
+    'cast it with ::bigint to round it, write _value, or declare the columns',
+  )
+}
+
+function hasRounding(node: unknown): boolean {
+  if (typeof node !== 'object' || node === null) return false
+  const cast = node as { type?: string; return_type?: { id: string }; arguments?: { id: string }[] }
+  const types = `${cast.arguments?.[0]?.id} ${cast.return_type?.id}`
+  const isRounding = cast.type === 'OPERATOR_CAST' && /^(DECIMAL|DOUBLE|FLOAT) BIGINT$/.test(types)
+  return isRounding || Object.values(node).some(hasRounding)
+}
+
+/** At least one part. */
+function* partsOf(
+  table: TypedRelation,
+  filter: ScanFilter,
+  canSplit: boolean,
+): Generator<ScannedRecord[]> {
+  let part: ScannedRecord[] = []
+  let bytes = 0
+  for (const rows of recordsOf(table, filter))
+    for (const row of rows) {
+      if (canSplit && (part.length === partRowsMax || bytes > partBytesMax)) {
+        yield part
+        part = []
+        bytes = 0
+      }
+      part.push(row)
+      bytes += (row.key?.length ?? 0) + (row.value?.length ?? 0)
+    }
+  yield part
+}
+
+/** A streamed result occupies its connection, so the side connection inserts its parts. */
+function insertQuery(job: Job, write: Write, text: string, target: TypedRelation): Promise<number> {
+  const table = new WorkTable(job, write, target, sideConnection)
+  const source = `${workSchema}."${sourceTable}"`
+  const insert = write.textFor(workSchema, `select * from ${source} where true`)
+  return withBound(text, job.values, async prepared => {
+    const result = await prepared.stream()
+    const list = columnsOf(result).map(({ name, type }) => `${quoteName(name)} ${type}`)
+    let chunk: DuckDBDataChunk | undefined
+    // Small parts come first, since the size of the rows is unknown.
+    let rowsMax = 1
+    const insertPart = async (): Promise<number> => {
+      await query(`create table ${source} (${list.join()})`, undefined, sideConnection)
+      const appender = await sideConnection.createAppender(sourceTable, workSchema)
+      let rows = 0
+      try {
+        for (; chunk !== undefined && rows < rowsMax; chunk = await nextChunk(result)) {
+          rows += chunk.rowCount
+          appender.appendDataChunk(chunk)
+          chunk.reset()
+        }
+      } finally {
+        appender.closeSync()
+      }
+      const { lengthWritten } = table
+      const count = await table.run(insert, [])
+      const fitting = (rows * partBytesMax) / (table.lengthWritten - lengthWritten + 1)
+      rowsMax = Math.min(partRowsMax, 4 * rows, fitting)
+      return count
+    }
+    try {
+      chunk = await nextChunk(result)
+      let rowCount = 0
+      do rowCount += await table.withSchemas(insertPart)
+      while (chunk !== undefined)
+      return rowCount
+    } finally {
+      result.closeSync()
+    }
+  })
+}
+
+async function nextChunk(result: DuckDBResult): Promise<DuckDBDataChunk | undefined> {
+  const chunk = await result.fetchChunk()
+  return chunk === null || chunk.rowCount === 0 ? undefined : chunk
+}

@@ -1,0 +1,215 @@
+// Runs a write against a DuckDB table that holds a copy of some of the target's rows, and sends the differences to the
+// parent. The copy has the target's key and defaults. Only changed rows are tested against its other constraints,
+// because clients other than SQL may have stored rows that violate them.
+
+import { isUtf8 } from 'node:buffer'
+import { type DuckDBConnection, ResultReturnType } from '@duckdb/node-api'
+import type { SqlCell } from '../../../../wire/sql.ts'
+import { duplicateKey, sqlError } from '../../errors.ts'
+import { quoteName } from '../../lexer.ts'
+import type { Change, Job, ResultEvent } from '../../messages.ts'
+import { query, sideConnection } from '../duckdb.ts'
+import { withBound } from '../parameters.ts'
+import { call, emit } from '../parent.ts'
+import { recordsOf, type ScannedRecord } from '../records.ts'
+import type { TypedRelation } from '../relations.ts'
+import { cellsOf, streamResult } from '../results.ts'
+import { selectRecords } from '../scan.ts'
+import { ChangeEncoder } from './changes.ts'
+import type { Write } from './parse-write.ts'
+
+export const workSchema = 'logloom_work'
+/** Has the copy from before the statement, and the table with all constraints. */
+const sideSchema = 'logloom_side'
+const before = `${sideSchema}."logloom before"`
+/** Identifies a row whose key an `UPDATE` changes. */
+const storedKey = 'logloom key'
+const callLengthMax = 1 << 19
+
+export class WorkTable {
+  /** Roughly the bytes of all changes so far. */
+  lengthWritten = 0
+  private readonly job: Job
+  private readonly write: Write
+  private readonly relation: TypedRelation
+  private readonly connection: DuckDBConnection
+  private readonly encoder: ChangeEncoder
+  private readonly table: string
+  /** The column that has the key, if any. */
+  private readonly key: string | undefined
+  private hasSentColumns = false
+  private changes: Change[] = []
+  private length = 0
+
+  constructor(job: Job, write: Write, relation: TypedRelation, connection: DuckDBConnection) {
+    this.job = job
+    this.write = write
+    this.relation = relation
+    this.connection = connection
+    this.encoder = new ChangeEncoder(relation)
+    this.table = `${workSchema}.${quoteName(relation.name)}`
+    const key = relation.key ?? relation.columns.find(({ name }) => name === '_key')
+    this.key = key && quoteName(key.name)
+  }
+
+  /**
+   * Surrounds the work on one part. On the side connection that is a transaction of its own, whose rollback frees the
+   * memory. The job's connection, which has the views, can take only one part.
+   */
+  async withSchemas(work: () => Promise<number>): Promise<number> {
+    const isSide = this.connection === sideConnection
+    if (isSide) await this.query('begin')
+    try {
+      await this.query(`create schema ${workSchema}; create schema ${sideSchema}`)
+      return await work()
+    } finally {
+      if (isSide) await this.query('rollback')
+    }
+  }
+
+  /** Runs the statement on these rows, and on those that an upsert meets. @returns its row count */
+  async run(text: string, rows: readonly ScannedRecord[]): Promise<number> {
+    const { job, relation, write } = this
+    const stored = new Map(rows.map(row => [this.keyOf(row), row]))
+    await this.load(rows)
+    const result = await withBound(text, job.values, prepared => prepared.run(), this.connection)
+    try {
+      const hasRows = result.returnType === ResultReturnType.QUERY_RESULT
+      if (!hasRows && result.rowsChanged === 0) return 0
+      // In bulk mode the commit finds duplicates, without a lookup for each key.
+      const [met, ...others] =
+        relation.isTable && (write.isUpsert || !job.isBulk) ? await this.findAdded(stored) : []
+      if (met !== undefined && !write.isUpsert) throw duplicateKey(relation.name, this.keyOf(met))
+      if (met !== undefined) return await this.run(text, [...rows, met, ...others])
+      await this.sendChanges(stored)
+      if (!hasRows) return result.rowsChanged
+      const omitted = result.columnNames().indexOf(storedKey)
+      return await streamResult(result, event => this.emit(event, omitted))
+    } finally {
+      result.closeSync()
+    }
+  }
+
+  private async load(rows: readonly ScannedRecord[]): Promise<void> {
+    const { key, relation, table } = this
+    const { columns, definition, isTable } = relation
+    const checked = `${sideSchema}.${quoteName(relation.name)}`
+    if (definition !== undefined)
+      await this.query(`create or replace table ${checked} (${definition}\n)`)
+    const described = definition === undefined ? [] : await this.query(`describe ${checked}`)
+    const list = columns.map(({ name, type }, i) => {
+      const fallback = described[i]?.[4] as string | null | undefined
+      return `${quoteName(name)} ${type}${fallback ? ` default (${fallback})` : ''}`
+    })
+    const isUpdate = this.write.command === 'UPDATE'
+    if (isUpdate) list.push(`"${storedKey}" varchar`)
+    if (isTable && this.write.command !== 'DELETE') list.push(`primary key (${key})`)
+    await this.query(`create or replace table ${table} (${list.join()})`)
+    if (!isTable) return
+    const keyed = [...columns, { name: '_key', type: 'VARCHAR' }].filter(
+      ({ name }, i) => i === columns.length || name !== '_key',
+    )
+    const source = selectRecords(relation, {}, keyed, [[...rows]].values())
+    const names = columns.map(({ name }) => quoteName(name)).join()
+    await this.query(`
+      create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source});
+      insert into ${table} select ${isUpdate ? '*' : names} from ${before}`)
+  }
+
+  /** The rows that exist under keys which the statement has added to the copy. */
+  private async findAdded(stored: ReadonlyMap<string, ScannedRecord>): Promise<ScannedRecord[]> {
+    const { key, relation, table } = this
+    const added = await this.query(
+      `select ${key}::varchar from ${table} anti join ${before} using (${key})`,
+    )
+    const keys = added.map(([text]) => text as string).filter(text => !stored.has(text))
+    return keys.length === 0 ? [] : [...recordsOf(relation, { keys, isForInsert: true })].flat()
+  }
+
+  /** Puts come first, so that a row whose key changes is not lost if bulk mode stops in between. */
+  private async sendChanges(stored: ReadonlyMap<string, ScannedRecord>): Promise<void> {
+    const { encoder, key, relation, table } = this
+    const names = relation.columns.map(({ name }) => quoteName(name))
+    const identity = this.write.command === 'UPDATE' ? `"${storedKey}"` : key
+    // As text, because 0.0 equals -0.0, and a month equals 30 days.
+    const differences = names.map(name => `n.${name}::varchar is distinct from o.${name}::varchar`)
+    const changed = relation.isTable
+      ? `${table} n left join ${before} o on n.${identity} = o.${identity} where ${differences.join(' or ')}`
+      : `${table} n`
+    const fields = relation.columns.flatMap(({ field }, i) => (field ? `n.${names[i]}` : []))
+    if (relation.definition !== undefined)
+      await this.query(
+        `insert into ${sideSchema}.${quoteName(relation.name)} select ${fields.join()} from ${changed}`,
+      )
+    const after = names.map(name => `n.${name}`).join()
+    const newKey = key === undefined ? 'null::varchar' : `n.${key}::varchar`
+    const select = relation.isTable
+      ? `select if(n.${key} = o.${key}, o."${storedKey}", ${newKey}), ${after}, o.* from ${changed} order by n.rowid`
+      : `select ${newKey}, ${after} from ${changed}`
+    for await (const rows of this.rowsOf(select))
+      for (const [text = null, ...cells] of rows) {
+        const old = stored.get(cells[2 * names.length] ?? '')
+        const change = encoder.encode(text, cells, old && cells.slice(names.length), old)
+        this.add(
+          relation.isTable ? { ...change, revision: stored.get(text ?? '')?.revision } : change,
+        )
+      }
+    if (stored.size > 0)
+      for await (const rows of this.rowsOf(
+        `select "${storedKey}" from ${before} anti join ${table} using (${key}) order by 1`,
+      ))
+        for (const [text = null] of rows)
+          this.add({ key: text, value: null, revision: stored.get(text ?? '')?.revision })
+    this.flush()
+  }
+
+  private async *rowsOf(select: string): AsyncGenerator<Iterable<SqlCell[]>> {
+    const result = await this.connection.run(select)
+    try {
+      const types = result.columnTypes()
+      for (
+        let chunk = await result.fetchChunk();
+        chunk?.rowCount;
+        chunk = await result.fetchChunk()
+      ) {
+        yield cellsOf(chunk, types)
+        chunk.reset()
+      }
+    } finally {
+      result.closeSync()
+    }
+  }
+
+  private add(change: Change): void {
+    this.changes.push(change)
+    this.length += 64 + (change.key?.length ?? 0) + (change.value?.length ?? 0)
+    for (const [name, value] of change.headers ?? []) this.length += name.length + value.length
+    if (this.length >= callLengthMax) this.flush()
+  }
+
+  private flush(): void {
+    if (this.changes.length > 0)
+      call('write', { relation: this.relation.name, changes: this.changes })
+    this.lengthWritten += this.length
+    this.changes = []
+    this.length = 0
+  }
+
+  private emit(event: ResultEvent, omitted: number): void {
+    const isKept = (_: unknown, index: number): boolean => index !== omitted
+    if (event.type === 'rows') emit({ ...event, rows: event.rows.map(row => row.filter(isKept)) })
+    else if (!this.hasSentColumns) emit({ ...event, columns: event.columns.filter(isKept) })
+    this.hasSentColumns = true
+  }
+
+  private keyOf({ key }: ScannedRecord): string {
+    const bytes = Buffer.from(key ?? [])
+    if (isUtf8(bytes)) return bytes.toString()
+    const message = `${this.relation.name} has a key that is not UTF-8: 0x${bytes.toString('hex', 0, 50)}`
+    throw sqlError('dataException', message, 'select the rows by key, or use the SDK')
+  }
+
+  private query(sql: string) {
+    return query(sql, undefined, this.connection)
+  }
+}

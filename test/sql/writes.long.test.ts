@@ -1,0 +1,348 @@
+// CREATE TABLE, INSERT, UPDATE, DELETE, MERGE and transactions, through a session on a real broker.
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { type RunningBroker, startBroker } from '../../broker/index.ts'
+import { EngineProcess } from '../../broker/sql/engine-process.ts'
+import type { Requester } from '../../broker/sql/read/requester.ts'
+import { type ExecuteOptions, SqlSession } from '../../broker/sql/session.ts'
+import { type Client, connect } from '../../client/index.ts'
+import { partitionForKey } from '../../wire/batches/partitioner.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { openSql, resultsOf, type TestSql } from './harness.ts'
+
+let broker: RunningBroker
+let client: Client
+let sql: TestSql
+let other: TestSql
+let engine: EngineProcess
+
+beforeAll(async () => {
+  broker = await startBroker({ loglet: 'memory', port: 0 })
+  client = await connect(broker.url)
+  ;[sql, other] = await Promise.all([openSql(broker.url), openSql(broker.url)])
+  engine = new EngineProcess({ isConfined: true })
+})
+
+afterAll(async () => {
+  engine.close()
+  await Promise.all([sql.close(), other.close(), client.close()])
+  await broker.close()
+})
+
+const rows = async (text: string, options?: ExecuteOptions) => (await sql.run(text, options)).rows
+const count = async (name: string) => Number((await rows(`select count(*) from ${name}`))[0]?.[0])
+const errorOf = (text: string, options?: ExecuteOptions): Promise<LogloomError> =>
+  sql.run(text, options).then(
+    () => expect.unreachable(`no error from ${text}`),
+    (error: LogloomError) => error,
+  )
+const stateOf = async (text: string, options?: ExecuteOptions) =>
+  (await errorOf(text, options)).details['sqlState']
+const valueOf = async (table: string, key: string) => (await client.table(table).get(key))?.value
+const bulk = { isBulk: true }
+
+/** A session whose commits go through `intercept`. */
+function intercepted(intercept: (send: () => ReturnType<Requester>) => ReturnType<Requester>) {
+  const request: Requester = (op, fields, signal) =>
+    /^(commit|publish)$/.test(op)
+      ? intercept(() => sql.request(op, fields, signal))
+      : sql.request(op, fields, signal)
+  return new SqlSession(request, engine)
+}
+
+describe('DDL', () => {
+  it('makes a table with a primary key, and a topic without retention otherwise', async () => {
+    await sql.run('create table keyed (n int, id text, primary key (id)); create table log (n int)')
+    await sql.run('create table if not exists KEYED (other int)')
+    expect(await client.admin().describeTopic('keyed')).toMatchObject({ table: true })
+    expect((await client.admin().describeTopic('log')).config).toMatchObject({
+      'logloom.sql.columns': 'n int',
+      'retention.ms': '-1',
+    })
+    expect(await stateOf('create table log (n int)')).toBe('42P07')
+    await sql.run('drop table keyed, public.log; drop table if exists keyed')
+    expect(await stateOf('drop table log')).toBe('42P01')
+  })
+
+  it.each([
+    ['(a int unique)', 'UNIQUE'],
+    ['(a int references t (a))', 'foreign keys'],
+    ['(a int, b int, primary key (a, b))', 'several columns'],
+    ['(a double primary key)', 'cannot be DOUBLE'],
+    ['(a int, b int as (a + 1))', 'generated'],
+    ['(_offset int)', 'metadata column'],
+    ['(a nonsense)', 'nonsense'],
+    ['()', 'syntax error'],
+  ])('rejects %s', async (list, message) => {
+    expect((await errorOf(`create table bad ${list}`)).message).toContain(message)
+    expect(await stateOf('from bad')).toBe('42P01')
+  })
+
+  it('copies a query, and creates nothing if its rows do not fit', async () => {
+    const copy = 'create table copied as select range as n, range::text as _key from range($1)'
+    expect((await errorOf(copy, { values: [100_000] })).code).toBe('LIMIT_EXCEEDED')
+    expect((await sql.run(copy, { values: [2] })).rowCount).toBe(2)
+    expect(await rows('select n, _key from copied')).toEqual([
+      ['0', '0'],
+      ['1', '1'],
+    ])
+  })
+
+  it('takes effect at once inside a transaction that has already read', async () => {
+    await sql.run('create table early (id int primary key); begin; from early')
+    const { warnings } = await sql.run('create table late (id int primary key)')
+    expect(warnings).toEqual([expect.stringContaining('ROLLBACK does not undo it')])
+    await sql.run('insert into late values (1); insert into early from late; commit')
+    expect([await count('late'), await count('early')]).toEqual([1, 1])
+    expect(await stateOf('insert into late select id + 1 from early; drop table early')).toBe(
+      '25001',
+    )
+  })
+})
+
+describe('statements', () => {
+  it('enforces constraints, and supports upserts, RETURNING and MERGE', async () => {
+    await sql.run(`
+      create table stock (sku text primary key, n int not null default 5 check (n >= 0));
+      insert into stock values ('a', 1), ('b', default)`)
+    expect(await valueOf('stock', 'b')).toBe('{"sku":"b","n":5}')
+    expect(await stateOf("insert into stock values ('c', 1), ('a', 1)")).toBe('23505')
+    expect(await stateOf("update stock set sku = 'a' where sku = 'b'")).toBe('23505')
+    expect(await stateOf('update stock set n = n - 2')).toBe('23514')
+    expect(await stateOf("insert into stock select 'c', null")).toBe('23502')
+    const upsert = 'on conflict do update set n = stock.n + excluded.n + ? returning *'
+    for (const [source, n] of [
+      ['values (?, 1)', '12'],
+      ['select ?, 1', '23'],
+    ])
+      expect(await rows(`insert into stock ${source} ${upsert}`, { values: ['a', 10] })).toEqual([
+        ['a', n],
+      ])
+    expect(
+      await rows("update stock s set n = (select sum(n) from stock) where s.sku = 'b' returning *"),
+    ).toEqual([['b', '28']])
+    const merged = await sql.run(`
+      merge into stock using (values ('a'), ('z')) v(sku) on stock.sku = v.sku
+      when matched then delete when not matched then insert values (v.sku, 0)`)
+    expect(merged).toMatchObject({ command: 'MERGE', rowCount: 2 })
+    expect(await sql.run("delete from stock where sku = 'b'")).toMatchObject({
+      rowCount: 1,
+      recordsRead: 1,
+    })
+    expect(await rows('from stock')).toEqual([['z', '0']])
+    await client.table('stock').put('bad', '{"n":-1}')
+    expect((await sql.run('truncate stock')).rowCount).toBe(2)
+  })
+
+  it('reads back every value exactly', async () => {
+    const values = {
+      'decimal(38,10)': "'1234567890123456789012345678.0123456789'",
+      bigint: '9223372036854775807',
+      hugeint: "'-170141183460469231731687303715884105727'",
+      double: "'NaN'",
+      float: '0.1',
+      blob: String.raw`'\x00\xFF"'`,
+      timestamptz: "'2026-01-02 03:04:05.678901+02'",
+      timestamp_ns: "'2026-01-02 03:04:05.123456789'",
+      date: "'infinity'",
+      interval: "'1 month 2 days 3 microseconds'",
+      text: `'é "\\ ' || chr(10) || chr(0)`,
+      json: `'{"a":[1.0,12345678901234567890]}'`,
+      'struct(d decimal(20,2), b blob, l double[])':
+        "{d: 123456789012345678.91, b: 'x', l: ['-inf'::double, null]}",
+    }
+    const entries = Object.entries(values)
+    const typed = `select ${entries.map(([type, value]) => `(${value})::${type}`).join()}`
+    await sql.run(
+      `create table typed (${entries.map(([type], i) => `c${i} ${type}`).join()}); insert into typed ${typed}`,
+    )
+    expect(await rows('from typed')).toEqual(await rows(typed))
+  })
+
+  it("keeps the other fields and the expiry of the SDK's rows, also under a new key", async () => {
+    await client.admin().createTable('users')
+    const users = client.table('users')
+    await users.put('ann', '{"n":1,"big":12345678901234567890.10,"tags":[ 1 ]}', {
+      ttlMs: 3_600_000,
+    })
+    const { expiresAt } = (await users.get('ann')) ?? {}
+    await sql.run("update users set n = n + 1, _key = 'bob' where _key = 'ann'")
+    expect(await users.get('ann')).toBeUndefined()
+    expect(await users.get('bob')).toMatchObject({
+      value: '{"n":2,"big":12345678901234567890.10,"tags":[ 1 ]}',
+      expiresAt,
+    })
+    expect((await errorOf('update users set n = n * 1.1')).message).toContain('would be rounded')
+    await sql.run("insert into users (_key, n) values ('bob', 7), ('cy', 3) on conflict do nothing")
+    await sql.run("insert into users (_key, _value) values ('raw', 'text')")
+    expect([await valueOf('users', 'cy'), await valueOf('users', 'raw')]).toEqual([
+      '{"n":3}',
+      'text',
+    ])
+    expect((await errorOf("update users set n = 1 where _key = 'raw'")).message).toContain(
+      'not a JSON object',
+    )
+    await users.put('held', '{"n":0}', { lease: await client.lease({ ttlMs: 3_600_000 }) })
+    expect((await errorOf("update users set n = 1 where _key = 'held'")).message).toContain('lease')
+  })
+
+  it('appends to a plain topic, partitioned by key', async () => {
+    await client
+      .admin()
+      .createTopic('events', { partitions: 5, config: { 'max.message.bytes': '300' } })
+    await sql.run(
+      `insert into events (_key, _value, _headers) select 'k' || range, '{"n":1}', '{"h":"v"}' from range(100)`,
+    )
+    await sql.run("insert into events (_key, n, _timestamp) values ('k0', 2, '2020-01-01')")
+    const found = await rows("select _key, _partition, _headers->>'h' from events where n = 1")
+    expect(found).toHaveLength(100)
+    for (const [key, ...rest] of found)
+      expect(rest).toEqual([String(partitionForKey(Buffer.from(key ?? ''), 5)), 'v'])
+    expect(await rows('select _timestamp from events where n = 2')).toEqual([
+      ['2020-01-01T00:00:00Z'],
+    ])
+    expect(await stateOf('delete from events')).toBe('0A000')
+  })
+
+  it('rejects writes in a CTE, at an earlier position and in a read-only transaction', async () => {
+    await sql.run('create table guarded (id int primary key)')
+    const insert = 'insert into guarded values (1)'
+    for (const outer of ['from w', 'insert into guarded values (2)'])
+      expect(await stateOf(`with w as (${insert} returning *) ${outer}`)).toBe('0A000')
+    expect(await stateOf(insert, { asOf: (await sql.run('select 1')).position })).toBe('25006')
+    expect(
+      await stateOf(`start transaction isolation level serializable, read only; ${insert}`),
+    ).toBe('25006')
+    expect(await stateOf('select 1')).toBe('25P02')
+    expect((await sql.run('commit')).command).toBe('ROLLBACK')
+    expect(await count('guarded')).toBe(0)
+  })
+})
+
+describe('transactions', () => {
+  it('reads its own writes, which others see only after the commit', async () => {
+    await sql.run(
+      'create table a (id int primary key); create table b (id int); insert into a values (1), (2)',
+    )
+    await sql.run(`
+      begin; delete from a where id = 1; insert into a values (3); insert into b from a;
+      savepoint s; insert into b from b`)
+    expect(await count('b')).toBe(4)
+    await errorOf('insert into a values (3)')
+    await sql.run('rollback to savepoint s')
+    expect((await other.run('from b')).rows).toEqual([])
+    await sql.run('commit')
+    expect(await rows('from a join b using (id) order by 1')).toEqual([['2'], ['3']])
+  })
+
+  it('writes nothing and reports no count if a later statement of the text fails', async () => {
+    await sql.run('create table whole (id int primary key)')
+    const events = sql.session.execute('insert into whole values (1); insert into whole values (1)')
+    await expect(events.next()).rejects.toThrow('duplicate key')
+    await sql.run('insert into whole values (2)', { isPipelined: true })
+    expect((await other.run('from whole')).rows).toEqual([])
+    await sql.session.sync()
+    expect(await rows('from whole')).toEqual([['2']])
+  })
+
+  it.each([
+    ['write skew', 2, 'from $ where id = 1', 'update $ set n = 1 where id = 1'],
+    ['an absent key', 2, 'from $ where id = -1', 'insert into $ values (-1, 0)'],
+    ['a phantom', 2, 'select count(*) from $', 'insert into $ values (-1, 0)'],
+    ['a phantom in a large table', 1500, 'select count(*) from $', 'insert into $ values (-1, 0)'],
+  ])('rejects %s', async (name, size, read, write) => {
+    const on = (text: string): string => text.replace('$', name.replaceAll(' ', '_'))
+    await sql.run(on('create table $ (id int primary key, n int)'))
+    await sql.run(on(`insert into $ select range, 0 from range(${size})`), bulk)
+    const transaction = `begin; ${on(read)}; ${on('update $ set n = n + 1 where id = 0')}`
+    await sql.run(transaction)
+    await other.run(on(write))
+    expect((await errorOf('commit')).code).toBe('CONFLICT')
+    await sql.run(`${transaction}; commit`)
+    expect(await rows(on('select n from $ where id = 0'))).toEqual([['1']])
+  })
+
+  it('keeps exact balances under racing transfers', async () => {
+    await sql.run(
+      'create table accounts (id int primary key, n int); insert into accounts values (0, 100), (1, 100)',
+    )
+    const transfer =
+      'update accounts set n = n - $2 where id = $1; update accounts set n = n + $2 where id = 1 - $1'
+    await Promise.all(
+      [sql, other].map(async (each, id) => {
+        for (let i = 0; i < 8; i++) await each.run(transfer, { values: [id, 1 + 2 * id] })
+      }),
+    )
+    expect(await rows('select n from accounts order by id')).toEqual([['116'], ['84']])
+  })
+
+  it('retries after a conflict, and shows only the last attempt', async () => {
+    await sql.run('create table hot (id int primary key, n int); insert into hot values (0, 0)')
+    let attempts = 0
+    const session = intercepted(async send => {
+      if (attempts++ === 0) await other.run('update hot set n = 10')
+      return send()
+    })
+    expect(await resultsOf(session, 'update hot set n = n + 1 returning n')).toMatchObject([
+      { rows: [['11']] },
+    ])
+  })
+
+  it('resolves a lost response, or reports that the outcome is unknown', async () => {
+    await sql.run('create table once (n int)')
+    const errors = ['CONNECTION_CLOSED', undefined, 'TIMEOUT', 'AUTHORIZATION_FAILED'] as const
+    let attempts = 0
+    const session = intercepted(async send => {
+      const [response, code] = [await send(), errors[attempts++]]
+      if (code === undefined) return response
+      throw new LogloomError(code, 'injected')
+    })
+    await resultsOf(session, 'insert into once values (1)')
+    await expect(resultsOf(session, 'insert into once values (2)')).rejects.toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+    })
+    expect(await rows('from once')).toEqual([['1'], ['2']])
+  })
+})
+
+describe('large writes', () => {
+  it('are rejected whole, even from an endless query', async () => {
+    await sql.run(
+      'create table rows (id bigint primary key, n int); create table records (n bigint)',
+    )
+    for (const text of [
+      'insert into rows select range, 0 from range(1001)',
+      'insert into records from range(1e15::bigint)',
+    ])
+      expect(await errorOf(text)).toMatchObject({
+        code: 'LIMIT_EXCEEDED',
+        hint: expect.stringContaining('--bulk'),
+      })
+    expect([await count('rows'), await count('records')]).toEqual([0, 0])
+    await sql.run('insert into rows select range, 0 from range(1000); update rows set n = 1')
+    expect(await rows('select sum(n) from rows')).toEqual([['1000']])
+  })
+
+  it('commit in parts in bulk mode, and count the rows before an error', async () => {
+    await sql.run('create table many (id int primary key, n int); create table appended (n int)')
+    await sql.run('insert into many select range, 0 from range(35000)', bulk)
+    expect((await sql.run('update many set n = n + 1', bulk)).rowCount).toBe(35_000)
+    await sql.run(
+      'insert into many select range % 2048, 1 from range(4096) on conflict do update set n = n + 1',
+      bulk,
+    )
+    await sql.run(
+      'insert into appended select n from many; delete from many where id >= 3000',
+      bulk,
+    )
+    expect(await rows('select count(*), sum(n) from appended')).toEqual([
+      ['35000', String(35_000 + 4096)],
+    ])
+    const error = await errorOf('insert into many select 5499 - range, 0 from range(3000)', bulk)
+    expect(error.details).toMatchObject({
+      sqlState: '23505',
+      rowsWritten: (await count('many')) - 3000,
+    })
+    expect(error.message).toMatch(/had written [1-9]\d+ rows/)
+  })
+})
