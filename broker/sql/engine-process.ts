@@ -188,6 +188,10 @@ function messagesOf(
     const reason = await ended
     throw isConfined && isOutOfMemory(child, reason)
       ? outOfMemory(memoryBytes)
-      : sqlError('internalError', `the SQL engine ended: ${reason}`)
+      : sqlError(
+          'internalError',
+          `the SQL engine ended: ${reason}`,
+          'run the statement again, and report a bug if this recurs',
+        )
   })()
 }

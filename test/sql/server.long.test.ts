@@ -192,18 +192,16 @@ describe('the caller', () => {
     const client = await broker.connect()
     for (const topic of ['open', 'closed'])
       await client.producer().send(topic, { value: '{"n":1}' })
-    await client
-      .admin()
-      .createAcls([
-        { principal, resource: 'topic', name: 'open', operation: 'read' },
-        { principal, resource: 'topic', name: 'closed', operation: 'describe' },
-        ...(['create', 'read', 'write'] as const).map(operation => ({
-          principal,
-          resource: 'topic' as const,
-          name: 'mine',
-          operation,
-        })),
-      ])
+    await client.admin().createAcls([
+      { principal, resource: 'topic', name: 'open', operation: 'read' },
+      { principal, resource: 'topic', name: 'closed', operation: 'describe' },
+      ...(['create', 'read', 'write'] as const).map(operation => ({
+        principal,
+        resource: 'topic' as const,
+        name: 'mine',
+        operation,
+      })),
+    ])
   })
   afterAll(() => broker.close())
 
@@ -232,10 +230,8 @@ describe('the caller', () => {
     const { token } = await newKey()
     const admin = await rawClient(broker, broker.adminToken)
     onTestFinished(() => admin.close())
-    await admin.call('publish', {
-      topic: 'open',
-      value: JSON.stringify({ n: 2, text: 'x'.repeat(9000) }),
-    })
+    const value = JSON.stringify({ n: 2, text: 'x'.repeat(9000) })
+    await admin.call('publish', { records: [{ topic: 'open', value }] })
     await admin.call('setQuota', { principal, quota: { consumerByteRate: 1 } })
     let isDone = false
     const answer = query(broker, 'select sum(n) as n from open', token).finally(() => {
