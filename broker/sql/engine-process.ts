@@ -30,7 +30,7 @@ export interface Engine {
 }
 
 export interface EngineOptions {
-  /** No files, one thread, and the limits of confinement.ts. Otherwise the engine has the user's files and processors. */
+  /** No files, one thread, and the limits of confinement.ts. Otherwise it has the user's files and cores. */
   readonly isConfined: boolean
   /** DuckDB's `memory_limit`. Default: its own. */
   readonly memoryBytes?: number | undefined
@@ -47,7 +47,7 @@ interface Running {
 
 const stderrLengthMax = 1000
 
-/** Runs one job at a time. While idle, it does not keep the parent alive. A job throws SQL_UNAVAILABLE without DuckDB. */
+/** Runs one job at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
 export class EngineProcess implements Engine {
   private readonly options: EngineOptions
   private running: Running | undefined

@@ -1,4 +1,4 @@
-// Cuts the result of a query into pages. It buffers one chunk of rows, and the query waits until the client requests more.
+// Cuts the result of a query into pages. It buffers one chunk of rows, and the query waits for the next request.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../../wire/sql.ts'
@@ -53,7 +53,7 @@ export class Cursor {
     this.isFetching = true
     this.cancelExpiry?.()
     try {
-      const bytes = await this.fill(page)
+      const bytes = await this.fillPage(page)
       if (page.summary !== undefined) this.close()
       else {
         if (this.progress !== undefined) page.progress = this.progress
@@ -78,7 +78,7 @@ export class Cursor {
   }
 
   /** @returns the estimated size of the page */
-  private async fill(page: Page): Promise<number> {
+  private async fillPage(page: Page): Promise<number> {
     let cancelTimer = (): void => {}
     const isDue = new Promise<undefined>(resolve => {
       cancelTimer = this.context.timers.after(pageWaitMs, () => resolve(undefined))

@@ -47,7 +47,7 @@ await connection.run(`
   set Calendar = 'gregorian';
   create schema public;
   use public;
-  set enable_external_access = ${!isConfined};
+  ${isConfined ? 'set enable_external_access = false;' : ''}
   set lock_configuration = true`)
 
 /** Runs one of our own statements. */
