@@ -41,7 +41,7 @@ export interface SqlSummary {
 export type CellKind = 'boolean' | 'integer' | 'float' | 'decimal' | 'json' | 'bytes' | 'text'
 
 export function cellKindOf(type: string): CellKind {
-  if (/^(JSON$|STRUCT\(|MAP\(|UNION\(|VARIANT$)|\]$/.test(type)) return 'json'
+  if (/^(JSON$|STRUCT\(|TUPLE\(|MAP\(|UNION\(|VARIANT$)|\]$/.test(type)) return 'json'
   if (/^(U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|BIGNUM)$/.test(type)) return 'integer'
   if (type === 'DOUBLE' || type === 'FLOAT') return 'float'
   if (type.startsWith('DECIMAL(')) return 'decimal'

@@ -52,6 +52,8 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
       'sort, join or group fewer rows',
     )
   }
+  if (state === 'divisionByZero')
+    return sqlError(state, 'division by zero', 'nullif(divisor, 0) or try(…) gives null instead')
   if (state === 'insufficientPrivilege')
     return sqlError(state, summary, 'SQL in the broker cannot use files; logloom sql can')
   const relation = /^Table with name "?(.+?)"? does not exist/.exec(summary)?.[1]

@@ -1,21 +1,21 @@
 // Runs one statement: declares its relations as empty tables, plans it on them, replaces those that it reads with views
 // of the log, and then runs its unchanged text. The caller rolls all of that back.
 
-import { type DuckDBPreparedStatement, DuckDBTypeId, StatementType } from '@duckdb/node-api'
+import { type DuckDBPreparedStatement, StatementType } from '@duckdb/node-api'
 import { sqlError } from '../errors.ts'
-import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
+import { quoteName, quoteString, tokenize } from '../lexer.ts'
 import type { Job, JobResult } from '../messages.ts'
+import { describeStatement } from './describe.ts'
 import { query, withPrepared } from './duckdb.ts'
-import { literalOf, replaceParameters, withBound } from './parameters.ts'
-import { emit } from './parent.ts'
+import { withBound } from './parameters.ts'
 import { planOf } from './plan.ts'
 import { declareRelations } from './relations.ts'
-import { columnsOf, streamResult, typeName } from './results.ts'
+import { streamResult } from './results.ts'
 import { selectRecords } from './scan.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
-export type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
+type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
 
 const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
@@ -24,7 +24,8 @@ const writeStart = /^(insert|update|delete|merge|truncate)$/
 export async function runJob(job: Job): Promise<Outcome> {
   const { statement, isExplained } = withoutExplain(job.text)
   const relations = await declareRelations(job)
-  if (job.type === 'describe') return describe(job)
+  if (job.type === 'describe')
+    return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
 
   const plan = await planOf(statement, job.values, relations)
   // Reports an invalid statement in terms of tables, not of the views below.
@@ -104,43 +105,4 @@ async function exportResult({ text, values }: Job, path: string): Promise<Outcom
       return { command: 'SELECT', rowCount }
     },
   )
-}
-
-async function describe({ text, values }: Job): Promise<Outcome> {
-  const { types, statementType } = await withPrepared(text, prepared => {
-    const types: string[] = []
-    for (let index = 1; index <= prepared.parameterCount; index++) {
-      const isKnown = prepared.parameterTypeId(index) !== DuckDBTypeId.INVALID
-      types[Number(prepared.parameterName(index)) - 1] = isKnown
-        ? typeName(prepared.parameterType(index))
-        : 'UNKNOWN'
-    }
-    return {
-      types: Array.from(types, (type = 'UNKNOWN') => type),
-      statementType: prepared.statementType,
-    }
-  })
-  if (statementType === StatementType.MULTI)
-    throw sqlError(
-      'featureNotSupported',
-      'the columns of this PIVOT depend on the data',
-      'list them: ON column IN (…)',
-    )
-  const isQuery = statementType === StatementType.SELECT || statementType === StatementType.EXPLAIN
-  if (isQuery || namesIn(text).has('returning')) {
-    // While the type of one parameter is unknown, DuckDB knows no column either.
-    const typed = (unknown: string): string =>
-      replaceParameters(text, i => {
-        if (typeof values[i] !== 'string' && (values[i] ?? null) !== null)
-          return literalOf(values[i] ?? null)
-        return types[i] === 'UNKNOWN' ? unknown : `null::${types[i]}`
-      })
-    const columns = await withPrepared(typed("''"), columnsOf)
-    emit({ type: 'columns', columns })
-  }
-  return {
-    command: StatementType[statementType].replace('_INTO', ''),
-    rowCount: 0,
-    parameters: types,
-  }
 }

@@ -14,9 +14,7 @@ export async function withBound<T>(
   use: (prepared: DuckDBPreparedStatement) => Promise<T>,
   on = connection,
 ): Promise<T> {
-  const named = new Set<number>()
-  replaceParameters(text, index => void named.add(index))
-  const indexes = [...named].sort((a, b) => a - b)
+  const { indexes, renumbered } = withoutGaps(text)
   const own = indexes.map(index => {
     const value = values[index]
     if (value !== undefined) return value
@@ -26,15 +24,23 @@ export async function withBound<T>(
       'number the parameters $1, $2 and so on, and pass a value for each',
     )
   })
-  // DuckDB cannot bind $2 in a statement without $1.
-  const numbers = new Map(indexes.map((index, i) => [index, `$${i + 1}`]))
-  const hasGaps = indexes.some((index, i) => index !== i)
   const bindAndUse = (prepared: DuckDBPreparedStatement): Promise<T> => {
+    if (prepared.parameterCount > own.length)
+      throw sqlError('undefinedParameter', 'parameters cannot have names', 'use $1, $2 and so on')
     bind(prepared, own)
     return use(prepared)
   }
-  const renumbered = hasGaps ? replaceParameters(text, index => numbers.get(index)) : text
   return withPrepared(renumbered, bindAndUse, on)
+}
+
+/** DuckDB cannot bind `$2` in a statement without `$1`. `indexes` has the old index of each new parameter. */
+export function withoutGaps(text: string): { indexes: number[]; renumbered: string } {
+  const named = new Set<number>()
+  replaceParameters(text, index => void named.add(index))
+  const indexes = [...named].sort((a, b) => a - b)
+  const numbers = new Map(indexes.map((index, i) => [index, `$${i + 1}`]))
+  const hasGaps = indexes.some((index, i) => index !== i)
+  return { indexes, renumbered: hasGaps ? replaceParameters(text, i => numbers.get(i)) : text }
 }
 
 function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]): void {

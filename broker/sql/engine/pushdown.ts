@@ -182,7 +182,7 @@ function narrowToNewest(relation: TypedRelation, scan: Operator, filter: ScanFil
   if ((column !== '_offset' && column !== '_timestamp') || count > newestCountMax) return filter
   for (let last = count; last * relation.partitions * 4 <= relation.recordsEstimate; last *= 8) {
     const values: number[] = []
-    const cursor = new RecordCursor(relation, { ...filter, last }, [])
+    const cursor = new RecordCursor(relation, { ...filter, last })
     while (cursor.load())
       while (cursor.next()) values.push(column === '_offset' ? cursor.offset : cursor.timestamp)
     // Records that the open transaction has written have neither value yet.

@@ -1,25 +1,43 @@
-// Moves over the records of a scan, and skips those that its filter excludes.
+// Moves over the records of a scan, and skips those that its filter excludes. Most batches are read in place
+// (batch-index.ts); rows, schemas and headers take the slower way through records.ts.
 
 import type { BatchRecord } from '../../../wire/batches/batch.ts'
-import { hasSchema, type RecordField } from '../../../wire/schemas.ts'
-import type { Relation, ScanFilter } from '../messages.ts'
-import { recordsOf, type ScannedRecord } from './records.ts'
+import { type RecordField, schemaIdOf } from '../../../wire/schemas.ts'
+import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../messages.ts'
+import { BatchIndex } from './batch-index.ts'
+import { call } from './parent.ts'
+import { recordsOfChunk, type ScannedRecord } from './records.ts'
 
 /** The bytes `[from, to)` of a key or value. `from` is -1 for null. */
 export class Slice {
   bytes: Buffer = Buffer.alloc(0)
   from = -1
   to = -1
-  private buffer: ArrayBufferLike | undefined
 
   set(view: Uint8Array | null): void {
-    this.from = view === null ? -1 : view.byteOffset
-    if (view === null) return
-    this.to = this.from + view.length
-    if (view.buffer === this.buffer) return
-    this.buffer = view.buffer
-    this.bytes = Buffer.from(view.buffer)
+    this.from = view === null ? -1 : 0
+    this.to = view?.length ?? -1
+    if (view !== null) this.bytes = Buffer.from(view.buffer, view.byteOffset, view.length)
   }
+
+  text(): string {
+    return this.bytes.toString('utf8', this.from, this.to)
+  }
+
+  hash(): number {
+    let hash = 0
+    for (let at = this.from; at < this.to; at++)
+      hash = (hash * 31 + (this.bytes[at] as number)) & 0xfffff
+    return hash
+  }
+}
+
+export interface CursorOptions {
+  /** Those to decode with their schemas. */
+  readonly fields?: readonly RecordField[]
+  readonly needsHeaders?: boolean
+  /** Records that were already read, instead of those of the filter. */
+  readonly chunks?: Iterator<ScannedRecord[], void> | undefined
 }
 
 export class RecordCursor {
@@ -29,62 +47,131 @@ export class RecordCursor {
   partition = -1
   offset = -1
   timestamp = -1
-  private readonly chunks: Iterator<ScannedRecord[], void>
-  private readonly keys: ReadonlySet<string> | undefined
+  private readonly relation: Relation
+  private readonly filter: ScanFilter
+  private readonly fields: readonly RecordField[]
+  private readonly needsHeaders: boolean
+  private readonly isPreloaded: boolean
   private readonly fromTimestamp: number
+  /** By their hash, which saves making a string of every key. */
+  private readonly keys: Map<number, string[]> | undefined
+  private readonly index = new BatchIndex()
+  private scan: number | undefined
+  /** The rest of the chunk. */
+  private parts: Iterator<ScannedBatch | ScannedRecord[], void>
+  /** The current part is either `batch`, which is in `index`, or `records`. */
+  private batch: ScannedBatch | undefined
   private records: ScannedRecord[] = []
-  private index = 0
+  private position = 0
+  private count = 0
 
-  /** `fields` are decoded with their schemas. */
-  constructor(
-    relation: Relation,
-    filter: ScanFilter,
-    fields: readonly RecordField[],
-    chunks?: Iterator<ScannedRecord[], void>,
-  ) {
+  constructor(relation: Relation, filter: ScanFilter, options: CursorOptions = {}) {
+    const { fields = [], needsHeaders = false, chunks } = options
     const keys = relation.isTable ? undefined : filter.keys
-    this.chunks =
-      chunks ?? recordsOf(relation, filter, { fields: keys ? ['key', ...fields] : fields })
-    this.keys = keys && new Set(keys)
+    this.relation = relation
+    this.filter = filter
+    this.fields = keys === undefined ? fields : [...new Set(['key' as const, ...fields])]
+    this.needsHeaders = needsHeaders
+    this.isPreloaded = chunks !== undefined
+    this.parts = chunks ?? [].values()
     this.fromTimestamp = filter.fromTimestamp ?? 0
+    this.keys = keys && new Map()
+    for (const key of keys ?? []) {
+      this.key.set(Buffer.from(key))
+      this.keys?.set(this.key.hash(), [...(this.keys.get(this.key.hash()) ?? []), key])
+    }
   }
 
   /** Waits for more records. @returns false at the end of the scan */
   load(): boolean {
-    const { done, value } = this.chunks.next()
-    this.records = value ?? []
-    this.index = 0
-    return done !== true
+    if (this.isPreloaded) return false
+    this.scan ??= call('openScan', { relation: this.relation.name, filter: this.filter })
+    const chunk = call('readScan', { scan: this.scan })
+    if (chunk !== undefined) this.parts = this.partsOf(chunk)
+    return chunk !== undefined
   }
 
   /** @returns false when it is time to {@link load} */
   next(): boolean {
-    while (this.index < this.records.length) {
-      const record = this.records[this.index++] as ScannedRecord
-      this.timestamp = record.timestamp ?? -1
-      if (this.timestamp >= 0 && this.timestamp < this.fromTimestamp) continue
-      const { key } = this
-      key.set(record.key)
-      if (
-        this.keys &&
-        (key.from < 0 || !this.keys.has(key.bytes.toString('utf8', key.from, key.to)))
-      )
-        continue
-      this.value.set(record.value)
-      this.partition = record.partition ?? -1
-      this.offset = record.offset ?? record.revision ?? -1
-      return true
+    for (;;) {
+      while (this.position === this.count) if (!this.nextPart()) return false
+      const { batch, key, keys } = this
+      if (batch === undefined) this.moveTo(this.records[this.position++] as ScannedRecord)
+      else if (!this.moveInBatch(batch, this.position++)) continue
+      if (this.timestamp < this.fromTimestamp && this.timestamp >= 0) continue
+      if (keys === undefined || (key.from >= 0 && keys.get(key.hash())?.includes(key.text())))
+        return true
     }
-    return false
   }
 
+  /** Only with `needsHeaders`. */
   headers(): BatchRecord['headers'] {
-    return (this.records[this.index - 1] as ScannedRecord).headers
+    return (this.records[this.position - 1] as ScannedRecord).headers
   }
 
   /** Whether the value names a schema and was not decoded. */
   isEncoded(): boolean {
-    const record = this.records[this.index - 1] as ScannedRecord
-    return record.isDecoded !== true && hasSchema({ ...record, key: null })
+    const record = this.batch === undefined ? this.records[this.position - 1] : undefined
+    return record !== undefined && !record.isDecoded && schemaIdOf(record, 'value') !== undefined
+  }
+
+  private *partsOf(chunk: ScanChunk): Generator<ScannedBatch | ScannedRecord[], void> {
+    const batches = chunk.batches ?? []
+    let indexed = 0
+    for (const batch of this.needsHeaders ? [] : batches) {
+      if (!this.index.build(batch.batch) || this.mayHaveSchemas()) break
+      indexed++
+      yield batch
+    }
+    const rest = chunk.rows ? chunk : { batches: batches.slice(indexed) }
+    yield* recordsOfChunk(this.relation, rest, { fields: this.fields })
+  }
+
+  /** In the data, a schema id follows a zero byte. */
+  private mayHaveSchemas(): boolean {
+    const { body, count, hasSchemaHeaders, ranges } = this.index
+    return this.fields.some(field => {
+      for (let at = field === 'key' ? 0 : 2; at < 4 * count; at += 4) {
+        const from = ranges[at] as number
+        if (from !== ranges[at + 1] && body[from] === 0) return true
+      }
+      return hasSchemaHeaders
+    })
+  }
+
+  private nextPart(): boolean {
+    const part = this.parts.next().value
+    if (part === undefined) return false
+    this.position = 0
+    if (Array.isArray(part)) {
+      this.batch = undefined
+      this.records = part
+      this.count = part.length
+    } else {
+      this.batch = part
+      this.count = this.index.count
+      this.partition = part.partition
+      this.key.bytes = this.value.bytes = this.index.body
+    }
+    return true
+  }
+
+  private moveTo(record: ScannedRecord): void {
+    this.key.set(record.key)
+    this.value.set(record.value)
+    this.partition = record.partition ?? -1
+    this.offset = record.offset ?? record.revision ?? -1
+    this.timestamp = record.timestamp ?? -1
+  }
+
+  private moveInBatch({ offset, from, to }: ScannedBatch, i: number): boolean {
+    const { offsetDeltas, ranges, timestamps } = this.index
+    this.key.from = ranges[4 * i] as number
+    this.key.to = ranges[4 * i + 1] as number
+    this.value.from = ranges[4 * i + 2] as number
+    this.value.to = ranges[4 * i + 3] as number
+    this.offset = offset + (offsetDeltas[i] as number)
+    this.timestamp = timestamps[i] as number
+    return this.offset >= from && this.offset < to
   }
 }

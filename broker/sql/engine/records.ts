@@ -10,7 +10,7 @@ import {
   schemaIdOf,
 } from '../../../wire/schemas.ts'
 import { decodeBlocking } from '../../batches/decode-blocking.ts'
-import type { Relation, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
+import type { Relation, ScanChunk, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
 import { call } from './parent.ts'
 
 /** A record, or a row. */
@@ -43,17 +43,29 @@ const recordOverheadBytes = 64
 export function* recordsOf(
   relation: Relation,
   filter: ScanFilter,
-  { isSample = false, fields = recordFields }: RecordOptions = {},
+  options: RecordOptions = {},
 ): Generator<ScannedRecord[], void> {
-  const scan = call('openScan', { relation: relation.name, filter, isSample })
-  for (let chunk = call('readScan', { scan }); chunk; chunk = call('readScan', { scan })) {
-    const parts = chunk.batches
-      ? recordsIn(relation, chunk.batches, isSample)
-      : [chunk.rows.map(row => ({ ...row, headers: noHeaders }))]
-    for (const records of parts) {
-      decodeSchemas(relation, records, fields)
-      if (records.length > 0) yield records
-    }
+  const scan = call('openScan', {
+    relation: relation.name,
+    filter,
+    isSample: options.isSample ?? false,
+  })
+  for (let chunk = call('readScan', { scan }); chunk; chunk = call('readScan', { scan }))
+    yield* recordsOfChunk(relation, chunk, options)
+}
+
+/** Like {@link recordsOf}, for one chunk of the parent. */
+export function* recordsOfChunk(
+  relation: Relation,
+  chunk: ScanChunk,
+  { isSample = false, fields = recordFields }: RecordOptions,
+): Generator<ScannedRecord[], void> {
+  const parts = chunk.batches
+    ? recordsIn(relation, chunk.batches, isSample)
+    : [chunk.rows.map(row => ({ ...row, headers: noHeaders }))]
+  for (const records of parts) {
+    decodeSchemas(relation, records, fields)
+    if (records.length > 0) yield records
   }
 }
 

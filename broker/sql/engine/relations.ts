@@ -44,7 +44,7 @@ export function metadataColumns(isTable: boolean): readonly Column[] {
 export async function declareRelations(job: Job): Promise<TypedRelation[]> {
   const names = namesIn(job.text)
   const relations: TypedRelation[] = []
-  for (const relation of unambiguous(job, names)) relations.push(await declare(relation, names))
+  for (const relation of job.relations) relations.push(await declare(relation, names))
   return relations
 }
 
@@ -107,23 +107,4 @@ async function declare(relation: Relation, names: ReadonlySet<string>): Promise<
   const described = isTable && !isKeyedByText ? await query(`describe ${table}`) : []
   const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
   return { ...relation, columns, key: keys.length === 1 ? keys[0] : undefined }
-}
-
-/** DuckDB ignores the case of names, and topics do not. Of those that differ only in case, the exact spelling wins. */
-function unambiguous({ relations, text }: Job, names: ReadonlySet<string>): Relation[] {
-  const spellings = new Set(Array.from(tokenize(text), nameOf))
-  const groups = new Map<string, Relation[]>()
-  for (const relation of relations) {
-    const name = relation.name.toLowerCase()
-    groups.set(name, [...(groups.get(name) ?? []), relation])
-  }
-  return Array.from(groups, ([name, group]) => {
-    const exact = group.length > 1 ? group.filter(each => spellings.has(each.name)) : group
-    if (exact.length === 1 || !names.has(name)) return exact[0] ?? (group[0] as Relation)
-    throw sqlError(
-      'ambiguousName',
-      `the topics ${group.map(each => quoteName(each.name)).join(' and ')} differ only in case`,
-      'a statement can use one of them, spelled exactly',
-    )
-  })
 }

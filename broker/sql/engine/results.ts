@@ -17,6 +17,8 @@ import {
   type DuckDBVariantValue,
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../wire/sql.ts'
+import { quoteName } from '../lexer.ts'
+import { bindings } from './duckdb.ts'
 import { emit } from './parent.ts'
 
 type Format = (value: DuckDBValue) => string
@@ -70,20 +72,93 @@ export function* cellsOf(
   chunk: DuckDBDataChunk,
   types: readonly DuckDBType[],
 ): Generator<SqlCell[]> {
-  const columns = types.map((type, i) => ({
-    vector: chunk.getColumnVector(i),
-    format: formatOf(type),
-  }))
-  for (let row = 0, count = chunk.rowCount; row < count; row++)
-    yield columns.map(({ vector, format }) => {
-      const value = vector.getItem(row)
-      return value === null ? null : format(value)
-    })
+  const count = chunk.rowCount
+  const readers = types.map((type, i) => readerOf(chunk, i, type))
+  for (let row = 0; row < count; row++) yield readers.map(read => read(row))
+}
+
+/** Reads the most common types straight from the vector's memory, which is several times as fast as the API. */
+function readerOf(
+  chunk: DuckDBDataChunk,
+  column: number,
+  type: DuckDBType,
+): (row: number) => SqlCell {
+  const values = chunk.getColumnVector(column)
+  const format = formatOf(type)
+  const readAny = (row: number): SqlCell => {
+    const value = values.getItem(row)
+    return value === null ? null : format(value)
+  }
+  const { typeId } = type
+  const isText = typeId === DuckDBTypeId.VARCHAR
+  const zone =
+    typeId === DuckDBTypeId.TIMESTAMP_TZ ? 'Z' : typeId === DuckDBTypeId.TIMESTAMP ? '' : undefined
+  if (!isText && zone === undefined && typeId !== DuckDBTypeId.BIGINT) return readAny
+  const vector = bindings.data_chunk_get_vector(chunk.chunk, column)
+  const validity: Uint8Array | null = bindings.vector_get_validity(
+    vector,
+    8 * Math.ceil(chunk.rowCount / 64),
+  )
+  const data = bindings.vector_get_data(vector, chunk.rowCount * (isText ? 16 : 8))
+  const words = new Int32Array(data.buffer, data.byteOffset, data.length / 4)
+  const inlined = isText
+    ? Buffer.from(data.buffer, data.byteOffset, data.length).toString('latin1')
+    : ''
+  return row => {
+    if (validity !== null && ((validity[row >> 3] as number) & (1 << (row & 7))) === 0) return null
+    if (isText) {
+      // See vectors.ts for the layout.
+      const at = 4 * row
+      const length = words[at] as number
+      const bits = (words[at + 1] as number) | (words[at + 2] as number) | (words[at + 3] as number)
+      const isShortAscii = length <= 12 && (bits & 0x80808080) === 0
+      return isShortAscii ? format(inlined.slice(4 * at + 4, 4 * at + 4 + length)) : readAny(row)
+    }
+    const value = (words[2 * row + 1] as number) * 2 ** 32 + ((words[2 * row] as number) >>> 0)
+    if (!Number.isSafeInteger(value)) return readAny(row)
+    if (zone === undefined) return String(value)
+    return value < 0 ? readAny(row) : timestampText(value) + zone
+  }
+}
+
+let lastSecond = { micros: -1, text: '' }
+
+function timestampText(micros: number): string {
+  const fraction = micros % 1e6
+  if (micros - fraction !== lastSecond.micros)
+    lastSecond = {
+      micros: micros - fraction,
+      text: new Date((micros - fraction) / 1000).toISOString().slice(0, 19),
+    }
+  if (fraction === 0) return lastSecond.text
+  let digits = 1e6 + fraction
+  while (digits % 10 === 0) digits /= 10
+  return `${lastSecond.text}.${String(digits).slice(1)}`
 }
 
 /** As DuckDB writes it in SQL. */
 export function typeName(type: DuckDBType): string {
-  return type.alias ?? String(type)
+  if (type.alias !== undefined) return type.alias
+  // The API's own names lose the alias of a nested JSON.
+  switch (type.typeId) {
+    case DuckDBTypeId.LIST:
+      return `${typeName(type.valueType)}[]`
+    case DuckDBTypeId.ARRAY:
+      return `${typeName(type.valueType)}[${type.length}]`
+    case DuckDBTypeId.MAP:
+      return `MAP(${typeName(type.keyType)}, ${typeName(type.valueType)})`
+    case DuckDBTypeId.STRUCT: {
+      if (String(type).startsWith('TUPLE')) return String(type)
+      const entries = type.entryNames.map(
+        name => `${quoteName(name)} ${typeName(type.typeForEntry(name))}`,
+      )
+      return `STRUCT(${entries.join(', ')})`
+    }
+    case DuckDBTypeId.SQLNULL:
+      return 'VARCHAR'
+    default:
+      return String(type)
+  }
 }
 
 /** The shortest text that identifies a 32-bit float. */

@@ -147,7 +147,12 @@ class Scan {
     const needs = (field: RecordField): boolean =>
       columns.some(column => column?.name === `_${field}`) ||
       (field === 'value' && parsed.length > 0)
-    this.cursor = new RecordCursor(relation, filter, recordFields.filter(needs), chunks)
+    const needsHeaders = columns.some(column => column?.name === '_headers')
+    this.cursor = new RecordCursor(relation, filter, {
+      fields: recordFields.filter(needs),
+      needsHeaders,
+      chunks,
+    })
     for (const column of columns) {
       const type = column === undefined ? INTEGER : nativeTypeOf(column)
       const builder =
@@ -232,8 +237,8 @@ class Scan {
       const { bytes, from, to } = slice
       if (from < 0) return
       if (!isText(bytes, from, to)) this.problem ??= `its ${part} is not UTF-8`
-      else if (isCanonical?.(bytes.toString('utf8', from, to)) === false)
-        throw this.mismatch(column, JSON.stringify(bytes.toString('utf8', from, to)), '_key')
+      else if (isCanonical?.(slice.text()) === false)
+        throw this.mismatch(column, JSON.stringify(slice.text()), '_key')
       else builder.setBytes(row, bytes, from, to)
     }
   }
