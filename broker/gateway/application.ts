@@ -13,6 +13,7 @@ import {
   type FrameOperation,
   type SessionOperation,
 } from './operations.ts'
+import type { SocketProtocol } from './protocol-detection.ts'
 
 export interface Application {
   /** Absent if it only uses the operations of others. */
@@ -30,6 +31,8 @@ export interface ApplicationService {
   readonly routes?: readonly Route[]
   /** The OpenAPI schemas that its routes refer to, by name. */
   readonly schemas?: Readonly<Record<string, object>>
+  /** Wire protocols that share the main port. */
+  readonly protocols?: readonly SocketProtocol[]
   /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
   readonly jobs?: readonly Job[]
   /** For `health`. */
@@ -67,6 +70,7 @@ export function startApplications(
     operations,
     routes: services.flatMap(({ routes = [] }) => routes),
     schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
+    protocols: services.flatMap(({ protocols = [] }) => protocols),
     jobs: services.flatMap(({ jobs = [] }) => jobs),
     findings: () => services.flatMap(service => service.findings?.() ?? []),
     metrics: registry => {

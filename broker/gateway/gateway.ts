@@ -1,8 +1,7 @@
 // The broker's client listener: one HTTP server for WebSocket upgrades, the HTTP API, /health, /metrics and the console
 // (protocol.md 1.3). It also owns the state that all connections share.
 
-import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
-import { createServer as createTlsServer } from 'node:https'
+import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Socket } from 'node:net'
 import { wireLimits } from '../../wire/limits.ts'
 import {
@@ -46,14 +45,14 @@ import { Drain } from './drain.ts'
 import { HttpApi } from './http/http-api.ts'
 import { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf } from './http/request.ts'
+import { createHttpServer, headersTimeoutMsMax } from './http-server.ts'
 import { KafkaListener, type ProtocolAdapter } from './kafka-listener.ts'
-import { listenOn, withTls } from './listen-on.ts'
+import { listenOn } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
 import { Pipelining } from './pipelining.ts'
 import { routeByProtocol } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
 import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
-import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
 
 export interface GatewayOptions {
   readonly broker: Broker
@@ -81,11 +80,6 @@ export interface GatewayOptions {
 
 const tickMs = 20
 const connectionCheckMs = 500
-/** Timeout from accept to the last header. It also applies to sockets that never send anything. */
-const headersTimeoutMsMax = 4000
-/** Idle timeout of an HTTP connection. */
-const keepAliveMsMax = 4000
-const httpCheckMs = 500
 /** Upper bound of the Retry-After header for a rejected upgrade. */
 const retryAfterSecondsMax = 3
 /** Minimum interval between log lines about disconnected clients. */
@@ -193,17 +187,21 @@ export class Gateway {
       this.requests,
     )
     this.status = new StatusRoutes(this.context, this.requests, options.metrics)
-    this.http = createHttpServer(options.certificate, (request, response) => {
-      if (!this.pipelining.enter(request, response)) {
-        count(options.stats.rejected, 'LIMIT_EXCEEDED')
-        return
-      }
-      this.requests.add(response)
-      this.handle(request, response).catch(error => {
-        this.context.onInternalError(error, 'http')
-        response.destroy()
-      })
-    })
+    this.http = createHttpServer(
+      options.certificate,
+      this.services.protocols,
+      (request, response) => {
+        if (!this.pipelining.enter(request, response)) {
+          count(options.stats.rejected, 'LIMIT_EXCEEDED')
+          return
+        }
+        this.requests.add(response)
+        this.handle(request, response).catch(error => {
+          this.context.onInternalError(error, 'http')
+          response.destroy()
+        })
+      },
+    )
     this.sockets = createSocketServer({
       frameBytesMax: settings.frameBytesMax,
       verify: request => this.verify(request),
@@ -224,15 +222,15 @@ export class Gateway {
         onOpened: connection => this.register(connection),
         onDisconnect: this.unregister,
       })
-    routeByProtocol(
-      this.http,
-      options.certificate === undefined ? 'connection' : 'secureConnection',
-      headersTimeoutMsMax,
-      socket => {
-        if (this.kafka === undefined) socket.destroy()
-        else this.kafka.accept(socket)
-      },
-    )
+    routeByProtocol(this.http, {
+      protocols: this.services.protocols,
+      timeoutMs: headersTimeoutMsMax,
+      toKafka: socket => (this.kafka === undefined ? socket.destroy() : this.kafka.accept(socket)),
+      checkCapacity: () => this.checkCapacity(),
+      register: connection => this.register(connection),
+      unregister: this.unregister,
+      onInternalError: error => this.context.onInternalError(error, 'accept'),
+    })
     this.http.maxConnections = settings.connectionsMax + settings.strangersMax
     this.http.on('connection', socket => this.load.connectionLimiter.onAccept(socket))
     this.http.on('clientError', (error, socket) => rejectMalformed(error, socket as Socket))
@@ -378,21 +376,4 @@ export class Gateway {
     const headers = isHealth ? { 'access-control-allow-origin': '*' } : {}
     respondError(response, status, { code, message }, headers)
   }
-}
-
-/** Creates the server. With a certificate it accepts only TLS. */
-function createHttpServer(
-  certificate: Certificate | undefined,
-  handle: (request: IncomingMessage, response: ServerResponse) => void,
-): Server {
-  const options = {
-    IncomingMessage: WebSocketOnlyRequest as typeof IncomingMessage,
-    headersTimeout: headersTimeoutMsMax,
-    // http/request.ts applies its own timeout to the bodies that it reads. Other requests never wait for a body.
-    requestTimeout: 0,
-    keepAliveTimeout: keepAliveMsMax,
-    connectionsCheckingInterval: httpCheckMs,
-  }
-  if (certificate === undefined) return createServer(options, handle)
-  return withTls(certificate, tls => createTlsServer({ ...options, ...tls }, handle))
 }

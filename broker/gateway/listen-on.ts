@@ -5,7 +5,7 @@ import type { TlsOptions, Server as TlsServer } from 'node:tls'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Certificate, minVersion } from '../security/certificate.ts'
 
-const tlsHandshakeMsMax = 5000
+export const tlsHandshakeMsMax = 5000
 
 /** Checks that the address can be bound. @throws the errors of {@link listenOn} */
 export async function checkAddress(port: number, host: string): Promise<void> {

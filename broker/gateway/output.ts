@@ -10,6 +10,8 @@ import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
 import type { Reservation, ResponseBudget } from '../service/caller.ts'
 
+type OutputSocket = Pick<ServerSocket, 'bufferedAmount' | 'sendChunks' | 'cork' | 'uncork'>
+
 interface Waiter {
   readonly holder: Reservation
   readonly bytes: number
@@ -22,7 +24,7 @@ const oversizedBytesMax = 8 * wireLimits.topicBatchBytesMax
 const oversizedStepBytes = 2 << 20
 
 export class Output implements ResponseBudget {
-  private readonly socket: ServerSocket
+  private readonly socket: OutputSocket
   private readonly settings: Settings
   private readonly budget: MemoryBudget
   /** Buffered bytes already counted in the memory budget. */
@@ -38,7 +40,7 @@ export class Output implements ResponseBudget {
   private reservedBytes = 0
   private waiters: Waiter[] | undefined
 
-  constructor(socket: ServerSocket, settings: Settings, budget: MemoryBudget) {
+  constructor(socket: OutputSocket, settings: Settings, budget: MemoryBudget) {
     this.socket = socket
     this.settings = settings
     this.budget = budget

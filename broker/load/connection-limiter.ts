@@ -106,6 +106,6 @@ export class ConnectionLimiter {
 }
 
 /** A key that is the same for a TCP socket and the TLS socket that wraps it. */
-function socketName({ remoteAddress, remotePort }: Pick<Socket, 'remoteAddress' | 'remotePort'>) {
-  return `${remoteAddress ?? ''} ${remotePort ?? ''}`
+export function socketName(socket: Pick<Socket, 'remoteAddress' | 'remotePort'>): string {
+  return `${socket.remoteAddress ?? ''} ${socket.remotePort ?? ''}`
 }

@@ -3,6 +3,7 @@
 import type { Application } from '../../gateway/application.ts'
 import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'
+import { postgresProtocol } from './postgres/index.ts'
 import { SqlService } from './service.ts'
 
 export const sql: Application = {
@@ -12,6 +13,7 @@ export const sql: Application = {
       operations: sqlOperations(service),
       routes: [sqlRoute(service)],
       schemas: sqlSchemas,
+      protocols: [postgresProtocol(context, service)],
       metrics: registry => service.pool.metrics(registry),
       close: () => service.pool.close(),
     }

@@ -43,6 +43,12 @@ export class SqlService {
     )
   }
 
+  /** @throws SQL_UNAVAILABLE */
+  checkEnabled(): void {
+    if (!this.context.settings.sql)
+      throw new LogloomError('SQL_UNAVAILABLE', 'SQL is off in this broker (sql)')
+  }
+
   private async *run(caller: SqlCaller, job: Job, calls: ParentCalls, signal?: AbortSignal) {
     this.check(caller)
     const revoked = new AbortController()
@@ -71,7 +77,7 @@ export class SqlService {
 
   private check({ access, isClosing, principal }: SqlCaller): void {
     const { authenticator, settings } = this.context
-    if (!settings.sql) throw new LogloomError('SQL_UNAVAILABLE', 'SQL is off in this broker (sql)')
+    this.checkEnabled()
     if (!authenticator.isCurrent(principal))
       throw new LogloomError('AUTHENTICATION_FAILED', 'the credential has expired or was revoked')
     if (isClosing) throw closing()

@@ -1,0 +1,137 @@
+// Runs a client's statements in the catalog or in the SQL session, and ends the transactions of both together.
+
+import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import type { Description } from '../../../sql/session.ts'
+import { type ClientState, interceptStatement } from './catalog/intercept.ts'
+import { bindParameters, comparedArraysOf, inferredOid, type Parameter } from './parameters.ts'
+import type { Execution, Statement } from './portal.ts'
+
+export class Executor {
+  private readonly state: ClientState
+  private readonly warn: (text: string) => void
+  /** One for all portals, since the error of one ends the others too. */
+  private controller = new AbortController()
+  /** Whether the session has an implicit transaction that waits for Sync. */
+  private isPipelineOpen = false
+
+  constructor(state: ClientState, warn: (text: string) => void) {
+    this.state = state
+    this.warn = warn
+  }
+
+  get signal(): AbortSignal {
+    return this.controller.signal
+  }
+
+  get isInTransaction(): boolean {
+    return this.isPipelineOpen || this.state.session.status !== 'idle'
+  }
+
+  cancel(cause: string, hint = ''): void {
+    this.controller.abort(sqlError('queryCanceled', `canceling statement due to ${cause}`, hint))
+  }
+
+  /** Keeps a cancellation from affecting later statements. */
+  reset(): void {
+    if (this.signal.aborted) this.controller = new AbortController()
+  }
+
+  async describe(
+    { text, declaredTypes }: Statement,
+    parameters: readonly Parameter[] | undefined,
+  ): Promise<{ parameterTypes: number[]; columns: readonly SqlColumn[] | undefined }> {
+    const { session, settings } = this.state
+    const interception = await this.intercept(text, parameters)
+    let description: Description = { parameters: [], columns: undefined }
+    if (interception?.type === 'handled')
+      description = { parameters: [], columns: interception.columns }
+    else if (text !== '') {
+      const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
+      const options = { ...settings.executeOptions, values: bound.values, signal: this.signal }
+      description = await session.describe(bound.text, options)
+    }
+    const arrays = comparedArraysOf(text)
+    const parameterTypes = declaredTypes.map(
+      (oid, i) => oid || inferredOid(description.parameters[i] ?? 'UNKNOWN', arrays.has(i)),
+    )
+    return { parameterTypes, columns: description.columns }
+  }
+
+  /** Without `isPipelined`, and outside a transaction, it commits. */
+  async *execute(
+    { text, declaredTypes }: Statement,
+    parameters: readonly Parameter[],
+    isPipelined: boolean,
+  ): Execution {
+    const { session, settings } = this.state
+    const { statementTimeoutMs: ms } = settings
+    const onTimeout = (): void => this.cancel('statement timeout', 'raise statement_timeout')
+    const timer = ms > 0 ? setTimeout(onTimeout, ms).unref() : undefined
+    try {
+      const interception = await this.intercept(text, parameters)
+      if (interception?.type === 'handled') {
+        const { columns, command } = interception
+        const rows = interception.run()
+        if (columns !== undefined) yield { type: 'columns', columns }
+        yield { type: 'rows', rows }
+        return command
+      }
+      for (const warning of interception?.warnings ?? []) this.warn(warning)
+      const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
+      this.isPipelineOpen ||= isPipelined
+      const events = session.execute(bound.text, {
+        ...settings.executeOptions,
+        values: bound.values,
+        isPipelined: this.isPipelineOpen,
+        signal: this.signal,
+      })
+      let tag = ''
+      for await (const event of events)
+        if (event.type === 'end') tag = this.complete(event.summary)
+        else yield event
+      return tag
+    } finally {
+      clearTimeout(timer)
+    }
+  }
+
+  /** Call at Sync, outside `BEGIN` … `COMMIT`. */
+  async commitImplicit(): Promise<void> {
+    if (this.isPipelineOpen) await this.state.session.sync(this.signal)
+    this.endTransaction(true)
+  }
+
+  /** Call after any error. Rolls an implicit transaction back, and makes an explicit one fail. */
+  fail(): void {
+    const { session } = this.state
+    session.fail()
+    if (session.status === 'idle') this.endTransaction(false)
+  }
+
+  private intercept(text: string, parameters: readonly Parameter[] | undefined) {
+    this.signal.throwIfAborted()
+    if (/^copy\b/i.test(text))
+      throw sqlError(
+        'featureNotSupported',
+        'COPY is not supported',
+        'use INSERT and SELECT, or import and export files with `logloom sql`',
+      )
+    const values = parameters?.map(({ value }) => value)
+    return interceptStatement(text, values, this.state, this.signal)
+  }
+
+  /** @returns the command tag */
+  private complete({ command, rowCount, warnings }: SqlSummary): string {
+    for (const warning of warnings) this.warn(warning)
+    if ((command === 'COMMIT' || command === 'ROLLBACK') && this.state.session.status === 'idle')
+      this.endTransaction(command === 'COMMIT')
+    if (command === 'INSERT') return `INSERT 0 ${rowCount}`
+    return /^(SELECT|UPDATE|DELETE|MERGE)$/.test(command) ? `${command} ${rowCount}` : command
+  }
+
+  private endTransaction(isCommitted: boolean): void {
+    this.isPipelineOpen = false
+    this.state.settings.endTransaction(isCommitted)
+  }
+}

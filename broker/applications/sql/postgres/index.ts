@@ -1,0 +1,17 @@
+// PostgreSQL's wire protocol, version 3.0, on the broker's main port (docs/sql.md). All but detection loads with the
+// first client.
+
+import type { SocketProtocol } from '../../../gateway/protocol-detection.ts'
+import type { GatewayContext } from '../../../service/context.ts'
+import type { SqlService } from '../service.ts'
+import { detectPostgres } from './startup-message.ts'
+
+export function postgresProtocol(context: GatewayContext, service: SqlService): SocketProtocol {
+  return {
+    alpn: 'postgresql',
+    hasStartTls: true,
+    detect: detectPostgres,
+    accept: async (socket, port) =>
+      (await import('./handshake.ts')).serve(socket, { context, service, port }),
+  }
+}

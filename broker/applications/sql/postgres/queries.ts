@@ -1,0 +1,364 @@
+// The simple and the extended query protocol ("Message Flow" in PostgreSQL's manual).
+//
+// The messages up to ReadyForQuery are one implicit transaction. A client expects no response before it sends Sync or
+// Flush, so the next message can be read first. That saves most describe jobs, since a result describes itself, and
+// lets a lone statement run in autocommit mode, where the session retries it after a conflict.
+
+import { LogloomError } from '../../../../wire/errors.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import { namesIn, splitStatements } from '../../../sql/lexer.ts'
+import { classify, endsTransaction } from '../../../sql/statement.ts'
+import type { ClientState } from './catalog/intercept.ts'
+import { Executor } from './executor.ts'
+import {
+  errorResponse,
+  int32,
+  MessageReader,
+  message,
+  protocolViolation,
+  uint16,
+  warningNotice,
+} from './messages.ts'
+import { comparedArraysOf, decodeParameter, needsType, placeholdersOf } from './parameters.ts'
+import { Portal, type Statement, sessionBytesMax } from './portal.ts'
+import { binaryFlags, checkColumns, rowDescription, rowEncoder } from './results.ts'
+import { postgresTypeOf } from './types/types.ts'
+
+export interface Channel {
+  /** @throws if the connection cannot continue */
+  receive(): Promise<MessageReader>
+  send(...messages: readonly Buffer[]): void
+  /** Resolves when there is time and buffer space for more output. */
+  drained(signal?: AbortSignal): Promise<void>
+  toClientError(cause: unknown): LogloomError
+}
+
+export const statementsMax = 1000
+export const portalsMax = 100
+const sendChunkBytes = 64 << 10
+const statusCodes = { idle: 'I', open: 'T', failed: 'E' } as const
+
+export class Queries {
+  /** True from ReadyForQuery until the next message. */
+  isReady = false
+  private readonly channel: Channel
+  private readonly state: ClientState
+  private readonly executor: Executor
+  private readonly statements = new Map<string, Statement>()
+  private readonly portals = new Map<string, Portal>()
+  /** The message after the current one. */
+  private next: MessageReader | undefined
+  /** True if the Execute in `next` responds to a Describe as well. */
+  private isDescribeDeferred = false
+
+  constructor(channel: Channel, state: Omit<ClientState, 'statements'>) {
+    this.channel = channel
+    this.state = { ...state, statements: this.statements }
+    this.executor = new Executor(this.state, text => channel.send(warningNotice(text)))
+  }
+
+  get isInTransaction(): boolean {
+    return this.executor.isInTransaction
+  }
+
+  cancel(): void {
+    if (!this.isReady) this.executor.cancel('user request')
+  }
+
+  /** Resolves after Terminate. @throws an error that ends the connection */
+  async run(): Promise<void> {
+    try {
+      this.sendReady()
+      for (let isSkipping = false; ; ) {
+        const request = this.next ?? (await this.channel.receive())
+        const { type } = request
+        this.next = undefined
+        if (type === 'X') return
+        if (!'QPBDECHSFdcf'.includes(type))
+          throw protocolViolation(`invalid message type ${request.bytes[0]}`)
+        if (isSkipping && type !== 'S') continue
+        this.isReady = false
+        if ('PDE'.includes(type)) this.next = await this.channel.receive()
+        isSkipping = !(await this.tryHandle(request)) && !'QSF'.includes(type)
+        if ('QSF'.includes(type)) this.sendReady()
+      }
+    } finally {
+      await this.closePortals()
+    }
+  }
+
+  private async tryHandle(request: MessageReader): Promise<boolean> {
+    try {
+      await this.handle(request)
+      return true
+    } catch (cause) {
+      this.channel.send(errorResponse('ERROR', this.channel.toClientError(cause)))
+      this.isDescribeDeferred = false
+      await this.closePortals()
+      this.executor.fail()
+      return false
+    }
+  }
+
+  /** Ignores Flush, since output is never held back, and like PostgreSQL the messages of a rejected COPY. */
+  private async handle(request: MessageReader): Promise<void> {
+    const { type } = request
+    if (type === 'Q') await this.query(request)
+    else if (type === 'P') await this.parse(request)
+    else if (type === 'B') await this.bind(request)
+    else if (type === 'D') await this.describe(request)
+    else if (type === 'E') await this.execute(request)
+    else if (type === 'C') await this.close(request)
+    else if (type === 'S') await this.sync()
+    else if (type === 'F')
+      throw sqlError('featureNotSupported', 'FunctionCall is not supported', 'use SELECT')
+  }
+
+  private async query(request: MessageReader): Promise<void> {
+    const statements = splitStatements(request.string())
+    request.end()
+    this.statements.delete('')
+    for (const [i, { text }] of statements.entries()) {
+      const portal = new Portal({ text, declaredTypes: [] })
+      await this.closePortal('')
+      this.portals.set('', portal)
+      await this.start(portal, i < statements.length - 1)
+      if (portal.columns !== undefined) this.channel.send(rowDescription(portal.columns, []))
+      await this.sendRows(portal, 0)
+      // The last command is only complete once the transaction has committed.
+      if (i === statements.length - 1) await this.sync()
+      this.channel.send(message('C', [portal.tag ?? '']))
+    }
+    if (statements.length > 0) return
+    await this.sync()
+    this.channel.send(message('I'))
+  }
+
+  private async parse(request: MessageReader): Promise<void> {
+    const name = request.string()
+    const [first, second] = splitStatements(request.string())
+    const declared = request.list(() => request.int32())
+    request.end()
+    if (name === '') this.statements.delete(name)
+    if (this.statements.has(name))
+      throw sqlError(
+        'duplicateStatement',
+        `prepared statement "${name}" already exists`,
+        'close it',
+      )
+    if (second !== undefined)
+      throw sqlError('syntaxError', 'cannot insert multiple commands into a prepared statement')
+    const text = first?.text ?? ''
+    const length = placeholdersOf(text).reduce((n, { index }) => Math.max(n, index + 1), 0)
+    const declaredTypes = Array.from({ length: Math.max(length, declared.length) }, (_, i) =>
+      // 705 is `unknown`.
+      declared[i] === 705 ? 0 : (declared[i] ?? 0),
+    )
+    const statement = { text, declaredTypes, bytes: request.bytes.length + 16 * length }
+    this.checkLimits('statementsMax', this.statements.size, statementsMax, statement.bytes)
+    // Otherwise the messages that follow report the statement's errors.
+    if (this.next?.type === 'S') await this.describeStatement(statement)
+    this.statements.set(name, statement)
+    this.channel.send(message('1'))
+  }
+
+  private async bind(request: MessageReader): Promise<void> {
+    const name = request.string()
+    const statement = this.statementNamed(request.string())
+    const parameterFormats = request.list(() => request.uint16())
+    const values = request.list(() => request.value())
+    const resultFormats = request.list(() => request.uint16())
+    request.end()
+    const { declaredTypes, text } = statement
+    if (values.length !== declaredTypes.length)
+      throw protocolViolation(
+        `the statement has ${declaredTypes.length} parameters, but got ${values.length}`,
+        'pass one value for each parameter',
+      )
+    if (name === '') await this.closePortal(name)
+    if (this.portals.has(name))
+      throw sqlError('duplicateCursor', `portal "${name}" already exists`, 'close it')
+    this.checkLimits('portalsMax', this.portals.size, portalsMax, request.bytes.length)
+    const isBinary = binaryFlags(parameterFormats, values.length)
+    const arrays = comparedArraysOf(text)
+    const isUnclear = (value: Buffer | null, i: number): boolean =>
+      declaredTypes[i] === 0 && needsType(value, isBinary[i] === true, arrays.has(i))
+    if (statement.parameterTypes === undefined && values.some(isUnclear))
+      await this.describeStatement(statement)
+    const parameters = values.map((value, i) => {
+      const oid = (statement.parameterTypes ?? declaredTypes)[i]
+      const fallback = arrays.has(i) ? postgresTypeOf('VARCHAR').arrayOid : 0
+      return decodeParameter(value, isBinary[i] === true, oid || fallback)
+    })
+    this.portals.set(name, new Portal(statement, parameters, resultFormats, request.bytes.length))
+    this.channel.send(message('2'))
+  }
+
+  private async describe(request: MessageReader): Promise<void> {
+    const { isPortal, name } = targetOf(request)
+    if (!isPortal) {
+      const statement = this.statementNamed(name)
+      statement.knownColumns = await this.describeStatement(statement)
+      const oids = statement.parameterTypes ?? []
+      this.channel.send(message('t', [uint16(oids.length), ...oids.map(int32)]))
+      this.channel.send(rowDescription(statement.knownColumns, []))
+      return
+    }
+    const portal = this.portalNamed(name)
+    const { next } = this
+    this.isDescribeDeferred = next?.type === 'E' && new MessageReader(next.bytes).string() === name
+    if (this.isDescribeDeferred) return
+    const { statement, parameters, execution } = portal
+    if (execution === undefined)
+      portal.columns = await this.describeStatement(statement, parameters)
+    this.sendDescription(portal)
+  }
+
+  private async execute(request: MessageReader): Promise<void> {
+    const portal = this.portalNamed(request.string())
+    const rowsMax = request.int32()
+    request.end()
+    const { statement, parameters } = portal
+    const isDescribed = this.isDescribeDeferred
+    const known = isDescribed ? undefined : (portal.columns ?? statement.knownColumns)
+    this.isDescribeDeferred = false
+    if (portal.execution === undefined && statement.text !== '') {
+      // Nothing may fail after an autocommit, and a write takes effect whether or not its rows are fetched.
+      const isWrite = isWriteWithResult(statement.text)
+      if (isWrite && known !== undefined)
+        checkColumns(known, (await this.describeStatement(statement, parameters)) ?? [])
+      await this.start(portal, this.next?.type !== 'S' || (isWrite && rowsMax > 0))
+      if (isWrite && rowsMax > 0) await portal.finish(this.bytesLeft())
+      if (!isWrite && known !== undefined) checkColumns(known, portal.columns ?? [])
+      if (known !== undefined) portal.columns = known
+    }
+    if (isDescribed) this.sendDescription(portal)
+    if (statement.text === '') this.channel.send(message('I'))
+    else if (await this.sendRows(portal, rowsMax)) this.channel.send(message('s'))
+    else {
+      this.channel.send(message('C', [portal.tag ?? '']))
+      portal.tag = portal.tag?.replace(/\d+$/, '0')
+    }
+  }
+
+  private async close(request: MessageReader): Promise<void> {
+    const { isPortal, name } = targetOf(request)
+    if (isPortal) await this.closePortal(name)
+    else this.statements.delete(name)
+    this.channel.send(message('3'))
+  }
+
+  private async sync(): Promise<void> {
+    if (this.state.session.status !== 'idle') return
+    await this.closePortals()
+    await this.executor.commitImplicit()
+  }
+
+  /** Runs a portal up to its first row. */
+  private async start(portal: Portal, isPipelined: boolean): Promise<void> {
+    const { statement, parameters } = portal
+    if (endsTransaction(classify(statement.text))) await this.closePortals(portal)
+    else await this.releaseSession()
+    portal.execution = this.executor.execute(statement, parameters, isPipelined)
+    await portal.hasRows()
+  }
+
+  /** @param rowsMax 0 for all @returns whether rows remain */
+  private async sendRows(portal: Portal, rowsMax: number): Promise<boolean> {
+    const encode = rowEncoder(portal.columns ?? [], portal.columns ? portal.formats : [])
+    // A write may have committed already, and must then not be reported as canceled.
+    const signal = isWriteWithResult(portal.statement.text) ? undefined : this.executor.signal
+    for (let left = rowsMax > 0 ? rowsMax : Infinity; await portal.hasRows(); ) {
+      if (left === 0) return true
+      const messages: Buffer[] = []
+      for (let bytes = 0; bytes < sendChunkBytes && left > 0; left--) {
+        const row = portal.shift()
+        if (row === undefined) break
+        messages.push(encode(row))
+        bytes += messages.at(-1)?.length ?? 0
+      }
+      this.channel.send(Buffer.concat(messages))
+      await this.channel.drained(signal)
+    }
+    return false
+  }
+
+  private sendDescription({ statement, columns, formats }: Portal): void {
+    this.channel.send(rowDescription(columns, formats))
+    statement.knownColumns = columns
+  }
+
+  private sendReady(): void {
+    const { session, settings } = this.state
+    for (const change of settings.takeChanges()) this.channel.send(message('S', change))
+    this.channel.send(message('Z', [Buffer.from(statusCodes[session.status])]))
+    this.executor.reset()
+    this.isReady = true
+  }
+
+  private async describeStatement(statement: Statement, parameters?: Portal['parameters']) {
+    await this.releaseSession()
+    const { parameterTypes, columns } = await this.executor.describe(statement, parameters)
+    if (parameters === undefined) statement.parameterTypes = parameterTypes
+    return columns
+  }
+
+  /** The session runs one statement at a time, so a suspended portal first buffers its remaining rows. */
+  private async releaseSession(): Promise<void> {
+    for (const portal of this.portals.values())
+      if (portal.isRunning) await portal.finish(this.bytesLeft())
+  }
+
+  private async closePortal(name: string): Promise<void> {
+    await this.portals.get(name)?.close()
+    this.portals.delete(name)
+  }
+
+  private async closePortals(except?: Portal): Promise<void> {
+    for (const [name, portal] of this.portals) if (portal !== except) await this.closePortal(name)
+  }
+
+  private statementNamed(name: string): Statement {
+    const statement = this.statements.get(name)
+    if (statement !== undefined) return statement
+    const reason = `prepared statement "${name}" does not exist`
+    throw sqlError('invalidStatementName', reason, 'prepare it on this connection')
+  }
+
+  private portalNamed(name: string): Portal {
+    const portal = this.portals.get(name)
+    if (portal !== undefined) return portal
+    const hint = 'a portal ends with its transaction'
+    throw sqlError('invalidCursorName', `portal "${name}" does not exist`, hint)
+  }
+
+  private bytesLeft(): number {
+    const held = [...this.statements.values(), ...this.portals.values()]
+    return held.reduce((left, { bytes = 0 }) => left - bytes, sessionBytesMax)
+  }
+
+  private checkLimits(name: string, count: number, countMax: number, bytes: number): void {
+    if (count < countMax && bytes <= this.bytesLeft()) return
+    const limit =
+      count < countMax ? `${sessionBytesMax} bytes (sessionBytesMax)` : `${count} (${name})`
+    throw new LogloomError(
+      'LIMIT_EXCEEDED',
+      `the prepared statements and portals of this connection have reached the limit of ${limit}`,
+      {},
+      { hint: 'close those that are no longer needed' },
+    )
+  }
+}
+
+/** The fields of Describe and Close. */
+function targetOf(request: MessageReader): { isPortal: boolean; name: string } {
+  const kind = request.take(1).toString()
+  const name = request.string()
+  request.end()
+  if (kind !== 'P' && kind !== 'S') throw protocolViolation('expected S or P before the name')
+  return { isPortal: kind === 'P', name }
+}
+
+function isWriteWithResult(text: string): boolean {
+  return classify(text).kind === 'write' && namesIn(text).has('returning')
+}

@@ -1,0 +1,119 @@
+// Frames a TCP or TLS stream into PostgreSQL's messages, which the connection pulls one at a time.
+//
+//   message:  type (u8) · length (i32, including itself) · body      The first messages have no type.
+//
+// It reads ahead of the connection, so that a disconnect is noticed while a statement runs.
+
+import type { Socket } from 'node:net'
+import { LogloomError } from '../../../../wire/errors.ts'
+import { MessageReader, protocolViolation } from './messages.ts'
+import { startupBytesMax } from './startup-message.ts'
+
+const readAheadBytes = 64 << 10
+
+export class PostgresSocket {
+  readonly stream: Socket
+  /** The unread input is `[start, end)`. Bytes are never overwritten, so messages can be views. */
+  private buffer = Buffer.alloc(0)
+  private start = 0
+  private end = 0
+  /** Set while a read waits for input. */
+  private wake: (() => void) | undefined
+
+  constructor(stream: Socket) {
+    this.stream = stream
+    stream.setNoDelay(true)
+    stream.setKeepAlive(true, 60_000)
+    stream.on('data', this.onData)
+    stream.on('close', () => this.wake?.())
+    stream.on('end', () => stream.destroySoon())
+  }
+
+  get isWaiting(): boolean {
+    return this.wake !== undefined
+  }
+
+  get unreadBytes(): number {
+    return this.end - this.start
+  }
+
+  get partialBytes(): number {
+    return this.isWaiting ? this.unreadBytes : 0
+  }
+
+  get bufferedAmount(): number {
+    return this.stream.writableLength
+  }
+
+  /** A message without a type, including its length. @throws BAD_FRAME, CONNECTION_CLOSED */
+  async readStartup(): Promise<Buffer> {
+    const length = (await this.peek(4)).readInt32BE()
+    if (length < 8 || length > startupBytesMax)
+      throw protocolViolation(`invalid startup message length ${length}`)
+    return this.take(length)
+  }
+
+  /** @throws BAD_FRAME, CONNECTION_CLOSED */
+  async read(bytesMax: number, limitName: string): Promise<MessageReader> {
+    const length = (await this.peek(5)).readInt32BE(1)
+    if (length < 4) throw protocolViolation(`invalid message length ${length}`)
+    if (length > bytesMax)
+      throw protocolViolation(
+        `a message has ${length} bytes, the limit is ${bytesMax} (${limitName})`,
+        'send shorter statements and values',
+      )
+    return new MessageReader(await this.take(1 + length))
+  }
+
+  /** Stops reading, so that TLS can take over. */
+  detach(): void {
+    this.stream.off('data', this.onData).pause()
+  }
+
+  sendChunks(chunks: readonly Uint8Array[]): void {
+    for (const chunk of chunks) if (this.stream.writable) this.stream.write(chunk)
+  }
+
+  cork(): void {
+    this.stream.cork()
+  }
+
+  uncork(): void {
+    this.stream.uncork()
+  }
+
+  /** Input is discarded from now on. Unread input would reset the connection, and the client would miss the error. */
+  close(): void {
+    this.stream.off('data', this.onData).resume().end()
+  }
+
+  private async take(length: number): Promise<Buffer> {
+    const bytes = await this.peek(length)
+    this.start += length
+    return bytes
+  }
+
+  private async peek(length: number): Promise<Buffer> {
+    for (;;) {
+      if (!this.stream.writable) throw new LogloomError('CONNECTION_CLOSED', 'the client is gone')
+      if (this.unreadBytes < Math.max(length, readAheadBytes)) this.stream.resume()
+      if (this.unreadBytes >= length) return this.buffer.subarray(this.start, this.start + length)
+      await new Promise<void>(resolve => {
+        this.wake = resolve
+      })
+      this.wake = undefined
+    }
+  }
+
+  private readonly onData = (chunk: Buffer): void => {
+    if (this.end + chunk.length > this.buffer.length) {
+      const unread = this.buffer.subarray(this.start, this.end)
+      this.buffer = Buffer.allocUnsafe(2 * unread.length + chunk.length)
+      this.start = 0
+      this.end = unread.copy(this.buffer)
+    }
+    this.end += chunk.copy(this.buffer, this.end)
+    if (this.unreadBytes >= readAheadBytes) this.stream.pause()
+    this.wake?.()
+  }
+}

@@ -1,0 +1,34 @@
+// The HTTP or HTTPS server of the main port, and its timeouts.
+
+import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
+import { createServer as createTlsServer } from 'node:https'
+import type { Certificate } from '../security/certificate.ts'
+import { withTls } from './listen-on.ts'
+import type { SocketProtocol } from './protocol-detection.ts'
+import { WebSocketOnlyRequest } from './websocket-upgrade.ts'
+
+/** Timeout from accept to the last header. It also applies to sockets that never send anything. */
+export const headersTimeoutMsMax = 4000
+/** Idle timeout of an HTTP connection. */
+const keepAliveMsMax = 4000
+const httpCheckMs = 500
+
+/** Creates the server. With a certificate it accepts only TLS. */
+export function createHttpServer(
+  certificate: Certificate | undefined,
+  protocols: readonly SocketProtocol[],
+  handle: (request: IncomingMessage, response: ServerResponse) => void,
+): Server {
+  const options = {
+    IncomingMessage: WebSocketOnlyRequest as typeof IncomingMessage,
+    headersTimeout: headersTimeoutMsMax,
+    // http/request.ts applies its own timeout to the bodies that it reads. Other requests never wait for a body.
+    requestTimeout: 0,
+    keepAliveTimeout: keepAliveMsMax,
+    connectionsCheckingInterval: httpCheckMs,
+  }
+  if (certificate === undefined) return createServer(options, handle)
+  // The handshake fails if a client offers only other ids.
+  const ALPNProtocols = ['http/1.1', ...protocols.flatMap(({ alpn }) => alpn ?? [])]
+  return withTls(certificate, tls => createTlsServer({ ...options, ...tls, ALPNProtocols }, handle))
+}
