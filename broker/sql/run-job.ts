@@ -52,7 +52,7 @@ export interface Description {
 
 /** A statement with one of these words can concern relations that it does not name. */
 const catalogWord =
-  /^(information_schema|pg_(catalog|class|tables|attribute)|duckdb_(tables|columns|constraints)|sqlite_(master|schema))$/
+  /^(information_schema|pg_(catalog|class|tables|attribute)|duckdb_(tables|columns|constraints)|sqlite_master)$/
 const listing = /^(show|desc|describe)(\s+all)?(\s+tables\b|$)|\bquery(_table)?\s*\(/i
 
 export async function describeJob(

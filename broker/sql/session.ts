@@ -63,8 +63,8 @@ export class SqlSession {
   }
 
   /**
-   * Runs the statements of a text. Those outside `BEGIN` … `COMMIT` are one implicit transaction, which commits before
-   * its last `end`. Returning early cancels the statement, and rolls an implicit transaction back unless `isPipelined`.
+   * Runs the statements of a text. Those outside `BEGIN` are one implicit transaction, which commits before
+   * its last `end`. Returning early cancels the statement, and rolls that transaction back unless `isPipelined`.
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
     try {
@@ -180,11 +180,10 @@ export class SqlSession {
   ): AsyncGenerator<SqlEvent, void> {
     options.signal?.throwIfAborted()
     const transaction = (this.transaction ??= new Transaction(this.request))
-    if (statement.kind === 'control')
-      return yield {
-        type: 'end',
-        summary: await this.control(statement.control, transaction, options),
-      }
+    if (statement.kind === 'control') {
+      yield { type: 'end', summary: await this.control(statement.control, transaction, options) }
+      return
+    }
     this.requireNotFailed()
     const { kind, text } = statement
     if (kind !== 'read' && options.asOf !== undefined)

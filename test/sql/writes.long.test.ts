@@ -1,6 +1,6 @@
 // CREATE TABLE, INSERT, UPDATE, DELETE, MERGE and transactions, through a session on a real broker.
 
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { EngineProcess } from '../../broker/sql/engine-process.ts'
 import type { Requester } from '../../broker/sql/read/requester.ts'
@@ -8,6 +8,7 @@ import { type ExecuteOptions, SqlSession } from '../../broker/sql/session.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { partitionForKey } from '../../wire/batches/partitioner.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { storageBrokers } from '../broker/cluster/storage-brokers.ts'
 import { openSql, resultsOf, type TestSql } from './harness.ts'
 
 let broker: RunningBroker
@@ -217,6 +218,18 @@ describe('statements', () => {
     expect((await sql.run('commit')).command).toBe('ROLLBACK')
     expect(await count('guarded')).toBe(0)
   })
+})
+
+it('reads on a read-only broker, and rejects its writes', async () => {
+  const { start } = await storageBrokers()
+  const writable = await openSql((await start()).url)
+  onTestFinished(() => writable.close())
+  await writable.run('create table t (id int primary key); insert into t values (1)')
+  const readOnly = await openSql((await start({ readOnly: true })).url)
+  onTestFinished(() => readOnly.close())
+  for (const text of ['delete from t', 'drop table t', 'create table u (n int)'])
+    await expect(readOnly.run(text)).rejects.toMatchObject({ code: 'READ_ONLY' })
+  expect((await readOnly.run('from t')).rows).toEqual([['1']])
 })
 
 describe('transactions', () => {

@@ -53,9 +53,9 @@ export class BulkWriter {
     if (!(cause instanceof LogloomError)) return cause
     const { code, message, details, hint } = cause
     const { rowsWritten } = this
-    const progress = `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error`
+    const progress = `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error: `
     const wire = { ...details, code, hint, retriable: false, rowsWritten }
-    return LogloomError.fromWire({ ...wire, message: `${progress}: ${message}` })
+    return LogloomError.fromWire({ ...wire, message: (rowsWritten > 0 ? progress : '') + message })
   }
 
   private async startCommit(): Promise<void> {

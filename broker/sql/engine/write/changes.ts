@@ -15,7 +15,11 @@ type Cells = readonly SqlCell[]
 
 export class ChangeEncoder {
   private readonly relation: TypedRelation
-  private readonly fields: readonly { index: number; name: string; encode(cell: SqlCell): string }[]
+  private readonly fields: readonly {
+    index: number
+    name: string
+    encode: (cell: SqlCell) => string
+  }[]
   /** The index of each metadata column. */
   private readonly metadata = new Map<string, number>()
   private isSchemaChecked = false

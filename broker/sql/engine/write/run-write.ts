@@ -117,9 +117,10 @@ function insertQuery(job: Job, write: Write, text: string, target: TypedRelation
     try {
       chunk = await nextChunk(result)
       let rowCount = 0
-      do rowCount += await table.withSchemas(insertPart)
-      while (chunk !== undefined)
-      return rowCount
+      for (;;) {
+        rowCount += await table.withSchemas(insertPart)
+        if (chunk === undefined) return rowCount
+      }
     } finally {
       result.closeSync()
     }

@@ -109,11 +109,14 @@ export class WorkTable {
     const keyed = [...columns, { name: '_key', type: 'VARCHAR' }].filter(
       ({ name }, i) => i === columns.length || name !== '_key',
     )
-    const source = selectRecords(relation, {}, keyed, [[...rows]].values())
+    const chunks = [[...rows]]
+    const source = selectRecords(relation, {}, keyed, chunks.values())
     const names = columns.map(({ name }) => quoteName(name)).join()
     await this.query(`
       create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source});
       insert into ${table} select ${isUpdate ? '*' : names} from ${before}`)
+    // The scan keeps its iterator until the job ends.
+    chunks.length = 0
   }
 
   /** The rows that exist under keys which the statement has added to the copy. */

@@ -215,3 +215,19 @@ describe('Kafka clients', () => {
     })
   })
 })
+
+it('keeps the SQL columns of a topic when AlterConfigs replaces its settings', async () => {
+  const { broker: running, kafka } = await withTable()
+  const alter = (name: string, value: string) => {
+    const resource = { type: ConfigResourceTypes.TOPIC, name: 'plain' }
+    const resources = [{ ...resource, configEntries: [{ name, value }] }]
+    return withAdmin(kafka, admin => admin.alterConfigs({ validateOnly: false, resources }))
+  }
+  await alter('logloom.sql.columns', 'n int')
+  await alter('retention.ms', '5')
+  await expect(alter('logloom.sql.columns', 'n'.repeat(32_001))).rejects.toThrow()
+  expect(running.broker.topicByName('plain')?.config).toEqual({
+    'logloom.sql.columns': 'n int',
+    'retention.ms': '5',
+  })
+})
