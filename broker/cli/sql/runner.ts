@@ -4,45 +4,41 @@ import { appendFile } from 'node:fs/promises'
 import { isatty } from 'node:tty'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
-import type { LogloomError } from '../../../wire/errors.ts'
-import type { SqlColumn, SqlSummary } from '../../../wire/sql.ts'
+import { onAbort } from '../../../wire/async/on-abort.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { mayWrite, type SqlColumn, type SqlSummary } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { EngineProcess } from '../../sql/engine-process.ts'
 import { sqlError } from '../../sql/errors.ts'
-import { namesIn, splitStatements } from '../../sql/lexer.ts'
+import { splitStatements } from '../../sql/lexer.ts'
 import { type SqlEvent, SqlSession } from '../../sql/session.ts'
-import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import { BrokenPipe, printStderr, writeText } from '../base/output.ts'
 import { printable, printableJson } from '../base/printable.ts'
 import { type ProgressCount, progressLine } from '../base/progress.ts'
 import { exportFormatOf, replaceFile } from './export.ts'
-import { requesterOf, type WriteCounts } from './requester.ts'
+import { FileEngine } from './files/file-engine.ts'
+import { requesterOf, type Writes } from './requester.ts'
 import { csvFormat, jsonFormat, type ResultFormat, tableFormat } from './result-formats.ts'
-import type { SqlOptions } from './sql-command.ts'
+import type { SqlOptions } from './sql-options.ts'
 
 const progressIntervalMs = 250
+/** How long a canceled statement waits for the outcome of a commit that it has sent. */
+const commitGraceMs = 1000
 
 export const canceled = (outcome = ''): LogloomError =>
   sqlError('queryCanceled', `the statement was canceled${outcome && `; ${outcome}`}`, '')
-
-/** False only if the text certainly writes nothing. */
-export function mayWrite(text: string): boolean {
-  const names = namesIn(text)
-  return 'insert update delete merge truncate create drop alter commit end'
-    .split(' ')
-    .some(keyword => names.has(keyword))
-}
 
 export class Runner {
   readonly session: SqlSession
   /** Stays outside the user's transaction. Its engine starts with the first use. */
   readonly completionSession: SqlSession
   private readonly engines: readonly EngineProcess[]
+  private readonly files: FileEngine
   private readonly o: SqlOptions
   /** Whether to continue without output once stdout is closed, so that `| head` cannot skip a write. */
   private readonly mustFinish: boolean
-  private writes: WriteCounts = { acknowledged: 0, inDoubt: 0 }
+  private writes: Writes = { acknowledged: 0, abandon: AbortSignal.abort() }
   private isPrinting = false
 
   constructor(connection: Connection, o: SqlOptions, mustFinish: boolean) {
@@ -52,18 +48,32 @@ export class Runner {
     const engine = new EngineProcess({ isConfined: false, threads: o.threads })
     const completionEngine = new EngineProcess({ isConfined: true })
     this.engines = [engine, completionEngine]
-    this.session = new SqlSession(request, engine)
+    this.files = new FileEngine(engine, { ...o, warn: warning => warn(warning, o.format) })
+    this.session = new SqlSession(request, this.files)
     this.completionSession = new SqlSession(request, completionEngine)
   }
 
   /** Runs the statements of `text` as one transaction, and exports the last result to `output` if there is one. */
   async run(text: string, signal: AbortSignal, output?: string): Promise<void> {
-    this.writes = { acknowledged: 0, inDoubt: 0 }
+    const abandon = new AbortController()
+    const timeout = new LogloomError('TIMEOUT', 'canceled while waiting for the broker')
+    const onCancel = (): void => void setTimeout(() => abandon.abort(timeout), commitGraceMs)
+    onAbort(signal, onCancel)
+    this.writes = { acknowledged: 0, abandon: abandon.signal }
     try {
       if (output === undefined) await this.execute(text, signal)
       else await replaceFile(output, partial => this.execute(text, signal, partial))
     } catch (error) {
-      throw signal.aborted ? canceled(mayWrite(text) ? outcomeOf(this.writes) : '') : error
+      const statesOutcome =
+        error instanceof LogloomError &&
+        (error.code === 'OUTCOME_UNKNOWN' || 'rowsWritten' in error.details)
+      if (!signal.aborted || statesOutcome) throw error
+      const { acknowledged } = this.writes
+      if (acknowledged > 0) throw canceled(`${pluralize(acknowledged, 'write')} had been committed`)
+      throw canceled(mayWrite(text) ? 'nothing was written' : '')
+    } finally {
+      signal.removeEventListener('abort', onCancel)
+      await this.files.reset()
     }
   }
 
@@ -106,8 +116,6 @@ export class Runner {
     let startedMs = performance.now()
     let remaining = splitStatements(text).length
     let result: ResultFormat | undefined
-    // A write is reported only after its implicit transaction has committed.
-    const reports: (() => void)[] = []
     for await (const event of events) {
       const file = remaining === 1 ? path : undefined
       if (event.type === 'columns') {
@@ -118,19 +126,14 @@ export class Runner {
       if (chunk) await (file === undefined ? this.print(chunk, signal) : appendFile(file, chunk))
       if (event.type === 'rows') continue
       const { summary } = event
-      if (file !== undefined && result === undefined && summary.command !== 'SELECT')
-        throw new UsageError(`--output: ${summary.command} has no result to export`)
       for (const warning of [...summary.warnings, result?.warning?.()])
         if (warning !== undefined) warn(warning, this.o.format)
       const seconds = Math.round(performance.now() - startedMs) / 1000
-      reports.push(() => this.report(summary, seconds))
-      if (this.writes.acknowledged > 0 && summary.command === 'COMMIT')
-        for (const report of reports.splice(0)) report()
+      this.report(summary, seconds)
       startedMs = performance.now()
       result = undefined
       remaining--
     }
-    for (const report of reports) report()
   }
 
   private formatOf(columns: readonly SqlColumn[], isFile: boolean): ResultFormat {
@@ -163,12 +166,4 @@ export class Runner {
     const text = `${command}${hasRows ? ` ${pluralize(rowCount, 'row')}` : ''} (${details.join(', ')})`
     printStderr(`${this.o.format === 'json' ? printableJson({ ...summary, seconds }) : text}\n`)
   }
-}
-
-function outcomeOf({ acknowledged, inDoubt }: WriteCounts): string {
-  if (inDoubt + acknowledged === 0) return 'nothing was written'
-  const committed = `${pluralize(acknowledged, 'transaction')} had been committed`
-  if (inDoubt === 0) return committed
-  const doubt = 'a write was in flight, and may or may not have been committed'
-  return acknowledged === 0 ? doubt : `${committed}; ${doubt}`
 }

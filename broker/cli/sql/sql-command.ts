@@ -1,21 +1,8 @@
 // Declares `logloom sql`. The implementation in sql.ts is loaded on demand.
 
 import { type Command, Option } from 'commander'
-import { collect, examples, type GlobalOptions, integer } from '../base/options.ts'
-
-export interface SqlOptions extends GlobalOptions {
-  readonly file?: string
-  readonly param?: readonly string[]
-  readonly asOf?: number
-  readonly bulk?: boolean
-  readonly json?: boolean
-  readonly csv?: boolean
-  readonly raw?: boolean
-  readonly output?: string
-  readonly dateOrder?: 'dmy' | 'mdy'
-  readonly decimalSeparator?: 'point' | 'comma'
-  readonly threads?: number
-}
+import { collect, examples, integer } from '../base/options.ts'
+import type { SqlOptions } from './sql-options.ts'
 
 export function addSqlCommand(program: Command): void {
   const choice = (flags: string, description: string, ...values: string[]): Option =>
@@ -48,7 +35,7 @@ export function addSqlCommand(program: Command): void {
         'logloom sql "select status, count(*) from orders group by 1"',
         "logloom sql 'from orders where total > $1' --param 100 --json",
         'logloom sql "from orders" --output orders.parquet',
-        `logloom sql "insert into stock select * from 'stock.csv'" --bulk`,
+        `logloom sql "INSERT INTO stock SELECT * FROM 'stock.csv'" --bulk`,
         'logloom sql --file schema.sql',
       ),
     )

@@ -2,9 +2,12 @@
 
 import { isatty } from 'node:tty'
 import { LogloomError } from '../../../wire/errors.ts'
+import { mayWrite } from '../../../wire/sql.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
 import { sqlError } from '../../sql/errors.ts'
+import { requireDuckDb } from '../../sql/installation.ts'
 import { splitStatements } from '../../sql/lexer.ts'
+import { classify } from '../../sql/statement.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { formatFailure } from '../base/failure.ts'
@@ -13,16 +16,19 @@ import { onInterrupt } from '../base/stop-signal.ts'
 import { readWhole } from '../produce/read-whole.ts'
 import { exportFormatOf } from './export.ts'
 import { expand, prompt } from './prompt.ts'
-import { canceled, mayWrite, Runner } from './runner.ts'
-import type { SqlOptions } from './sql-command.ts'
+import { canceled, Runner } from './runner.ts'
+import type { SqlOptions } from './sql-options.ts'
 
 const scriptBytesMax = 256 * 2 ** 20
 
 export async function sql(argument: string | undefined, o: SqlOptions): Promise<void> {
   const isInteractive = argument === undefined && o.file === undefined && isatty(0)
   checkOptions(argument, isInteractive, o)
+  requireDuckDb()
   const source = (o.file ?? '-') === '-' ? 'stdin' : (o.file as string)
   const text = argument ?? (isInteractive ? '' : await readScript(o.file ?? '-', source))
+  if (o.output !== undefined && !endsWithQuery(text))
+    throw new UsageError('--output requires a query as the last statement')
   const stop = new AbortController()
   let stoppedBy: NodeJS.Signals | undefined
   let release = (): void => {}
@@ -67,6 +73,11 @@ function checkOptions(argument: string | undefined, isInteractive: boolean, o: S
   if (o.raw === true && !isCsv) throw new UsageError('--raw requires --csv or --output FILE.csv')
 }
 
+function endsWithQuery(text: string): boolean {
+  const last = splitStatements(text).at(-1)
+  return last !== undefined && classify(last.text).kind === 'read'
+}
+
 async function readScript(file: string, source: string): Promise<string> {
   const hint = "split the script, or load its data with INSERT … SELECT * FROM 'FILE.csv'"
   const bytes = await readWhole(file, scriptBytesMax, 'scriptBytesMax', hint)
@@ -83,8 +94,6 @@ async function runScript(
   signal: AbortSignal,
 ): Promise<void> {
   const statements = splitStatements(script)
-  if (output !== undefined && statements.length === 0)
-    throw new UsageError(`--output: ${source} has no statement`)
   for (const statement of statements)
     try {
       await runner.run(statement.text, signal, statement === statements.at(-1) ? output : undefined)

@@ -9,9 +9,11 @@ import { describeStatement } from './describe.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { withBound } from './parameters.ts'
 import { planOf } from './plan.ts'
+import { readAll } from './read-all.ts'
 import { declareRelations } from './relations.ts'
 import { streamResult } from './results.ts'
 import { selectRecords } from './scan.ts'
+import { rejectLossyInsert } from './write/lossy-insert.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
@@ -43,8 +45,10 @@ export async function runJob(job: Job): Promise<Outcome> {
     const name = `public.${quoteName(relation.name)}`
     await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
   }
-  if (write !== undefined && target !== undefined)
+  if (write !== undefined && target !== undefined) {
+    await rejectLossyInsert(job, write)
     return { command: write.command, rowCount: await runWrite(job, write, target, plan) }
+  }
   if (job.output !== undefined) return exportResult(job, job.output.path)
   return withBound(job.text, job.values, async prepared => {
     requireQuery(prepared)
@@ -95,8 +99,14 @@ function requireQuery({ statementType }: DuckDBPreparedStatement): void {
 
 async function exportResult({ text, values }: Job, path: string): Promise<Outcome> {
   await withPrepared(text, requireQuery)
+  // DuckDB would store a 128-bit integer, such as a sum, as a double.
+  const widened = (await readAll(`from (${text}\n) limit 0`, values)).columns
+    .filter(({ type }) => /^U?HUGEINT$/.test(type))
+    .map(({ name }) => `${quoteName(name)}::decimal(38) as ${quoteName(name)}`)
+  const source =
+    widened.length === 0 ? text : `select * replace (${widened.join()}) from (${text}\n)`
   return withBound(
-    `copy (${text}\n) to ${quoteString(path)} (format parquet)`,
+    `copy (${source}\n) to ${quoteString(path)} (format parquet, use_tmp_file false)`,
     values,
     async copy => {
       const result = await copy.run()

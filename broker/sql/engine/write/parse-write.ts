@@ -15,6 +15,9 @@ export interface Write {
   readonly isRowWise: boolean
   /** The source of an `INSERT`, unless that is a `VALUES` list, whose types and defaults depend on the target. */
   readonly query: string | undefined
+  /** The columns that an `INSERT` lists, without the parentheses. */
+  readonly columnList: string | undefined
+  readonly isByName: boolean
   /** The statement with the target in `schema`, and with `source` in place of the query. */
   textFor(schema: string, source?: string): string
 }
@@ -45,6 +48,8 @@ export function parseWrite(original: string): Write | undefined {
   const isInsert = verb.keyword === 'insert'
   const isColumnList = (i: number): boolean => word(i) === '(' && !queryStart.test(word(i + 1))
   const queryAt = find(nameAt + 1, i => queryStart.test(word(i)) && !isColumnList(i))
+  const listAt = find(nameAt + 1, isColumnList)
+  const listEnd = find(listAt, i => word(i) === ')')
   const conflictAt = find(queryAt, i => word(i) === 'on' && word(i + 1) === 'conflict')
   const returningAt = find(queryAt, i => word(i) === 'returning')
   const tailAt = Math.min(conflictAt, returningAt)
@@ -59,6 +64,8 @@ export function parseWrite(original: string): Write | undefined {
     isUpsert: isInsert && (hasOr || conflictAt < tokens.length),
     isRowWise: verbAt === 0 && !tokens.some((_, i) => i > nameAt && readsOthers(i)),
     query: isInsert && word(queryAt) !== 'values' ? query : undefined,
+    columnList: listAt < queryAt ? text.slice(startOf(listAt + 1), startOf(listEnd)) : undefined,
+    isByName: find(nameAt, i => word(i) === 'by' && word(i + 1) === 'name') < queryAt,
     textFor(schema, source) {
       const head = `${text.slice(source === undefined ? 0 : verb.start, startOf(pathAt))} ${schema}.`
       if (source === undefined) return head + text.slice(startOf(nameAt))

@@ -1,0 +1,130 @@
+// Infers the type of a CSV column from all of its values. A column is text unless one notation fits them all.
+
+/** One way to write the values of a type. */
+export interface Notation {
+  /** For numbers and dates, the value of the option that selects it. */
+  readonly name: 'boolean' | 'point' | 'comma' | 'dmy' | 'mdy'
+  /** Returns the value as DuckDB writes it, or undefined if the text is not in this notation. */
+  readonly parse: (text: string) => string | undefined
+}
+
+export interface Example {
+  readonly text: string
+  readonly line: number
+}
+
+const notations: readonly Notation[] = [
+  { name: 'boolean', parse: text => (/^(true|false)$/i.test(text) ? text : undefined) },
+  { name: 'point', parse: numberParser('.', ',') },
+  { name: 'comma', parse: numberParser(',', '.') },
+  { name: 'dmy', parse: text => parseDate(text, true) },
+  { name: 'mdy', parse: text => parseDate(text, false) },
+]
+
+/** What a notation has made of the values so far. */
+class Candidate {
+  readonly notation: Notation
+  private integerDigits = 0
+  private scale = 0
+  private significantDigits = 0
+  private hasExponent = false
+  private exceedsBigint = false
+  private readonly dateTypes = new Set<string>()
+
+  constructor(notation: Notation) {
+    this.notation = notation
+  }
+
+  add(text: string): string | undefined {
+    const { name, parse } = this.notation
+    const value = parse(text)
+    if (value === undefined || name === 'boolean') return value
+    if (name === 'dmy' || name === 'mdy') {
+      const hasZone = /[Z+-]/.test(value.slice(10))
+      this.dateTypes.add(hasZone ? 'TIMESTAMPTZ' : value.length > 10 ? 'TIMESTAMP' : 'DATE')
+      return value
+    }
+    const [, integer = '', fraction = '', exponent] = /(\d+)\.?(\d*)(e)?/i.exec(value) ?? []
+    this.hasExponent ||= exponent !== undefined
+    this.exceedsBigint ||= integer.length > 18 && BigInt(integer) >= 2n ** 63n
+    this.integerDigits = Math.max(this.integerDigits, integer.length)
+    this.scale = Math.max(this.scale, fraction.length)
+    const digits = (integer + fraction).replace(/^0+/, '').length
+    this.significantDigits = Math.max(this.significantDigits, digits)
+    return value
+  }
+
+  /** Undefined if no type holds all values exactly. */
+  get type(): string | undefined {
+    const { dateTypes, scale } = this
+    if (this.notation.name === 'boolean') return 'BOOLEAN'
+    if (dateTypes.has('TIMESTAMPTZ')) return dateTypes.size === 1 ? 'TIMESTAMPTZ' : undefined
+    if (dateTypes.size > 0) return dateTypes.has('TIMESTAMP') ? 'TIMESTAMP' : 'DATE'
+    // Programs print a double with up to 17 digits.
+    if ((this.hasExponent || scale > 9) && this.significantDigits <= 17) return 'DOUBLE'
+    const precision = this.integerDigits + scale
+    if (this.hasExponent || precision > 38) return undefined
+    if (scale === 0) return this.exceedsBigint ? undefined : 'BIGINT'
+    return `DECIMAL(${precision <= 18 ? 18 : 38},${scale})`
+  }
+}
+
+export class CsvColumn {
+  /** The notations that fit all values so far. */
+  candidates = notations.map(notation => new Candidate(notation))
+  /** The first value. */
+  first: Example | undefined
+  /** The first value whose meaning depends on the notation. */
+  ambiguous: Example | undefined
+  /** The first value that looks like a long id after a spreadsheet has rounded it. */
+  rounded: Example | undefined
+  /** Whether all other values are digits. */
+  hasOnlyIds = true
+  /** Whether all values are dates with a two-digit year. */
+  hasShortYears = true
+
+  add(field: string | null | undefined, line: number): void {
+    const text = field?.trim()
+    if (!text) return
+    this.first ??= { text, line }
+    this.hasShortYears &&= /^(\d\d?([/-])\d\d?\2|\d\d\.\d\d\.)\d\d($| \d)/.test(text)
+    if (/^\d[.,]\d+E\+0?(1[1-9]|2[0-2])$/.test(text)) this.rounded ??= { text, line }
+    else this.hasOnlyIds &&= /^\d+$/.test(text)
+    if (this.candidates.length === 0) return
+    const values = this.candidates.map(candidate => candidate.add(text))
+    if (values.includes(undefined))
+      this.candidates = this.candidates.filter((_, i) => values[i] !== undefined)
+    const [one, other = one] = values.filter(value => value !== undefined)
+    if (one !== other) this.ambiguous ??= { text, line }
+  }
+}
+
+/** Leading zeros, a plus sign and `12E3` mark codes and phone numbers, which stay text. */
+function numberParser(decimal: string, group: string): Notation['parse'] {
+  const integer = `0|[1-9]\\d*|[1-9]\\d{0,2}(?:[${group}'’\u00a0\u202f]\\d{3})+`
+  const pattern = new RegExp(`^([-−]?)(${integer})(?:[${decimal}](\\d+))?([eE][+-]?\\d{1,3})?$`)
+  return text => {
+    const [, sign, digits, fraction, exponent = ''] = pattern.exec(text) ?? []
+    if (digits === undefined || (fraction === undefined && /^e\d/i.test(exponent))) return undefined
+    const isAddress = /^[12]?\d\d?(\.[12]\d\d){3}$/.test(text)
+    const value = `${sign && '-'}${digits.replace(/\D/g, '')}${fraction ? `.${fraction}` : ''}${exponent}`
+    return isAddress || !Number.isFinite(Number(value)) ? undefined : value
+  }
+}
+
+const datePattern =
+  /^(\d{4}|\d\d?)([-/.])(\d\d?)\2(\d{4}|\d\d?)(?:(?:T|,? )(\d\d?):([0-5]\d)(:[0-5]\d(?:\.\d{1,6})?)?\s?(?:([AP])M|(Z|[+-]\d\d(?::?\d\d)?))?)?$/i
+
+/** A date with dots always has the day before the month, unless it begins with the year. */
+function parseDate(text: string, isDayFirst: boolean): string | undefined {
+  const [, a = '', separator, b = '', c = '', hours, minutes, seconds = ':00', half, zone = ''] =
+    datePattern.exec(text) ?? []
+  const [year, month, day] =
+    a.length === 4 ? [a, b, c] : isDayFirst || separator === '.' ? [c, b, a] : [c, a, b]
+  const date = `${year}-${month.padStart(2, '0')}-${day.padStart(2, '0')}`
+  if (year.length !== 4 || new Date(`${date}T00:00Z`).getUTCDate() !== Number(day)) return undefined
+  if (hours === undefined) return date
+  if (Number(hours) > (half === undefined ? 23 : 12)) return undefined
+  const hour = half === undefined ? hours : (Number(hours) % 12) + (/p/i.test(half) ? 12 : 0)
+  return `${date} ${String(hour).padStart(2, '0')}:${minutes}${seconds}${zone.toUpperCase()}`
+}

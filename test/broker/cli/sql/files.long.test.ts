@@ -1,0 +1,157 @@
+// Reads files as spreadsheets save them, with one engine.
+
+import { writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { gzipSync } from 'node:zlib'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { CsvOptions } from '../../../../broker/cli/sql/files/csv-file.ts'
+import { FileEngine } from '../../../../broker/cli/sql/files/file-engine.ts'
+import { startBroker } from '../../../../broker/index.ts'
+import { EngineProcess } from '../../../../broker/sql/engine-process.ts'
+import { SqlSession } from '../../../../broker/sql/session.ts'
+import { openSql, resultsOf, type TestSql } from '../../../sql/harness.ts'
+import { temporaryDirectory } from '../cli-process.ts'
+
+const engine = new EngineProcess({ isConfined: false, threads: 1 })
+let broker: Awaited<ReturnType<typeof startBroker>>
+let sql: TestSql
+beforeAll(async () => {
+  broker = await startBroker({ loglet: 'memory', port: 0 })
+  sql = await openSql(broker.url)
+})
+afterAll(async () => {
+  engine.close()
+  await sql.close()
+  await broker.close()
+})
+
+/** Runs `text` with FILE replaced by a file of this name and content. */
+async function run(name: string, content: string | Buffer, text = 'from FILE', o: CsvOptions = {}) {
+  const path = join(temporaryDirectory(), name)
+  writeFileSync(path, content)
+  const warnings: string[] = []
+  const files = new FileEngine(engine, { ...o, warn: warning => warnings.push(warning) })
+  const session = new SqlSession(sql.request, files)
+  const results = await resultsOf(session, text.replaceAll('FILE', `'${path}'`)).finally(() =>
+    files.reset(),
+  )
+  return { ...results.at(-1), warnings }
+}
+
+const plain = 'zip,name,price,day\n01234,"Zoë €\nB",1234.5,2026-01-02\n99999,,-0.25,2026-03-25\n'
+const german =
+  'zip;name;price;day;;\r\n01234;"Zoë €\nB";1.234,5;02.01.2026;;\r\n;;;;;\r\n99999;;-0,25;25.03.2026;;\r\n;;;;;\r\n'
+const american =
+  'zip\tname\tprice\tday\r\n01234\t"Zoë €\nB"\t"1,234.5"\t1/2/2026\r\n99999\t\t-0.25\t3/25/2026'
+const utf16 = (text: string): Buffer => Buffer.from(`\ufeff${text}`, 'utf16le')
+
+describe('CSV', () => {
+  it.each([
+    ['plain.csv', plain],
+    ['bom.CSV', `\ufeff${plain}`],
+    ['german.csv', german],
+    ['sep.csv', `sep=;\r\n${german}`],
+    ['windows-1252.csv', Buffer.from(german.replace('€', '\x80'), 'latin1')],
+    ['utf-16le.txt', utf16(american)],
+    ['utf-16be.tsv', utf16(american).swap16()],
+    ['padded.csv', plain.replaceAll(',', ', ')],
+    ['plain.csv.gz', gzipSync(plain)],
+  ])('reads %s', async (name, content) => {
+    const { columns, rows, warnings } = await run(name, content)
+    expect(columns?.map(each => `${each.name} ${each.type}`).join()).toBe(
+      'zip VARCHAR,name VARCHAR,price DECIMAL(18,2),day DATE',
+    )
+    expect(rows).toEqual([
+      ['01234', 'Zoë €\nB', '1234.50', '2026-01-02'],
+      ['99999', null, '-0.25', '2026-03-25'],
+    ])
+    expect(warnings).toHaveLength(name.includes('1252') ? 1 : 0)
+  })
+
+  it.each([
+    ['price\n1,5\n2\n', {}, ['1.5']],
+    ['a;b\n1,234;2,5\n', {}, ['1.234', '2.5']],
+    ['a,b\n1.234,""\n', {}, ['1.234', '']],
+    ['a;b\n1.234;x\n', { decimalSeparator: 'comma' }, ['1234', 'x']],
+    ['a,b\n01/02/2026,25/02/2026\n', {}, ['2026-02-01', '2026-02-25']],
+    ['a\n1/2/2026 12:05 AM\n', { dateOrder: 'mdy' }, ['2026-01-02T00:05:00']],
+    [',2025\n12345678901234567890123,1\n', {}, ['12345678901234567890123', '1']],
+    [`a,b\n1,2\n${'1,2\n'.repeat(30_000)}1.7,x\n`, {}, ['1.0', '2']],
+    ['a,b\n', {}, undefined],
+  ] as const)('reads the first row of case %#', async (content, options, row) => {
+    expect((await run('f.csv', content, undefined, options)).rows?.[0]).toEqual(row)
+  })
+
+  it.each([
+    ['a\n01/02/2026\n', /line 2 .* could be 2026-02-01 or 2026-01-02/, '--date-order'],
+    ['a;b\n1,234;x\n', /could be 1234 or 1.234/, '--decimal-separator'],
+    ['a\n01/13/26\n', /two-digit year/, 'YYYY-MM-DD'],
+    ['id\n7\n1.23456789012346E+018\n', /line 3 .* last digits/, 'as text'],
+    ['a,b\n"x\ny",1\nz,1,5\n', /line 4 .* has 3 fields/, 'quote'],
+    ['a,b\n1,2\n3', /line 3 .* has 1 field/, 'footer'],
+    ['Report;;\n\na;b;c\n', /line 3 .* has 3 fields/, 'title'],
+    ['x,1\ny,2\n', /values instead of column names/, 'add a header'],
+    ['a,A\n1,2\n', /two columns named/, 'header'],
+    ['a,b\n1,"x\n2,y\n', /line 2 .* quote/, 'double each quote'],
+    [Buffer.from('a\n\xcf\xf0\xe8\xe2\xe5\xf2\n', 'latin1'), /unknown encoding/, 'iconv'],
+    [Buffer.from('a\n1\n', 'utf16le'), /without a byte order mark/, 'iconv'],
+  ])('rejects %j with the remedy', async (content, message, hint) => {
+    await expect(run('f.csv', content)).rejects.toMatchObject({
+      message: expect.stringMatching(message),
+      hint: expect.stringContaining(hint),
+    })
+  })
+})
+
+describe('JSON', () => {
+  const records = [
+    '{"id":123456789012345678901234,"zip":"01234","day":"01-02-03","note":"\\"12345678901234567890"}',
+    '{"id":1,"zip":99999}',
+  ]
+
+  it.each([
+    ['bom.json', `\ufeff[${records.join()}]`],
+    ['utf-16.ndjson', utf16(records.join('\r\n'))],
+  ])('keeps the values of %s', async (name, content) => {
+    expect((await run(name, content)).rows).toEqual([
+      ['123456789012345678901234', '01234', '01-02-03', '"12345678901234567890'],
+      ['1', '99999', null, null],
+    ])
+  })
+
+  it("names the user's file in an error", async () => {
+    await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toThrow(/bad\.json/)
+  })
+})
+
+describe('writes', () => {
+  it('creates a table from a file, and joins it with the file by name', async () => {
+    const text = 'select p.zip, t.price from t join FILE using (day) order by 1'
+    await run('p.csv', german, 'create table t as from FILE')
+    expect((await run('p.csv', plain, text)).rows).toEqual([
+      ['01234', '1234.50'],
+      ['99999', '-0.25'],
+    ])
+  })
+
+  it('rejects a value that its column would change', async () => {
+    await run('f.csv', '', 'create table s (k text primary key, n int, d date)')
+    for (const [name, content, text] of [
+      ['f.csv', 'k,n,d\na,1.7,\n', 'insert into s from FILE'],
+      ['f.csv', 'n;k\n1,7;a\n', 'insert or replace into s by name select * from FILE'],
+      ['f.csv', 'k,d\na,2026-01-02 08:00\n', 'insert into s (k, d) (from FILE) returning k'],
+      ['f.json', '{"n":"1.7"}', "with f as (from FILE) insert into s (n, k) select n, 'a' from f"],
+      [
+        'f.json',
+        '{"k":"a","d":"01/02/26"}',
+        'insert into s by name from FILE on conflict do nothing',
+      ],
+    ] as const)
+      await expect(run(name, content, text), text).rejects.toThrow(/would change in column "[nd]"/)
+    const text = 'insert into s (k, n) select k, round(n) from FILE; select k, n from s order by 1'
+    expect((await run('f.csv', 'k,n\na,1.7\nb,3.0\n', text)).rows).toEqual([
+      ['a', '2'],
+      ['b', '3'],
+    ])
+  })
+})
