@@ -100,7 +100,8 @@ export class ResultPanel {
         fill(this.grid, grid.element)
       }
       const partial = `Only the first ${counted(rows.length, 'row')} are shown, filtered and sorted.`
-      const stopped = summary === undefined ? ' The query was stopped before any warnings.' : ''
+      const stopped =
+        summary === undefined ? ' The query was stopped there, so its warnings are unknown.' : ''
       const rest = isRepeatable ? ' A download runs it again, to its end.' : ''
       fill(
         this.footer,

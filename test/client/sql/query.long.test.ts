@@ -77,6 +77,11 @@ describe('an awaited query', () => {
     expect(columns[1]).toEqual({ name: 'a_1', type: 'BIGINT' })
   })
 
+  it('keeps the strings of a list that is cast through JSON', async () => {
+    const list = ['a,b', 'c"d', 'e\nf', 'null', null]
+    expect((await client.sql('select $1::json::text[] list', [list])).rows).toEqual([{ list }])
+  })
+
   it('reads again at the position of an earlier result', async () => {
     const producer = client.producer()
     await producer.send('orders', { value: { total: 2 } })
