@@ -11,7 +11,7 @@ import { freePorts } from './free-port.ts'
 import { type BenchProcess, scriptOf, startProcess } from './processes.ts'
 
 /** Tests substitute a bundle that starts faster. */
-const cli =
+export const cli =
   process.env.BENCH_CLI ?? fileURLToPath(new URL('../../broker/cli/logloom.cjs', import.meta.url))
 /** Nodes require a secret, even though only loopback is used. */
 const secret = 'bench-bench-bench-bench'

@@ -11,6 +11,7 @@ export const groups = [
   'switch',
   'peers',
   'tables',
+  'sql',
   'scale',
   'backends',
   'limits',

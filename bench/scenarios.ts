@@ -26,6 +26,7 @@ import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
+import { sql } from './sql/scenario.ts'
 import { storage } from './storage/scenario.ts'
 import { storageStart } from './storage/start.ts'
 import { saturatedScenario } from './switch/saturated.ts'
@@ -57,6 +58,7 @@ export const scenarios: readonly Scenario[] = [
   tableCalls,
   tableRows,
   tableWatchers,
+  sql,
   nodeScaling,
   topics,
   consumers,

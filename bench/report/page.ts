@@ -17,6 +17,7 @@ const headings: Readonly<Record<Group, string>> = {
   switch: '## Switching the log under load',
   peers: '## Other brokers',
   tables: '## Tables',
+  sql: '## SQL',
   scale: '## Scaling',
   backends: '## Storage backends',
   limits: blocks(

@@ -226,12 +226,13 @@ describe('scenarios', () => {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
-    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd or MinIO.
+    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, or kcat and jq.
     const needInstallation = [
       'workloads',
       'kafka',
       'kafka-loglet',
       'paper-move',
+      'sql-scan',
       'storage',
       'storage-start',
       'tables-calls',
@@ -241,6 +242,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(30 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(70 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(75 * 60)
   })
 })

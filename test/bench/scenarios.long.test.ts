@@ -10,6 +10,7 @@ import { argumentsOf } from '../../bench/arguments.ts'
 import { scenarios } from '../../bench/scenarios.ts'
 import { backendProgram } from '../backends/installed.ts'
 import { cliPath } from '../broker/cli/cli-process.ts'
+import { sqlToolsDirectory } from '../sql/installed.ts'
 
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
 const timeoutMs = 300_000
@@ -56,6 +57,7 @@ describe('npm run bench', () => {
   const isMissing = (name: string): boolean =>
     (name === 'paper-move' && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
+    (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     (name.startsWith('storage') && 'skip' in minio)
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = scenarios

@@ -1,0 +1,48 @@
+// Measures work that several short-lived processes share.
+
+import { readFileSync } from 'node:fs'
+import { anonymousBytesOf } from '../process-usage.ts'
+
+export interface Cost {
+  readonly seconds: number
+  /** Of the whole machine, which should be otherwise idle. */
+  readonly cpuSeconds: number
+  /** The peak anonymous memory of this process's descendants, which include the broker. */
+  readonly peakBytes: number
+}
+
+const sampleMs = 50
+
+export async function costOf(work: () => Promise<void>): Promise<Cost> {
+  let peakBytes = 0
+  const sample = (): void => {
+    peakBytes = Math.max(peakBytes, bytesBelow(process.pid))
+  }
+  const timer = setInterval(sample, sampleMs)
+  const [startedAt, cpuBefore] = [performance.now(), machineCpuSeconds()]
+  await work().finally(() => clearInterval(timer))
+  const seconds = (performance.now() - startedAt) / 1000
+  sample()
+  return { seconds, cpuSeconds: machineCpuSeconds() - cpuBefore, peakBytes }
+}
+
+/** User, nice, system and interrupt time, from the first line of /proc/stat. */
+function machineCpuSeconds(): number {
+  const fields = readFileSync('/proc/stat', 'utf8').split(/\s+/, 8)
+  return [1, 2, 3, 6, 7].reduce((sum, i) => sum + Number(fields[i]), 0) / 100
+}
+
+function bytesBelow(pid: number): number {
+  let bytes = 0
+  try {
+    // A zombie has no memory figures.
+    for (const child of readFileSync(`/proc/${pid}/task/${pid}/children`, 'utf8').match(/\d+/g) ??
+      [])
+      bytes += (anonymousBytesOf(Number(child)) || 0) + bytesBelow(Number(child))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    const hasExited = code === 'ENOENT' || code === 'ESRCH'
+    if (!hasExited) throw error
+  }
+  return bytes
+}
