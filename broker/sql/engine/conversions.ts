@@ -12,14 +12,15 @@ export type Conversion = (json: string) => string | undefined
 const date = String.raw`(?<year>\d{4,5})-(?<month>\d\d)-(?<day>\d\d)(?: \(BC\))?`
 const zone = String.raw`(?:Z|[+-](?:0\d|1[0-5])(?::?[0-5]\d)?)?`
 const utc = '(?:Z|[+-]00(?::?00)?)?'
+const minutes = String.raw`(?:[01]\d|2[0-3]):[0-5]\d`
 const time = (digits: number): string =>
-  String.raw`(?:[01]\d|2[0-3]):[0-5]\d:[0-5]\d(?:\.(?=\d)\d{0,${digits}}0*)?`
+  String.raw`${minutes}:[0-5]\d(?:\.(?=\d)\d{0,${digits}}0*)?`
 const timestamp = (digits: number, suffix: string): string =>
-  String.raw`-?infinity|${date}(?:[T ](?:${time(digits)}${suffix}|(?:[01]\d|2[0-3]):[0-5]\d))?`
+  `-?infinity|${date}(?:[T ](?:${time(digits)}${suffix}|${minutes}))?`
 
 const patterns: Partial<Record<DuckDBTypeId, string>> = {
   [DuckDBTypeId.DATE]: `-?infinity|${date}`,
-  [DuckDBTypeId.TIME]: String.raw`${time(6)}|(?:[01]\d|2[0-3]):[0-5]\d|24:00:00`,
+  [DuckDBTypeId.TIME]: `${time(6)}|${minutes}|24:00:00`,
   [DuckDBTypeId.TIME_NS]: time(9),
   [DuckDBTypeId.TIME_TZ]: time(6) + zone,
   [DuckDBTypeId.TIMESTAMP]: timestamp(6, utc),
@@ -77,7 +78,7 @@ export function conversionTo(type: DuckDBType): Conversion {
       const isBare = /integer|float|boolean/.test(cellKindOf(typeName(type.keyType)))
       return objectConversion(members =>
         Array.from(members, ([name, json]) => [
-          key(isBare ? name : JSON.stringify(name)),
+          key(isBare && name !== 'null' ? name : JSON.stringify(name)),
           '=',
           item(json),
         ]),

@@ -6,6 +6,7 @@ import { sqlError, sqlStates } from '../errors.ts'
 import { quoteName, quoteString } from '../lexer.ts'
 import type { Job } from '../messages.ts'
 import { options } from './duckdb.ts'
+import { invalidDefinitions } from './relations.ts'
 
 /** The first match applies. */
 const states: readonly (readonly [RegExp, keyof typeof sqlStates])[] = [
@@ -58,6 +59,8 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
     return sqlError(state, summary, 'SQL in the broker cannot use files; logloom sql can')
   const relation = /^Table with name "?(.+?)"? does not exist/.exec(summary)?.[1]
   if (relation !== undefined) {
+    const invalid = invalidDefinitions.get(relation.toLowerCase())
+    if (invalid !== undefined) return invalid
     // DuckDB knows only the topics that the statement names, so it would suggest system tables.
     const hint = unquotedNameHint(job.text) ?? 'SHOW TABLES lists the topics and tables'
     const details = { sqlState: sqlStates.undefinedTable, relation }

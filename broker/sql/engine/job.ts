@@ -3,7 +3,7 @@
 
 import { type DuckDBPreparedStatement, StatementType } from '@duckdb/node-api'
 import { sqlError } from '../errors.ts'
-import { quoteName, quoteString, tokenize } from '../lexer.ts'
+import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
 import type { Job, JobResult } from '../messages.ts'
 import { describeStatement } from './describe.ts'
 import { query, withPrepared } from './duckdb.ts'
@@ -22,9 +22,13 @@ type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
 const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
 const writeStart = /^(insert|update|delete|merge|truncate)$/
+const otherCommands =
+  'alter analyze attach call checkpoint comment connect copy create deallocate detach drop execute export force ' +
+  'import install load pragma prepare reset set use vacuum'
 
 export async function runJob(job: Job): Promise<Outcome> {
   const { statement, isExplained } = withoutExplain(job.text)
+  rejectStatefulCalls(job.text)
   const relations = await declareRelations(job)
   if (job.type === 'describe')
     return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
@@ -75,10 +79,15 @@ function withoutExplain(text: string): { statement: string; isExplained: boolean
   throw sqlError('syntaxError', 'syntax error at end of input')
 }
 
+/** These table functions would change the engine for later statements. */
+function rejectStatefulCalls(text: string): void {
+  for (const name of namesIn(text))
+    if (/^(en|dis)able_(logging|profiling)$/.test(name))
+      throw sqlError('featureNotSupported', `${name} is not supported`)
+}
+
 function unsupported(word: string): Error {
-  const commands =
-    /^(alter|analyze|attach|call|checkpoint|comment|connect|copy|create|deallocate|detach|drop|execute|export|force|import|install|load|pragma|prepare|reset|set|use|vacuum)$/i
-  return commands.test(word)
+  return otherCommands.split(' ').includes(word.toLowerCase())
     ? sqlError('featureNotSupported', `${word.toUpperCase()} is not supported`)
     : sqlError('syntaxError', `syntax error at or near "${word.slice(0, 100)}"`)
 }

@@ -1,10 +1,12 @@
 // The entry point of the engine process: runs jobs until its parent ends. The argument is a JSON `EngineOptions`.
 
+import './keep-bom.ts'
 import type { EngineMessage, Job } from '../messages.ts'
 import { query } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
 import { runJob } from './job.ts'
 import { nextJob, send, terminate } from './parent.ts'
+import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
 
 // Notices the parent's end while DuckDB computes.
@@ -14,6 +16,7 @@ for (;;) {
   const job = nextJob()
   // The transaction also gives the plan and the execution the same now().
   await query('begin')
+  invalidDefinitions.clear()
   const message = await attempt(job)
   await query('rollback')
   send(message)
@@ -22,7 +25,11 @@ for (;;) {
 async function attempt(job: Job): Promise<EngineMessage> {
   try {
     const outcome = await runJob(job)
-    const { recordsUnreadable, warnings } = endScans()
+    const { recordsUnreadable, warnings: unreadable } = endScans()
+    const warnings = [
+      ...unreadable,
+      ...Array.from(invalidDefinitions.values(), each => each.message),
+    ]
     return { type: 'done', result: { ...outcome, recordsUnreadable, warnings } }
   } catch (error) {
     return { type: 'failed', error: toSqlError(endScans().failure ?? error, job).toWire() }

@@ -1,6 +1,7 @@
 // Declares the topics and tables of a job to DuckDB, as empty tables with their columns and constraints.
 
 import type { DuckDBType } from '@duckdb/node-api'
+import type { LogloomError } from '../../../wire/errors.ts'
 import { sqlError } from '../errors.ts'
 import { nameOf, namesIn, quoteName, tokenize } from '../lexer.ts'
 import type { Job, Relation } from '../messages.ts'
@@ -40,11 +41,37 @@ export function metadataColumns(isTable: boolean): readonly Column[] {
   return isTable ? tableMetadata : topicMetadata
 }
 
-/** Creates the tables in the schema `public`. */
+/** The errors of the current job's invalid definitions, by lower-case relation name. */
+export const invalidDefinitions = new Map<string, LogloomError>()
+
+/**
+ * Creates the tables in the schema `public`. Any word of a statement may have brought a relation into the job, so an
+ * invalid definition only leaves that one out.
+ */
 export async function declareRelations(job: Job): Promise<TypedRelation[]> {
   const names = namesIn(job.text)
   const relations: TypedRelation[] = []
-  for (const relation of job.relations) relations.push(await declare(relation, names))
+  // Those with a definition come first, so that starting over does not sample the others again.
+  const pending = job.relations
+    .filter(({ name }) => !invalidDefinitions.has(name.toLowerCase()))
+    .sort((a, b) => Number(a.definition === undefined) - Number(b.definition === undefined))
+  for (const relation of pending)
+    try {
+      relations.push(await declare(relation, names))
+    } catch (error) {
+      if (relation.definition === undefined) throw error
+      const [reason] = (error as Error).message
+        .replace(/^(Failed to [a-z ]+: )?\w+ Error: /, '')
+        .split('\n')
+      const message = `the columns of ${quoteName(relation.name)} are invalid: ${reason}`
+      invalidDefinitions.set(
+        relation.name.toLowerCase(),
+        sqlError('invalidTableDefinition', message),
+      )
+      // DuckDB has aborted the transaction.
+      await query('rollback; begin')
+      return declareRelations(job)
+    }
   return relations
 }
 
@@ -52,23 +79,20 @@ export async function declareRelations(job: Job): Promise<TypedRelation[]> {
  * Rejects a column list that could do more than declare columns, or that a scan could not honor. It comes from a topic
  * setting, so its author may not be the user whose files this process can read.
  */
-export function checkDefinition(relation: string, definition: string): void {
-  const reject = (problem: string): never => {
-    throw sqlError('invalidTableDefinition', `the columns of ${quoteName(relation)} ${problem}`)
-  }
+function checkDefinition(definition: string): void {
   let depth = 0
   let previous = ''
   for (const token of tokenize(`${definition}\n`)) {
     depth += token.text === '(' ? 1 : token.text === ')' ? -1 : 0
     if (depth < 0 || token.kind === 'unterminated' || /^[;`]|\0/.test(token.text))
-      reject('are not a column list')
+      throw new Error('not a column list')
     if (previous === 'collate' || (token.text === '(' && forbiddenCalls.test(previous)))
-      reject(`cannot use ${previous}`)
+      throw new Error(`${previous} is not supported`)
     previous =
       token.kind === 'word' || token.kind === 'quotedName' ? nameOf(token).toLowerCase() : ''
     if (token.kind === 'quotedName' && previous === 'collate') previous = ''
   }
-  if (depth > 0) reject('are not a column list')
+  if (depth > 0) throw new Error('not a column list')
 }
 
 /** DuckDB itself rejects subqueries in defaults and constraints. These functions bind SQL or read the environment. */
@@ -77,7 +101,7 @@ const forbiddenCalls =
 
 async function declare(relation: Relation, names: ReadonlySet<string>): Promise<TypedRelation> {
   const { definition, isTable } = relation
-  if (definition !== undefined) checkDefinition(relation.name, definition)
+  if (definition !== undefined) checkDefinition(definition)
   const inferred = definition === undefined ? inferColumns(relation) : []
   const isKeyedByText = isTable && !namesIn(definition ?? '').has('primary')
   const isDefault = (name: string): boolean =>

@@ -273,9 +273,10 @@ class Scan {
 
   private mismatch({ name, type }: Column, json: string, alternative: string): Error {
     const value = json.length > quotedLengthMax ? `${json.slice(0, quotedLengthMax)}…` : json
+    const column = `column ${quoteName(name)} of ${quoteName(this.relation.name)}`
     return sqlError(
       'dataException',
-      `column ${quoteName(name)} of ${quoteName(this.relation.name)} is ${type}, but has the value ${value} at ${this.location()}`,
+      `${column} is ${type}, but has the value ${value} at ${this.location()}`,
       `read it as text with ${alternative}`,
     )
   }
