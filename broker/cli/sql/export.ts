@@ -41,7 +41,11 @@ export async function replaceFile(
   try {
     await write(partial)
     const file = await open(partial)
-    await file.sync().finally(() => file.close())
+    try {
+      await file.sync()
+    } finally {
+      await file.close()
+    }
     if (existing !== undefined) await chmod(partial, existing.mode)
     await rename(partial, target)
   } finally {

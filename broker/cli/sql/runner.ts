@@ -154,7 +154,7 @@ export class Runner {
     }
   }
 
-  private report({ warnings: _, ...summary }: SqlSummary, seconds: number): void {
+  private report(summary: SqlSummary, seconds: number): void {
     const { command, rowCount, position, recordsRead, recordsUnreadable } = summary
     const hasRows = rowCount > 0 || /^(SELECT|INSERT|UPDATE|DELETE|MERGE)$/.test(command)
     const details = [
@@ -164,6 +164,7 @@ export class Runner {
       `${seconds} s`,
     ].filter(Boolean)
     const text = `${command}${hasRows ? ` ${pluralize(rowCount, 'row')}` : ''} (${details.join(', ')})`
-    printStderr(`${this.o.format === 'json' ? printableJson({ ...summary, seconds }) : text}\n`)
+    const json = { command, rowCount, position, recordsRead, recordsUnreadable, seconds }
+    printStderr(`${this.o.format === 'json' ? printableJson(json) : text}\n`)
   }
 }

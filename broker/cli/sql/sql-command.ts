@@ -12,7 +12,11 @@ export function addSqlCommand(program: Command): void {
     .description('query and change topics and tables with SQL, which runs on this machine')
     .argument('[statements]', 'run as one transaction; by default read stdin, or open a prompt')
     .option('--file <path>', 'run a script (- for stdin); each statement commits by itself')
-    .option('--param <value>', 'value of $1, then $2 and so on; repeatable', collect)
+    .option(
+      '--param <value>',
+      'value of $1, then $2 and so on, cast like a string literal; repeatable',
+      collect,
+    )
     .option('--as-of <position>', 'read the data as it was at this log position', integer(0))
     .option('--bulk', 'let a large write commit in several transactions')
     .option('--json', 'same as --format json: one object per row')

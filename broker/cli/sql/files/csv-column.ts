@@ -13,6 +13,8 @@ export interface Example {
   readonly line: number
 }
 
+const plainInteger = /^[1-9]\d{0,14}$/
+
 const notations: readonly Notation[] = [
   { name: 'boolean', parse: text => (/^(true|false)$/i.test(text) ? text : undefined) },
   { name: 'point', parse: numberParser('.', ',') },
@@ -82,10 +84,16 @@ export class CsvColumn {
   hasOnlyIds = true
   /** Whether all values are dates with a two-digit year. */
   hasShortYears = true
+  private plainIntegerLength = 0
 
   add(field: string | null | undefined, line: number): void {
     const text = field?.trim()
     if (!text) return
+    if (plainInteger.test(text)) {
+      // Only a longer one can change the type.
+      if (text.length <= this.plainIntegerLength) return
+      this.plainIntegerLength = text.length
+    }
     this.first ??= { text, line }
     this.hasShortYears &&= /^(\d\d?([/-])\d\d?\2|\d\d\.\d\d\.)\d\d($| \d)/.test(text)
     if (/^\d[.,]\d+E\+0?(1[1-9]|2[0-2])$/.test(text)) this.rounded ??= { text, line }
@@ -104,6 +112,7 @@ function numberParser(decimal: string, group: string): Notation['parse'] {
   const integer = `0|[1-9]\\d*|[1-9]\\d{0,2}(?:[${group}'’\u00a0\u202f]\\d{3})+`
   const pattern = new RegExp(`^([-−]?)(${integer})(?:[${decimal}](\\d+))?([eE][+-]?\\d{1,3})?$`)
   return text => {
+    if (plainInteger.test(text)) return text
     const [, sign, digits, fraction, exponent = ''] = pattern.exec(text) ?? []
     if (digits === undefined || (fraction === undefined && /^e\d/i.test(exponent))) return undefined
     const isAddress = /^[12]?\d\d?(\.[12]\d\d){3}$/.test(text)
@@ -112,8 +121,11 @@ function numberParser(decimal: string, group: string): Notation['parse'] {
   }
 }
 
-const datePattern =
-  /^(\d{4}|\d\d?)([-/.])(\d\d?)\2(\d{4}|\d\d?)(?:(?:T|,? )(\d\d?):([0-5]\d)(:[0-5]\d(?:\.\d{1,6})?)?\s?(?:([AP])M|(Z|[+-]\d\d(?::?\d\d)?))?)?$/i
+const timePattern = String.raw`(\d\d?):([0-5]\d)(:[0-5]\d(?:\.\d{1,6})?)?\s?(?:([AP])M|(Z|[+-]\d\d(?::?\d\d)?))?`
+const datePattern = new RegExp(
+  String.raw`^(\d{4}|\d\d?)([-/.])(\d\d?)\2(\d{4}|\d\d?)(?:(?:T|,? )${timePattern})?$`,
+  'i',
+)
 
 /** A date with dots always has the day before the month, unless it begins with the year. */
 function parseDate(text: string, isDayFirst: boolean): string | undefined {

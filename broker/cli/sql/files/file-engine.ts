@@ -13,7 +13,9 @@ import type { Job, JobResult, ParentCalls, ResultEvent } from '../../../sql/mess
 import { type CsvOptions, convertCsv } from './csv-file.ts'
 import { fileReferencesIn } from './file-references.ts'
 import { convertJson } from './json-file.ts'
-import { fileError, openTextFile } from './text-file.ts'
+import { type FileContext, fileError, openTextFile } from './text-file.ts'
+
+export type FileOptions = CsvOptions & Pick<FileContext, 'warn'>
 
 const csvName = /\.(csv|tsv|txt)(\.gz)?$/i
 const jsonName = /\.(json|jsonl|ndjson)(\.gz)?$/i
@@ -21,12 +23,12 @@ const unsupportedName = /\.(xlsx?|ods|numbers|(csv|tsv|json|jsonl|ndjson)\.zst)$
 
 export class FileEngine implements Engine {
   private readonly engine: Engine
-  private readonly options: CsvOptions & { readonly warn: (warning: string) => void }
+  private readonly options: FileOptions
   private directory: string | undefined
   /** By the original's path. */
   private readonly copies = new Map<string, { readonly copy: string; readonly table: string }>()
 
-  constructor(engine: Engine, options: FileEngine['options']) {
+  constructor(engine: Engine, options: FileOptions) {
     this.engine = engine
     this.options = options
   }

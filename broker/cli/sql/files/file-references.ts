@@ -15,9 +15,8 @@ const keywords = (list: string): RegExp => new RegExp(`^(${list.replaceAll(' ', 
 const clauses =
   'select where group having window qualify order limit offset fetch union intersect except returning set'
 const endsFromClause = keywords(clauses)
-const followsTable = keywords(
-  `${clauses} join inner left right full cross natural asof positional semi anti on using tablesample pivot unpivot with`,
-)
+const joins = 'join inner left right full cross natural asof positional semi anti on using'
+const followsTable = keywords(`${clauses} ${joins} tablesample pivot unpivot with`)
 const takesTableWithoutAlias = keywords('describe desc summarize pivot unpivot')
 /** Their FROM does not begin a FROM clause. */
 const functionsWithFrom = keywords('extract trim substring overlay')

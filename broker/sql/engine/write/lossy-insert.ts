@@ -1,5 +1,5 @@
-// Rejects an INSERT from a file if it would change a value. DuckDB's implicit casts round 1.7 to the INTEGER 2, drop the
-// time of a timestamp, and read '01/02/26' as a date in the year 1.
+// Rejects an INSERT from a file if it would change a value. DuckDB's implicit casts round 1.7 to the INTEGER 2, drop
+// the time of a timestamp, and read '01/02/26' as a date in the year 1.
 
 import { cellKindOf, type SqlColumn } from '../../../../wire/sql.ts'
 import { sqlError } from '../../errors.ts'

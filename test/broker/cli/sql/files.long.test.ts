@@ -32,10 +32,12 @@ async function run(name: string, content: string | Buffer, text = 'from FILE', o
   const warnings: string[] = []
   const files = new FileEngine(engine, { ...o, warn: warning => warnings.push(warning) })
   const session = new SqlSession(sql.request, files)
-  const results = await resultsOf(session, text.replaceAll('FILE', `'${path}'`)).finally(() =>
-    files.reset(),
-  )
-  return { ...results.at(-1), warnings }
+  try {
+    const results = await resultsOf(session, text.replaceAll('FILE', `'${path}'`))
+    return { ...results.at(-1), warnings }
+  } finally {
+    await files.reset()
+  }
 }
 
 const plain = 'zip,name,price,day\n01234,"Zoë €\nB",1234.5,2026-01-02\n99999,,-0.25,2026-03-25\n'
