@@ -114,14 +114,10 @@ async function exportResult({ text, values }: Job, path: string): Promise<Outcom
     .map(({ name }) => `${quoteName(name)}::decimal(38) as ${quoteName(name)}`)
   const source =
     widened.length === 0 ? text : `select * replace (${widened.join()}) from (${text}\n)`
-  return withBound(
-    `copy (${source}\n) to ${quoteString(path)} (format parquet, use_tmp_file false)`,
-    values,
-    async copy => {
-      const result = await copy.run()
-      const { rowsChanged: rowCount } = result
-      result.closeSync()
-      return { command: 'SELECT', rowCount }
-    },
-  )
+  const target = `${quoteString(path)} (format parquet, use_tmp_file false)`
+  const { rows } = await readAll(`copy (${source}\n) to ${target}`, values)
+  // With a PIVOT, COPY returns no count.
+  const [count] =
+    rows.length > 0 ? rows : await query(`select count(*) from read_parquet(${quoteString(path)})`)
+  return { command: 'SELECT', rowCount: Number(count?.[0]) }
 }

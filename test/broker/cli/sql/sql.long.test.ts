@@ -87,7 +87,7 @@ it('exports exact values, and keeps the old file after a failure', async () => {
     `\ufeff"note","n"\r\n"'=-7",9007199254739993\r\n`,
   )
   expect(statSync(join(cwd, 'o.csv')).mode & 0o777).toBe(0o600)
-  const large = 'select sum(x) n from (values (9007199254740993)) _(x)'
+  const large = "pivot (values ('n', 9007199254740993)) _(k, x) on k using sum(x)"
   expect((await sql([large, '--output', 'o.parquet'], { cwd })).stderr).toMatch(/^SELECT 1 row /)
   await sql(["select n::text n from 'o.parquet'", '--output', 'o.ndjson'], { cwd })
   expect(readFileSync(join(cwd, 'o.ndjson'), 'utf8')).toBe('{"n":"9007199254740993"}\n')
