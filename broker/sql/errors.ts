@@ -4,6 +4,7 @@ import { LogloomError } from '../../wire/errors.ts'
 
 export const sqlStates = {
   featureNotSupported: '0A000',
+  cardinalityViolation: '21000',
   dataException: '22000',
   numericValueOutOfRange: '22003',
   divisionByZero: '22012',

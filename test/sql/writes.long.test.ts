@@ -187,6 +187,67 @@ describe('statements', () => {
     expect((await errorOf("update users set n = 1 where _key = 'held'")).message).toContain('lease')
   })
 
+  it('rejects a fraction for an inferred integer, unless it is cast', async () => {
+    await client.admin().createTable('whole_numbers')
+    await client.table('whole_numbers').put('a', '{"n":1,"h":100000000000000000000}')
+    const update = 'update whole_numbers set'
+    const insert = 'insert into whole_numbers (_key, n)'
+    for (const text of [
+      `${update} n = $1`,
+      `${update} n = n::bigint / 2`,
+      `${update} h = 1.5`,
+      `${insert} values ('b', $1)`,
+      `${insert} select 'b', $1`,
+      `${insert} select 'b', 1.5`,
+      `${insert} values ('a', 1) on conflict do update set n = excluded.n / 2`,
+    ])
+      expect((await errorOf(text, { values: ['1.5'] })).message, text).toContain('be rounded')
+    await sql.run(`
+      ${update} n = '4', h = 1.2::hugeint; ${update} n = (n * 1.1)::bigint;
+      ${insert} select 'b', cast(x as bigint) from (values (2.2)) v(x) where x::text <> 'a'`)
+    expect(await rows('select n, h from whole_numbers order by _key')).toEqual([
+      ['4', '1'],
+      ['2', null],
+    ])
+  })
+
+  it('rejects an upsert that would drop one of two rows with the same key', async () => {
+    await sql.run('create table counts (id int primary key, n int)')
+    const add = 'on conflict do update set n = counts.n + excluded.n'
+    for (const text of [
+      `insert into counts values (1, 1), (1, 2) ${add}`,
+      `insert into counts select 1, 1 from range(2) ${add} returning n`,
+      'insert or replace into counts values (1, 1), (1, 2)',
+    ])
+      expect(await stateOf(text), text).toBe('21000')
+    await sql.run(`
+      insert into counts values (1, 1), (1, 2) on conflict do nothing;
+      insert into counts values (1, 5), (2, 5) ${add} where false returning n`)
+    expect(await rows('select n from counts order by id')).toEqual([['1'], ['5']])
+  })
+
+  it.each([
+    ['timestamptz', "'2026-01-02 03:04:05.6+02'"],
+    ['timestamp', "'2026-01-02 03:04:05'"],
+    ['date', "'2026-01-02'"],
+    ['decimal(5,2)', '1.5'],
+    ['uuid', "'F0000000-0000-0000-0000-00000000000A'"],
+    ['ubigint', '18446744073709551615'],
+  ])('finds a row by its %s key', async (type, key) => {
+    await sql.run(
+      `drop table if exists by_key; create table by_key (id ${type} primary key, n int)`,
+    )
+    await sql.run(`insert into by_key values (${key}, 1)`)
+    await sql.run(`update by_key set n = 2 where id = ${key}`)
+    expect(await rows(`select n from by_key where id = ${key}`)).toEqual([['2']])
+  })
+
+  it('writes no text to a topic whose values have a schema', async () => {
+    await client.producer().send('encoded', { value: Uint8Array.of(0, 0, 0, 0, 1, 2) })
+    const error = await errorOf(`insert into encoded (_value) values ('{"n":1}')`)
+    expect(error.message).toContain('have a schema')
+  })
+
   it('appends to a plain topic, partitioned by key', async () => {
     await client
       .admin()

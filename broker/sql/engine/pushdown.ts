@@ -72,7 +72,9 @@ export function filterOf(relation: TypedRelation, scans: readonly Operator[]): S
     union(scans.map(({ node }) => intersection(filtersOn(node, column).map(on(column)))))
   const named = (name: string): Column | undefined =>
     relation.columns.find(each => each.name === name && each.field === undefined)
-  const keys = domainOf(relation.key).only ?? domainOf(named('_key')).only
+  // The domain of a timestamp is in microseconds, which is not how a key spells it.
+  const key = relation.key?.type.startsWith('TIMESTAMP') ? undefined : relation.key
+  const keys = domainOf(key).only ?? domainOf(named('_key')).only
   if (relation.isTable) return { keys }
 
   const { low, high, only } = domainOf(named('_partition'))

@@ -63,16 +63,17 @@ export class ChangeEncoder {
         `cannot update row ${JSON.stringify(key)} of ${name}, because it has a lease`,
         'only the holder of the lease can keep it: use the SDK, or delete the row',
       )
+    if (stored?.isDecoded === true) throw this.schemaError()
     const isComplete = definition !== undefined && before === undefined
     const fields = this.fields.filter(
       ({ index }) => isComplete || after[index] !== (before?.[index] ?? null),
     )
     let value = whole !== undefined ? whole : stored === undefined ? null : this.textOf(stored, key)
     if (fields.length > 0 || (before === undefined && !this.metadata.has('_value'))) {
-      if (before === undefined) this.checkNoSchema()
       const members = fields.map(({ index, encode }) => encode(after[index] ?? null))
       value = `{${(value === null ? members : this.merge(value, key, fields, members)).join()}}`
     }
+    if (before === undefined && value !== null) this.checkNoSchema()
     if (isTable) {
       if (value !== null) return { key, value, expiresAt: stored?.expiresAt }
       throw sqlError('notNullViolation', `a row of ${name} needs a value`, 'set _value or a field')
@@ -94,8 +95,8 @@ export class ChangeEncoder {
     }
   }
 
-  private textOf({ value, isDecoded }: ScannedRecord, key: string | null): string {
-    if (value !== null && isDecoded !== true && isUtf8(value)) return Buffer.from(value).toString()
+  private textOf({ value }: ScannedRecord, key: string | null): string {
+    if (value !== null && isUtf8(value)) return Buffer.from(value).toString()
     throw this.notAnObject(key)
   }
 
@@ -120,11 +121,12 @@ export class ChangeEncoder {
     if (this.isSchemaChecked || this.relation.definition !== undefined) return
     this.isSchemaChecked = true
     for (const records of recordsOf(this.relation, { last: 1 }, { isSample: true, fields: [] }))
-      if (records.some(record => hasSchema({ ...record, key: null })))
-        throw unsupported(
-          `cannot insert JSON into ${this.relation.name}, because its values have a schema`,
-          "use a producer with the registry's serializer",
-        )
+      if (records.some(record => hasSchema({ ...record, key: null }))) throw this.schemaError()
+  }
+
+  private schemaError(): Error {
+    const message = `cannot write to ${this.relation.name}, because its values have a schema`
+    return unsupported(message, "use a producer with the registry's serializer")
   }
 
   private notAnObject(key: string | null): Error {

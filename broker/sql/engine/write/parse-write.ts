@@ -11,6 +11,10 @@ export interface Write {
   readonly target: string
   /** Whether an `INSERT` handles existing keys. */
   readonly isUpsert: boolean
+  /** Whether it does so by updating their rows. */
+  readonly updatesOnConflict: boolean
+  /** The number of rows, if the source of an `INSERT` is only a `VALUES` list. */
+  readonly valuesCount: number | undefined
   /** Whether the effect on a row depends on that row alone, so that the rows can be processed in parts. */
   readonly isRowWise: boolean
   /** The source of an `INSERT`, unless that is a `VALUES` list, whose types and defaults depend on the target. */
@@ -58,10 +62,15 @@ export function parseWrite(original: string): Write | undefined {
     word(i) === 'from'
       ? word(i - 1) !== 'distinct' && (tokens[i]?.depth === 0 || word(i - 1) === '(')
       : /^(select|using|table)$/.test(word(i))
+  const updateAt = find(conflictAt, i => word(i) === 'do' && word(i + 1) === 'update')
+  const list = tokens.slice(queryAt + 1, tailAt).filter(({ depth }) => depth === 0)
+  const isList = word(queryAt) === 'values' && list.every(({ keyword }) => /^[(),]$/.test(keyword))
   return {
     command: verb.keyword === 'truncate' ? 'DELETE' : verb.keyword.toUpperCase(),
     target: nameOf(tokens[nameAt] as NestedToken),
     isUpsert: isInsert && (hasOr || conflictAt < tokens.length),
+    updatesOnConflict: hasOr ? word(verbAt + 2) === 'replace' : updateAt < tokens.length,
+    valuesCount: isList ? list.filter(({ keyword }) => keyword === '(').length : undefined,
     isRowWise: verbAt === 0 && !tokens.some((_, i) => i > nameAt && readsOthers(i)),
     query: isInsert && word(queryAt) !== 'values' ? query : undefined,
     columnList: listAt < queryAt ? text.slice(startOf(listAt + 1), startOf(listEnd)) : undefined,

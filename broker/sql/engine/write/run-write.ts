@@ -3,7 +3,7 @@
 
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
 import { sqlError } from '../../errors.ts'
-import { namesIn, quoteName } from '../../lexer.ts'
+import { quoteName } from '../../lexer.ts'
 import type { Job, ScanFilter } from '../../messages.ts'
 import { connection, query, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
@@ -12,6 +12,7 @@ import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { columnsOf } from '../results.ts'
 import type { Write } from './parse-write.ts'
+import { rejectRounding } from './rounding.ts'
 import { WorkTable, workSchema } from './work-table.ts'
 
 const partRowsMax = 32_768
@@ -32,35 +33,17 @@ export async function runWrite(
       `${target.name} is a topic, so it takes only a plain INSERT`,
       'CREATE TABLE with a primary key makes a table, whose rows can change',
     )
-  checkRounding(job, target, plan)
+  rejectRounding(job, target, plan)
   if (write.query !== undefined) return insertQuery(job, write, write.query, target)
   const canSplit = !isInsert && write.isRowWise
   const table = new WorkTable(job, write, target, canSplit ? sideConnection : connection)
   const parts = isInsert ? [[]] : partsOf(target, plan.scans.get(target.name) ?? {}, canSplit)
   let rowCount = 0
   for (const rows of parts)
-    rowCount += await table.withSchemas(() => table.run(write.textFor(workSchema), rows))
+    rowCount += await table.withSchemas(() =>
+      table.run(write.textFor(workSchema), rows, write.valuesCount),
+    )
   return rowCount
-}
-
-/** An assignment rounds. That is expected of a declared type, but not of one that was inferred from whole numbers. */
-function checkRounding({ text }: Job, target: TypedRelation, plan: Plan): void {
-  const isInferred = target.definition === undefined
-  const hasInteger = target.columns.some(({ field, type }) => field && type === 'BIGINT')
-  if (!isInferred || !hasInteger || namesIn(text).has('bigint') || !hasRounding(plan.root)) return
-  throw sqlError(
-    'dataException',
-    `a fraction would be rounded, because a column of ${target.name} was inferred as BIGINT`,
-    'cast it with ::bigint to round it, write _value, or declare the columns',
-  )
-}
-
-function hasRounding(node: unknown): boolean {
-  if (typeof node !== 'object' || node === null) return false
-  const cast = node as { type?: string; return_type?: { id: string }; arguments?: { id: string }[] }
-  const types = `${cast.arguments?.[0]?.id} ${cast.return_type?.id}`
-  const isRounding = cast.type === 'OPERATOR_CAST' && /^(DECIMAL|DOUBLE|FLOAT) BIGINT$/.test(types)
-  return isRounding || Object.values(node).some(hasRounding)
 }
 
 /** At least one part. */
@@ -109,7 +92,7 @@ function insertQuery(job: Job, write: Write, text: string, target: TypedRelation
         appender.closeSync()
       }
       const { lengthWritten } = table
-      const count = await table.run(insert, [])
+      const count = await table.run(insert, [], rows)
       const fitting = (rows * partBytesMax) / (table.lengthWritten - lengthWritten + 1)
       rowsMax = Math.min(partRowsMax, 4 * rows, fitting)
       return count

@@ -67,8 +67,12 @@ export class WorkTable {
     }
   }
 
-  /** Runs the statement on these rows, and on those that an upsert meets. @returns its row count */
-  async run(text: string, rows: readonly ScannedRecord[]): Promise<number> {
+  /**
+   * Runs the statement on these rows, and on those that an upsert meets.
+   * @param sourceCount the number of rows that an `INSERT` proposes, if known
+   * @returns its row count
+   */
+  async run(text: string, rows: readonly ScannedRecord[], sourceCount = 0): Promise<number> {
     const { job, relation, write } = this
     const stored = new Map(rows.map(row => [this.keyOf(row), row]))
     await this.load(rows)
@@ -76,6 +80,13 @@ export class WorkTable {
     try {
       const hasRows = result.returnType === ResultReturnType.QUERY_RESULT
       if (!hasRows && result.rowsChanged === 0) return 0
+      // DuckDB applies only one of the rows that have the same key.
+      if (write.updatesOnConflict && (hasRows ? result.rowCount : result.rowsChanged) < sourceCount)
+        throw sqlError(
+          'cardinalityViolation',
+          `an upsert into ${relation.name} has several rows with the same key`,
+          'combine them first, with GROUP BY or DISTINCT ON',
+        )
       // In bulk mode the commit finds duplicates, without a lookup for each key.
       const [met, ...others] =
         relation.isTable && (write.isUpsert || !job.isBulk) ? await this.findAdded(stored) : []
