@@ -13,7 +13,7 @@ const readOptions =
 export async function convertJson(file: TextFile, copy: string): Promise<string> {
   let isInString = false
   const quoteLongNumbers = (text: string): string =>
-    text.replace(/\\.|"|[-\d][\d.eE+-]{18,}/gs, token => {
+    text.replace(/\\.|"|[-\d][\d.eE+-]{15,}/gs, token => {
       if (token === '"') isInString = !isInString
       return !isInString && isTooPrecise(token) ? `"${token}"` : token
     })
@@ -34,6 +34,8 @@ export async function convertJson(file: TextFile, copy: string): Promise<string>
   return `read_json(${quoteString(copy)}, ${readOptions})`
 }
 
-/** True for a number that neither a 64-bit integer nor a double may hold, and that DuckDB would round. */
+/** True for a number that a double may not hold. One fraction in a field makes DuckDB read all of it as doubles. */
 const isTooPrecise = (token: string): boolean =>
-  /^-?(\d{20,}|\d+\.\d+)$/.test(token) && token.replace(/^[-0.]+|\./g, '').length > 17
+  /^-?\d+$/.test(token)
+    ? !Number.isSafeInteger(Number(token))
+    : /^-?\d+\.\d+$/.test(token) && token.replace(/^[-0.]+|\./g, '').length > 17

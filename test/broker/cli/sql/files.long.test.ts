@@ -121,6 +121,11 @@ describe('JSON', () => {
     ])
   })
 
+  it('keeps a large integer in a field with fractions', async () => {
+    const { rows } = await run('mixed.ndjson', '{"n":9007199254740993}\n{"n":0.5}')
+    expect(rows).toEqual([['9007199254740993'], ['0.5']])
+  })
+
   it("names the user's file in an error", async () => {
     await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toThrow(/bad\.json/)
   })
