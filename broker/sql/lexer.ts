@@ -11,14 +11,22 @@ const blank = /\s+|--[^\n\r]*/y
 const opening = /[eE]?'|["`]|\/\*|\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y
 const word = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y
 const parameter = /\$\d+|\?\d*/y
+/** The most common symbols, which need no pattern. */
+const punctuation = '(),;'
 
 /** Yields the tokens without comments and white space. Takes linear time. */
 export function* tokenize(text: string): Generator<Token> {
   const matchAt = (pattern: RegExp, at: number): string | undefined => {
     pattern.lastIndex = at
-    return pattern.exec(text)?.[0]
+    return pattern.test(text) ? text.slice(at, pattern.lastIndex) : undefined
   }
   for (let start = 0, end = 0; start < text.length; start = end) {
+    const char = text.charAt(start)
+    if (punctuation.includes(char)) {
+      end = start + 1
+      yield { kind: 'symbol', text: char, start }
+      continue
+    }
     end = start + (matchAt(blank, start)?.length ?? 0)
     if (end > start) continue
     const open = matchAt(opening, start)

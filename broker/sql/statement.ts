@@ -2,7 +2,7 @@
 // no state. Any other statement goes to the engine, which asks the plan what it really does.
 
 import { sqlError } from './errors.ts'
-import { nameOf, splitStatements, type Token, tokenize } from './lexer.ts'
+import { nameOf, type Token, tokenize } from './lexer.ts'
 
 export interface Control {
   readonly command: 'BEGIN' | 'SET' | 'COMMIT' | 'ROLLBACK' | 'SAVEPOINT' | 'RELEASE'
@@ -69,10 +69,10 @@ export function endsTransaction(statement: ClassifiedStatement): boolean {
   return command === 'COMMIT' || (command === 'ROLLBACK' && savepoint === undefined)
 }
 
-/** Whether the text has a `BEGIN` without a later `COMMIT` or `ROLLBACK`. @throws like {@link classify} */
-export function endsInTransaction(text: string): boolean {
+/** Whether there is a `BEGIN` without a later `COMMIT` or `ROLLBACK`. */
+export function endsInTransaction(statements: readonly ClassifiedStatement[]): boolean {
   let isOpen = false
-  for (const statement of splitStatements(text).map(each => classify(each.text)))
+  for (const statement of statements)
     if (endsTransaction(statement)) isOpen = false
     else if (statement.kind === 'control' && statement.control.command === 'BEGIN') isOpen = true
   return isOpen
@@ -98,7 +98,8 @@ export function* nestedTokens(text: string): Generator<NestedToken> {
   for (const token of tokenize(text)) {
     const keyword = token.kind === 'word' || token.kind === 'symbol' ? token.text.toLowerCase() : ''
     if (keyword === ')') depth--
-    yield { ...token, depth, keyword }
+    // Spreading the token would be several times slower.
+    yield { kind: token.kind, text: token.text, start: token.start, depth, keyword }
     if (keyword === '(') depth++
   }
 }

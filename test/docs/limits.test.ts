@@ -9,6 +9,7 @@ import {
   sqlQueuedMax,
 } from '../../broker/applications/sql/engine-pool.ts'
 import { sqlCursorsMax } from '../../broker/applications/sql/operations.ts'
+import { sqlStatementsMax } from '../../broker/applications/sql/query.ts'
 import { sqlFrameBytesMax } from '../../broker/sql/confinement.ts'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
@@ -93,5 +94,6 @@ it('docs/limits.md has each limit of tables, searches and SQL, by its name', () 
     sqlEngineIdleMs,
     sqlFrameBytesMax,
     sqlCursorsMax,
+    sqlStatementsMax,
   })
 })

@@ -1,6 +1,7 @@
 // SQL in the broker: who may run it, and the forms of requests and results over HTTP and WebSocket.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { sqlStatementsMax } from '../../broker/applications/sql/query.ts'
 import { startBroker } from '../../broker/index.ts'
 import type { RawClient } from '../broker/gateway/raw-client.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
@@ -142,6 +143,13 @@ describe('POST /sql', () => {
   ])('rejects %j with status 400', async (body, message) => {
     const error = { message: expect.stringContaining(message) }
     expect(await answerOf(send(body))).toMatchObject({ status: 400, error })
+  })
+
+  it('limits the statements of a text', async () => {
+    const text = 'commit;'.repeat(sqlStatementsMax)
+    expect(await answerOf(send({ sql: text }))).toMatchObject({ status: 200 })
+    const { error } = await answerOf(send({ sql: `${text} commit` }))
+    expect(error?.message).toContain('sqlStatementsMax')
   })
 
   it('returns the result of the last statement other than COMMIT', async () => {

@@ -9,6 +9,9 @@ import { splitStatements } from '../../sql/lexer.ts'
 import type { ExecuteOptions, SqlEvent, SqlSession } from '../../sql/session.ts'
 import { type ClassifiedStatement, classify, endsInTransaction } from '../../sql/statement.ts'
 
+/** All statements of a text are classified at once, on the event loop. */
+export const sqlStatementsMax = 10_000
+
 export interface Query extends Pick<ExecuteOptions, 'values' | 'asOf' | 'isBulk'> {
   readonly text: string
 }
@@ -55,11 +58,18 @@ export async function* runQuery(
   yield { type: 'end', summary: { ...(summaries[resultIndex] as SqlSummary), warnings } }
 }
 
-/** @throws SQL_ERROR if there is no statement, or a transaction would stay open */
+/** @throws SQL_ERROR if there are no statements or too many, or a transaction would stay open */
 function resultIndexOf(text: string): number {
-  const statements = splitStatements(text).map(statement => classify(statement.text))
+  const texts = splitStatements(text)
+  if (texts.length > sqlStatementsMax)
+    throw sqlError(
+      'programLimitExceeded',
+      `the text has ${texts.length} statements, the limit is ${sqlStatementsMax} (sqlStatementsMax)`,
+      'insert many rows with one statement, or run the script with `logloom sql`',
+    )
+  const statements = texts.map(statement => classify(statement.text))
   if (statements.length === 0) throw sqlError('syntaxError', 'the text has no statement')
-  if (endsInTransaction(text))
+  if (endsInTransaction(statements))
     throw sqlError(
       'activeTransaction',
       'the text begins a transaction and does not end it',
