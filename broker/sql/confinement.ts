@@ -3,6 +3,7 @@
 
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'
 import type { LogloomError } from '../../wire/errors.ts'
+import { tooManyFiles } from '../host/file-limit.ts'
 import { sqlError } from './errors.ts'
 
 /** The largest message from the engine. It holds the largest record, also as base64. */
@@ -29,6 +30,11 @@ export function spawnConfined(
   const script = `${limits}; exec nice -n ${niceness} env -i "$@"`
   const options = { cwd: '/', env: { PATH: process.env['PATH'] }, stdio }
   const child = spawn('/bin/sh', ['-c', script, 'sh', process.execPath, ...args], options)
+  // Without file descriptors for the pipes, Node creates no streams, and emits the error later.
+  if (!('stdio' in (child as object))) {
+    child.on('error', () => {})
+    throw tooManyFiles(new Error('cannot start a SQL engine'))
+  }
   if (kibMax !== undefined && !hasDataLimit) watchSize(child, kibMax)
   return child
 }

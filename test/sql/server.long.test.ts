@@ -294,6 +294,23 @@ describe('an engine process', () => {
     expect(stdout).toBe('1\n1\n')
   })
 
+  it('fails only its job if there are no file descriptors for its pipes', async () => {
+    const script = `
+      import { closeSync, openSync } from 'node:fs'
+      const { EngineProcess } = await import('./dist/broker/sql/engine-process.js')
+      const { stdout } = process
+      const files = []
+      try {
+        for (;;) files.push(openSync('/dev/null'))
+      } catch {}
+      for (const file of files.splice(-2)) closeSync(file)
+      await new EngineProcess({ isConfined: true }).run({}, {}).next().catch(({ code }) => stdout.write(code))`
+    const node = [process.execPath, '--input-type=module', '-e', script]
+    const args = ['-c', 'ulimit -n 256; exec "$@"', 'sh', ...node]
+    const { stdout } = await promisify(execFile)('/bin/sh', args, { cwd: packageRoot() })
+    expect(stdout).toBe('LIMIT_EXCEEDED')
+  })
+
   it("of the command line is outside the terminal's process group", async () => {
     const memoryBytes = 132 << 20
     const engine = new EngineProcess({ isConfined: false, memoryBytes })
