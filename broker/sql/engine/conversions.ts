@@ -4,10 +4,13 @@
 import { type DuckDBType, DuckDBTypeId } from '@duckdb/node-api'
 import { cellKindOf } from '../../../wire/sql.ts'
 import { elementsOf, membersOf } from '../../../wire/text/json-text.ts'
+import { forms, skipDigits } from './json-fields.ts'
 import { floatText, typeName } from './results.ts'
 
 /** From the source text of a JSON value other than null, to text that DuckDB casts exactly, or to undefined. */
 export type Conversion = (json: string) => string | undefined
+
+const cachedDatesMax = 10_000
 
 const date = String.raw`(?<year>\d{4,5})-(?<month>\d\d)-(?<day>\d\d)(?: \(BC\))?`
 const zone = String.raw`(?:Z|[+-](?:0\d|1[0-5])(?::?[0-5]\d)?)?`
@@ -91,6 +94,49 @@ export function conversionTo(type: DuckDBType): Conversion {
         return match !== null && (match.groups?.['day'] === undefined || isDate(match.groups))
       })
     }
+  }
+}
+
+/** True for the usual values of a type, which need no {@link Conversion} beyond removing a string's quotes. */
+export function quickCheckOf(
+  type: DuckDBType,
+): (form: number, bytes: Buffer, from: number, to: number) => boolean {
+  if (type.alias === 'JSON') return () => true
+  switch (type.typeId) {
+    case DuckDBTypeId.VARCHAR:
+      return form => form !== forms.escapedString
+    case DuckDBTypeId.INTEGER:
+      return (form, _, from, to) => form === forms.integer && to - from <= 9
+    case DuckDBTypeId.BIGINT:
+      return (form, _, from, to) => form === forms.integer && to - from <= 18
+    case DuckDBTypeId.DOUBLE:
+      return (form, _, from, to) =>
+        form === forms.integer ? to - from <= 15 : form === forms.fraction && to - from < 300
+    case DuckDBTypeId.DECIMAL:
+      return (form, bytes, from, to) => {
+        const quotes = form === forms.string ? 1 : 0
+        const point = skipDigits(bytes, from + quotes, to)
+        const end = bytes[point] === 0x2e ? skipDigits(bytes, point + 1, to) : point
+        return (
+          end === to - quotes &&
+          point - from - quotes <= type.width - type.scale &&
+          end - point - 1 <= type.scale
+        )
+      }
+    case DuckDBTypeId.DATE: {
+      // Dates repeat, and checking one takes much longer than looking it up.
+      const valid = new Set<string>()
+      const convert = conversionTo(type)
+      return (form, bytes, from, to) => {
+        if (form !== forms.string) return false
+        const json = bytes.toString('latin1', from, to)
+        if (valid.size < cachedDatesMax && !valid.has(json) && convert(json) !== undefined)
+          valid.add(json)
+        return valid.has(json)
+      }
+    }
+    default:
+      return () => false
   }
 }
 

@@ -188,8 +188,8 @@ function skipBlank(bytes: Buffer, from: number, end: number): number {
   return at
 }
 
-/** Requires at least one. */
-function skipDigits(bytes: Buffer, from: number, end: number): number {
+/** Without any, the result is beyond every `end`. */
+export function skipDigits(bytes: Buffer, from: number, end: number): number {
   let at = from
   while (at < end && ((bytes[at] as number) - zero) >>> 0 < 10) at++
   return at > from ? at : invalid

@@ -13,7 +13,7 @@ import { jsonHeaders } from '../../batches/json-record.ts'
 import { sqlError } from '../errors.ts'
 import { quoteName, quoteString } from '../lexer.ts'
 import type { JobResult, ScanFilter } from '../messages.ts'
-import { conversionTo } from './conversions.ts'
+import { conversionTo, quickCheckOf } from './conversions.ts'
 import { bindings, connection } from './duckdb.ts'
 import { forms, JsonFields } from './json-fields.ts'
 import { RecordCursor } from './record-cursor.ts'
@@ -40,8 +40,6 @@ const nativeTypes = {
   _revision: BIGINT,
   _timestamp: TIMESTAMPTZ,
 }
-/** An integer of at most so many characters fits the type. */
-const safeLengths: Record<string, number> = { INTEGER: 9, BIGINT: 18, HUGEINT: 38, DOUBLE: 15 }
 
 let sources: Source[] = []
 let scans: Scan[] = []
@@ -248,22 +246,17 @@ class Scan {
     const { value } = this.cursor
     const { name, type } = column.field as NonNullable<Column['field']>
     const convert = conversionTo(type)
-    const [isJson, isVarchar, isDouble] = ['JSON', 'VARCHAR', 'DOUBLE'].map(
-      each => each === column.type,
-    )
-    const safeLength = safeLengths[column.type] ?? 0
+    const isJson = column.type === 'JSON'
+    const fitsAsItIs = quickCheckOf(type)
     return row => {
-      const form = fields.forms[index]
+      const form = fields.forms[index] as number
       if (form === forms.absent) return
       const from = fields.from[index] as number
       const to = fields.to[index] as number
-      if (isVarchar && form === forms.string)
-        return builder.setBytes(row, value.bytes, from + 1, to - 1)
-      const fitsAsItIs =
-        isJson ||
-        (form === forms.integer && to - from <= safeLength) ||
-        (form === forms.fraction && isDouble && to - from < 300)
-      if (fitsAsItIs) return builder.setBytes(row, value.bytes, from, to)
+      if (fitsAsItIs(form, value.bytes, from, to)) {
+        const quotes = form === forms.string && !isJson ? 1 : 0
+        return builder.setBytes(row, value.bytes, from + quotes, to - quotes)
+      }
       const json = value.bytes.toString('utf8', from, to)
       const text = convert(json)
       if (text === undefined) throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
