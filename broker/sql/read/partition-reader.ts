@@ -16,6 +16,8 @@ export interface Source {
   readonly position: number
   /** Whether the user chose the position, so that a retry would use the same one. */
   readonly isPinned: boolean
+  /** For a table, whose rows are the fold of the records that survived. */
+  readonly ignoresPowerCuts?: boolean | undefined
   readonly signal?: AbortSignal | undefined
   /** Gets the error for missing records, which are then skipped. By default it is thrown. */
   readonly onGap?: ((error: LogloomError) => void) | undefined
@@ -29,7 +31,12 @@ export interface Page {
 }
 
 type Item =
-  | { readonly gap: string; readonly offset: number; readonly next: number }
+  | {
+      readonly gap: string
+      readonly offset: number
+      readonly next: number
+      readonly cause?: string
+    }
   | (Pick<ScannedBatch, 'offset' | 'timestamp' | 'batch'> & { readonly gap?: undefined })
 
 interface Fetched {
@@ -93,7 +100,8 @@ export class PartitionReader {
     const records = `offsets ${from} to ${to - 1} of ${topic}[${this.partition}]`
     const details = { topic, partition: this.partition }
     if (gap !== 'compacted' && gap !== 'trimmed') {
-      const hint = `exclude them with a condition on _partition and _offset, or see \`logloom log verify\``
+      const hint =
+        'exclude them with a condition on _partition and _offset, or see `logloom log verify`'
       return new LogloomError('LOG_LOST', `${records} are lost or corrupt`, details, { hint })
     }
     const [message, hint] =
@@ -145,7 +153,8 @@ export class PartitionReader {
       if (item.offset >= to) continue
       let start = Math.max(from, item.offset)
       if (item.gap !== undefined) {
-        missing(item.gap, start, Math.min(to, item.next))
+        if (item.cause !== 'power-cut' || this.source.ignoresPowerCuts !== true)
+          missing(item.gap, start, Math.min(to, item.next))
         continue
       }
       const { batch, offset, timestamp } = item

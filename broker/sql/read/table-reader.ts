@@ -57,7 +57,7 @@ export class TableReader {
 
   constructor(source: TableSource) {
     this.source = source
-    this.history = new PartitionReader(source, 0, fetchBytes)
+    this.history = new PartitionReader({ ...source, ignoresPowerCuts: true }, 0, fetchBytes)
   }
 
   /** All rows: the unchanged ones in key order, and then the others. */

@@ -1,0 +1,79 @@
+// A sum over a topic and a table stays constant under transfers, compaction and log switches.
+
+import { expect, it, onTestFinished } from 'vitest'
+import type { RunningBroker } from '../../../broker/index.ts'
+import { connect } from '../../../client/index.ts'
+import { ThreeNodes } from '../../broker/cluster/three-nodes.ts'
+import { storedBroker } from '../../broker/data-copies.ts'
+import { metric } from '../../metrics-page.ts'
+import { openSql } from '../harness.ts'
+
+const cleaning = { logCleanerBackoffMs: 50, retentionCheckIntervalMs: 50, logCleanerTailBytes: 0 }
+/** More than one page of rows. */
+const accounts = 1100
+const query = `select (select sum(n) from accounts) + (select sum(n) from payouts), (select count(*) from payouts)`
+
+async function checkSums(brokers: readonly RunningBroker[], spec: string): Promise<void> {
+  const client = await connect(brokers[0]?.url ?? '')
+  const sql = await openSql(brokers.at(-1)?.url ?? '')
+  onTestFinished(async () => void (await Promise.all([sql.close(), client.close()])))
+  // The lag lets a statement finish on a slow machine, too.
+  const config = { 'min.cleanable.dirty.ratio': '0.01', 'min.compaction.lag.ms': '1500' }
+  await sql.request('createTable', { table: 'accounts', config })
+  await sql.request('createTopic', { topic: 'payouts', partitions: 3 })
+  const table = client.table<{ n: number }>('accounts', { as: 'json' })
+  await Promise.all(Array.from({ length: accounts }, (_, i) => table.put(`k${i}`, { n: 100 })))
+  await client.producer().send('payouts', { value: '{"n":0}' })
+
+  let isDone = false
+  const transfer = async (first: number): Promise<void> => {
+    for (let i = first; !isDone; i += 7)
+      await client.transaction(async tx => {
+        const [from, to] = [`k${i % accounts}`, `k${(i + 555) % (accounts + 50)}`]
+        const [a = 0, b = 0] = [
+          (await tx.get(table, from))?.value.n,
+          (await tx.get(table, to))?.value.n,
+        ]
+        const amount = i % 5 === 0 ? a : 3
+        if (amount === a) tx.delete(table, from)
+        else tx.put(table, from, { n: a - amount })
+        tx.put(table, to, { n: b + amount - 1 })
+        tx.send('payouts', { key: from, value: '{"n":1}' })
+      })
+  }
+  const transfers = Promise.all([0, 300].map(transfer))
+  const compactions = async (): Promise<number> => {
+    const counts = brokers.map(each => metric(each, 'logloom_compaction_runs_total'))
+    return (await Promise.all(counts)).reduce((sum, count) => sum + (count || 0))
+  }
+  const states = new Set<unknown>()
+  const switches: Promise<unknown>[] = []
+  try {
+    for (let i = 0; states.size < 12 || (await compactions()) < 5; i++) {
+      if (i % 4 === 1 && switches.length < 3) {
+        await switches.at(-1)
+        switches.push(client.admin().switchLog(spec))
+      }
+      const [[sum, payouts] = []] = (await sql.run(query)).rows
+      expect(sum).toBe(String(100 * accounts))
+      states.add(payouts)
+    }
+  } finally {
+    isDone = true
+    await Promise.all([transfers, ...switches])
+  }
+  expect((await client.admin().describeLog()).segments.at(-1)?.index).toBeGreaterThanOrEqual(3)
+  const removed = brokers.map(each => metric(each, 'logloom_compaction_removed_records_total'))
+  expect((await Promise.all(removed)).some(count => count > 0)).toBe(true)
+}
+
+it('holds on one broker', async () => {
+  await checkSums([await storedBroker({ loglet: 'file', settings: cleaning })], 'file')
+})
+
+it('holds on a cluster, with the writer and the reader on different nodes', async () => {
+  const nodes = await ThreeNodes.prepare()
+  onTestFinished(() => nodes.close())
+  await nodes.startAll(() => cleaning)
+  await checkSums([...nodes.running.values()], 'native')
+})

@@ -1,0 +1,126 @@
+// SQL over records with Avro, Protobuf and JSON schemas.
+
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { type RunningBroker, startBroker } from '../../../broker/index.ts'
+import { decode } from '../../../broker/sql/read/decode.ts'
+import type { Requester } from '../../../broker/sql/read/requester.ts'
+import { long } from '../../broker/schemas/decode.ts'
+import { framed, type MockRegistry, startMockRegistry } from '../../broker/schemas/mock-registry.ts'
+import { openSql, type TestSql } from '../harness.ts'
+
+let registry: MockRegistry
+let broker: RunningBroker
+let sql: TestSql
+
+beforeAll(async () => {
+  registry = await startMockRegistry()
+  broker = await startBroker({ loglet: 'memory', port: 0, schemaRegistryUrl: registry.url })
+  sql = await openSql(broker.url)
+})
+afterAll(async () => {
+  await sql.close()
+  await broker.close()
+  await registry.close()
+})
+
+const write = (topic: string, ...records: object[]) =>
+  sql.request('publish', { records: records.map(record => ({ topic, ...record })) })
+
+function avro(fields: Record<string, unknown>): number {
+  const list = Object.entries(fields).map(([name, type]) => ({ name, type }))
+  return registry.register({ schema: JSON.stringify({ type: 'record', name: 'R', fields: list }) })
+}
+
+/** Each field's type and first value. */
+async function firstRow(topic: string): Promise<Record<string, unknown>> {
+  const { columns, rows } = await sql.run(`select columns('^[^_]') from ${topic}`)
+  return Object.fromEntries(columns.map(({ name, type }, i) => [name, [type, rows[0]?.[i]]]))
+}
+
+it('types Avro fields, merges versions, and decodes keys and schema headers', async () => {
+  const total = (scale: number) => ({ type: 'bytes', logicalType: 'decimal', precision: 10, scale })
+  const old = avro({
+    total: total(2),
+    id: 'long',
+    at: { type: 'long', logicalType: 'timestamp-micros' },
+    nanos: { type: 'long', logicalType: 'timestamp-nanos' },
+    day: { type: 'int', logicalType: 'date' },
+    raw: 'bytes',
+    unset: ['null', 'double'],
+  })
+  const next = avro({ total: total(3), tags: { type: 'array', items: 'int' } })
+  const key = framed(registry.register({ schema: '"string"' }), [6, ...Buffer.from('ann')])
+  const value = framed(old, [2, 110, ...long(2n ** 63n - 1n), 2, 2, 2, 2, 255, 0])
+  const guid = registry.schemas[next - 1]?.guid.replaceAll('-', '')
+  const headers = { __value_schema_id: Buffer.from(`01${guid}`, 'hex') }
+  await write('orders', { key, value }, { value: Buffer.of(2, 5, 0), headers })
+  expect(await firstRow('orders')).toEqual({
+    total: ['DECIMAL(11,3)', '1.100'],
+    id: ['BIGINT', '9223372036854775807'],
+    at: ['TIMESTAMP WITH TIME ZONE', '1970-01-01T00:00:00.000001Z'],
+    nanos: ['TIMESTAMP_NS', expect.stringContaining('00:00:00.000000001')],
+    day: ['DATE', '1970-01-02'],
+    raw: ['BLOB', '/w=='],
+    unset: ['DOUBLE', null],
+    tags: ['JSON', null],
+  })
+  expect((await sql.run('select sum(total) from orders')).rows).toEqual([['1.105']])
+  expect((await sql.run(`select _offset from orders where _key = 'ann'`)).rows).toEqual([['0']])
+})
+
+it('types Protobuf and JSON Schema fields', async () => {
+  const proto = `syntax = "proto3"; import "google/protobuf/timestamp.proto"; import "confluent/type/decimal.proto";
+    message Other { string id = 1; }
+    message M { int64 id = 1; uint64 big = 2; confluent.type.Decimal price = 3; google.protobuf.Timestamp at = 4; }`
+  const id = registry.register({ schemaType: 'PROTOBUF', schema: proto })
+  const ones = [...Buffer.alloc(9, 255), 1]
+  await write('proto', { value: framed(id, [2, 2, 8, 7, 16, ...ones, 26, 5, 10, 1, 125, 24, 2]) })
+  expect(await firstRow('proto')).toEqual({
+    id: ['BIGINT', '7'],
+    big: ['HUGEINT', '18446744073709551615'],
+    price: ['DECIMAL(38,2)', '1.25'],
+    at: ['TIMESTAMP WITH TIME ZONE', null],
+  })
+  const properties = {
+    price: { type: 'number' },
+    day: { oneOf: [{ type: 'null' }, { type: 'string', format: 'date' }] },
+    ref: { $ref: '#/$defs/n' },
+  }
+  const json = registry.register({ schemaType: 'JSON', schema: JSON.stringify({ properties }) })
+  await write('js', { value: framed(json, '{"price":1,"ref":2,"extra":true}') })
+  expect(await firstRow('js')).toEqual({
+    price: ['DOUBLE', '1'],
+    day: ['DATE', null],
+    ref: ['BIGINT', '2'],
+    extra: ['BOOLEAN', 'true'],
+  })
+})
+
+it('counts records that do not match a schema, and keeps the order of many', async () => {
+  const id = avro({ n: 'int' })
+  for (let i = 0; i < 3; i++)
+    await write(
+      'many',
+      ...Array.from({ length: 900 }, (_, n) => ({ value: framed(id, long(900 * i + n)) })),
+    )
+  await write('many', { value: framed(id, []) }, { value: framed(9999, [2]) })
+  expect(await sql.run('select count(*) filter (n = _offset), count(*) from many')).toMatchObject({
+    rows: [['2700', '2702']],
+    recordsUnreadable: 2,
+  })
+})
+
+it('fails during an outage of the registry, also on a broker that ignores `output`', async () => {
+  const data = framed(avro({ uncached: 'int' }), [2])
+  await write('outage', { value: data })
+  registry.intercept = (_, response) => Boolean(response.writeHead(503).end())
+  onTestFinished(() => void (registry.intercept = undefined))
+  const failure = { details: { sqlState: '58000' }, message: expect.stringContaining('HTTP 503') }
+  await expect(sql.run('from outage')).rejects.toMatchObject(failure)
+  const old: Requester = (op, { output: _, ...fields }) => sql.request(op, fields)
+  const fields = { relation: 'outage', field: 'value', output: 'json', headers: new Map() } as const
+  const decodeOld = () => decode(old, { ...fields, data, ends: [data.length] })
+  await expect(decodeOld()).rejects.toMatchObject(failure)
+  registry.intercept = undefined
+  await expect.poll(decodeOld, { timeout: 50_000 }).toEqual(['{"uncached":1}'])
+})
