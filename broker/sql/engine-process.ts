@@ -71,12 +71,20 @@ export class EngineProcess implements Engine {
     onAbort(signal, stop)
     const { isConfined, memoryBytes } = this.options
     let isIdle = false
+    let conflict: LogloomError | undefined
+    // The job fails and the process stays. Otherwise its start would delay each retry, which might conflict forever.
+    const passConflict = (error: unknown): Error => {
+      if (!(error instanceof LogloomError) || error.code !== 'CONFLICT') throw error
+      conflict = error
+      return new Error(error.message)
+    }
     try {
       keepAlive(running.child, true)
       send(job)
       for (;;) {
         const { value: message } = await abortable(running.messages.next(), signal)
         isIdle = message.type === 'done' || message.type === 'failed'
+        if (conflict !== undefined) throw conflict
         if (message.type === 'done') return message.result
         if (message.type === 'failed') {
           if (!isConfined || message.error['sqlState'] !== sqlStates.outOfMemory)
@@ -85,9 +93,10 @@ export class EngineProcess implements Engine {
           stop()
           throw outOfMemory(memoryBytes)
         }
-        if (message.type === 'call')
-          send(await abortable<unknown>(calls[message.name](message.request as never), signal))
-        else {
+        if (message.type === 'call') {
+          const response = calls[message.name](message.request as never)
+          send(await abortable<unknown>(response, signal).catch(passConflict))
+        } else {
           // The engine computes one chunk ahead.
           send(undefined)
           yield message

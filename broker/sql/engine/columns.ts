@@ -21,6 +21,7 @@ const partitionRecordsMin = 25
 const inferredColumnsMax = 500
 /** DuckDB's limit. */
 const decimalDigitsMax = 38
+const zonedTimestamp = 'TIMESTAMP WITH TIME ZONE'
 const metadataNames = [
   '_key',
   '_value',
@@ -120,6 +121,7 @@ function fieldsOf(json: string): { readonly name: string; readonly value: string
 /** What a value adds to the type that its schema declares. */
 function typeOfValue(text: string, declared: string | null): string | null {
   if (text === 'null') return null
+  if (declared === zonedTimestamp && /\.\d{7}/.test(text)) return 'TIMESTAMP_NS'
   if (declared === 'DECIMAL')
     return `DECIMAL(${decimalDigitsMax},${/\.(\d+)/.exec(text)?.[1]?.length ?? 0})`
   return declared === null || (declared === 'BIGINT' && text[0] !== '"') ? typeOfJson(text) : null
@@ -143,6 +145,7 @@ function commonType(types: ReadonlySet<string>): string {
   if (areIn('integer', 'BIGINT')) return 'BIGINT'
   if (areIn('integer', 'BIGINT', 'HUGEINT')) return 'HUGEINT'
   if (areIn('integer', 'DOUBLE')) return 'DOUBLE'
+  if (others.length > 0 && areIn(zonedTimestamp, 'TIMESTAMP_NS')) return 'TIMESTAMP_NS'
   if ([...types].some(type => type.startsWith('DECIMAL'))) return commonDecimal([...types])
   return others.length === 0 ? first : 'VARCHAR'
 }

@@ -15,13 +15,15 @@ export function nextJob(): Job {
   return receive() as Job
 }
 
-/** Has no errors: if a call fails, the parent kills this process. */
+/** @throws after a conflict, which must fail the job. After any other error, the parent kills this process. */
 export function call<Name extends keyof ParentCalls>(
   name: Name,
   request: Parameters<ParentCalls[Name]>[0],
 ): Awaited<ReturnType<ParentCalls[Name]>> {
   send({ type: 'call', name, request })
-  return receive() as Awaited<ReturnType<ParentCalls[Name]>>
+  const response = receive()
+  if (response instanceof Error) throw response
+  return response as Awaited<ReturnType<ParentCalls[Name]>>
 }
 
 /** Blocks while the client is slow. */

@@ -36,6 +36,7 @@ it.each([
   [['DECIMAL'], '"1.125"', 'DECIMAL(38,3)'],
   [['BIGINT', 'DOUBLE'], '1', 'DOUBLE'],
   [['BIGINT'], '"9007199254740993"', 'BIGINT'],
+  [['TIMESTAMP WITH TIME ZONE'], '"2026-01-02T03:04:05.123456789Z"', 'TIMESTAMP_NS'],
   [['DATE'], 'null', 'DATE'],
   [['BLOB', 'VARCHAR'], '"AA=="', 'VARCHAR'],
   [[null], '1.5', 'DOUBLE'],

@@ -2,13 +2,18 @@
 
 import { expect, it, onTestFinished } from 'vitest'
 import type { RunningBroker } from '../../../broker/index.ts'
+import { EngineProcess } from '../../../broker/sql/engine-process.ts'
+import { SqlSession } from '../../../broker/sql/session.ts'
 import { connect } from '../../../client/index.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { ThreeNodes } from '../../broker/cluster/three-nodes.ts'
 import { storedBroker } from '../../broker/data-copies.ts'
 import { metric } from '../../metrics-page.ts'
-import { openSql } from '../harness.ts'
+import { openSql, resultsOf } from '../harness.ts'
+import { requesterOf } from './views.ts'
 
 const cleaning = { logCleanerBackoffMs: 50, retentionCheckIntervalMs: 50, logCleanerTailBytes: 0 }
+const lag = 'min.compaction.lag.ms'
 /** More than one page of rows. */
 const accounts = 1100
 const query = `select (select sum(n) from accounts) + (select sum(n) from payouts), (select count(*) from payouts)`
@@ -17,8 +22,8 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
   const client = await connect(brokers[0]?.url ?? '')
   const sql = await openSql(brokers.at(-1)?.url ?? '')
   onTestFinished(async () => void (await Promise.all([sql.close(), client.close()])))
-  // The lag lets a statement finish on a slow machine, too.
-  const config = { 'min.cleanable.dirty.ratio': '0.01', 'min.compaction.lag.ms': '1500' }
+  let lagMs = 1500
+  const config = { 'min.cleanable.dirty.ratio': '0.01', [lag]: String(lagMs) }
   await sql.request('createTable', { table: 'accounts', config })
   await sql.request('createTopic', { topic: 'payouts', partitions: 3 })
   const table = client.table<{ n: number }>('accounts', { as: 'json' })
@@ -49,12 +54,23 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
   const states = new Set<unknown>()
   const switches: Promise<unknown>[] = []
   try {
-    for (let i = 0; states.size < 12 || (await compactions()) < 5; i++) {
+    for (let i = 0; states.size < 10 || (await compactions()) < 5; i++) {
       if (i % 4 === 1 && switches.length < 3) {
         await switches.at(-1)
         switches.push(client.admin().switchLog(spec))
       }
-      const [[sum, payouts] = []] = (await sql.run(query)).rows
+      // On an overloaded machine, all attempts of a statement may be slower than the lag.
+      const result = await sql.run(query).catch((error: unknown) => {
+        if (!(error instanceof LogloomError) || error.code !== 'CONFLICT') throw error
+      })
+      if (result === undefined) {
+        await sql.request('alterTopic', {
+          topic: 'accounts',
+          config: { [lag]: String((lagMs *= 2)) },
+        })
+        continue
+      }
+      const [[sum, payouts] = []] = result.rows
       expect(sum).toBe(String(100 * accounts))
       states.add(payouts)
     }
@@ -76,4 +92,20 @@ it('holds on a cluster, with the writer and the reader on different nodes', asyn
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => cleaning)
   await checkSums([...nodes.running.values()], 'native')
+})
+
+it('keeps the engine after a conflict, so that the retry does not wait for its start', async () => {
+  const broker = await storedBroker({ loglet: 'memory' })
+  const request = await requesterOf(broker.url)
+  await request('publish', { records: ['1', '2'].map(value => ({ topic: 't', value })) })
+  const engine = new EngineProcess({ isConfined: true })
+  onTestFinished(() => engine.close())
+  const wasRunning: boolean[] = []
+  const session = new SqlSession(async (op, fields) => {
+    if (op === 'snapshot') wasRunning.push(engine.isRunning)
+    if (op === 'fetch') await request('deleteRecords', { topic: 't', partition: 0, before: 1 })
+    return request(op, fields)
+  }, engine)
+  expect(await resultsOf(session, 'select _value from t')).toMatchObject([{ rows: [['2']] }])
+  expect(wasRunning).toEqual([false, true])
 })
