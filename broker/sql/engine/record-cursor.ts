@@ -109,6 +109,11 @@ export class RecordCursor {
     return (this.records[this.position - 1] as ScannedRecord).headers
   }
 
+  /** Whether the value was decoded with its schema. */
+  isDecoded(): boolean {
+    return this.batch === undefined && this.records[this.position - 1]?.isDecoded === true
+  }
+
   /** Whether the value names a schema and was not decoded. */
   isEncoded(): boolean {
     const record = this.batch === undefined ? this.records[this.position - 1] : undefined

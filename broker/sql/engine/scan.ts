@@ -258,7 +258,10 @@ class Scan {
         return builder.setBytes(row, value.bytes, from + quotes, to - quotes)
       }
       const json = value.bytes.toString('utf8', from, to)
-      const text = convert(json)
+      let text = convert(json)
+      // ProtoJSON quotes all 64-bit integers.
+      if (text === undefined && this.cursor.isDecoded() && /^"-?\d+"$/.test(json))
+        text = convert(json.slice(1, -1))
       if (text === undefined) throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
       builder.setText(row, text)
     }
