@@ -123,7 +123,8 @@ export class TableReader {
     )
     if (keys === undefined) {
       yield* this.changed(until, isHidden, 2 * divisor, remainder)
-      return yield* this.changed(until, isHidden, 2 * divisor, remainder + divisor)
+      yield* this.changed(until, isHidden, 2 * divisor, remainder + divisor)
+      return
     }
     if (keys.size === 0) return
     for await (const page of this.history.backward(start, end)) {

@@ -30,9 +30,9 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
   await Promise.all(Array.from({ length: accounts }, (_, i) => table.put(`k${i}`, { n: 100 })))
   await client.producer().send('payouts', { value: '{"n":0}' })
 
-  let isDone = false
+  const done = new AbortController()
   const transfer = async (first: number): Promise<void> => {
-    for (let i = first; !isDone; i += 7)
+    for (let i = first; !done.signal.aborted; i += 7)
       await client.transaction(async tx => {
         const [from, to] = [`k${i % accounts}`, `k${(i + 555) % (accounts + 50)}`]
         const [a = 0, b = 0] = [
@@ -75,7 +75,7 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
       states.add(payouts)
     }
   } finally {
-    isDone = true
+    done.abort()
     await Promise.all([transfers, ...switches])
   }
   expect((await client.admin().describeLog()).segments.at(-1)?.index).toBeGreaterThanOrEqual(3)

@@ -117,7 +117,7 @@ it('fails during an outage of the registry, also on a broker that ignores `outpu
   onTestFinished(() => void (registry.intercept = undefined))
   const failure = { details: { sqlState: '58000' }, message: expect.stringContaining('HTTP 503') }
   await expect(sql.run('from outage')).rejects.toMatchObject(failure)
-  const old: Requester = (op, { output: _, ...fields }) => sql.request(op, fields)
+  const old: Requester = (op, { topic, records }) => sql.request(op, { topic, records })
   const fields = { relation: 'outage', field: 'value', output: 'json', headers: new Map() } as const
   const decodeOld = () => decode(old, { ...fields, data, ends: [data.length] })
   await expect(decodeOld()).rejects.toMatchObject(failure)
