@@ -1,6 +1,6 @@
 // The engine's JSON scanner against JSON.parse, and its batch index against the full decoders.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { toKafka } from '../../broker/batches/convert.ts'
 import { decodeBlocking } from '../../broker/batches/decode-blocking.ts'
@@ -25,7 +25,13 @@ function parsed(text: string): unknown[] | undefined {
 it('accepts the objects that JSON.parse accepts, and finds the same members', () => {
   const fields = new JsonFields(names)
   const object = fc.dictionary(fc.constantFrom(...names, 'other'), fc.jsonValue({ maxDepth: 2 }))
-  const piece = fc.constantFrom('', ...'{}[]",:\\u0-.e+ \n\tx', '"a":1,', '"\\u0062":[{}],', 'null')
+  const piece = fc.constantFrom(
+    '',
+    ...'{}[]",:\\u0-.e+ \n\tx'.split(''),
+    '"a":1,',
+    '"\\u0062":[{}],',
+    'null',
+  )
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(1), piece), { maxLength: 2 })
   const outcomes = new Set<boolean>()
   const property = fc.property(object, fc.nat(1), edits, piece, (value, indent, changes, after) => {
@@ -82,7 +88,7 @@ it('indexes batches of both formats as the decoders read them', async () => {
         timestamp: index.timestamps[i],
         offsetDelta: index.offsetDeltas[i],
       }))
-      expect(indexed).toEqual(decodeBlocking(batch).map(({ headers: _, ...rest }) => rest))
+      expect(decodeBlocking(batch)).toMatchObject(indexed)
       expect(index.build(batch.subarray(0, -1))).toBe(false)
     }
   })

@@ -39,6 +39,7 @@ const patterns: Partial<Record<DuckDBTypeId, string>> = {
 export function conversionTo(type: DuckDBType): Conversion {
   if (type.alias === 'JSON' || type.typeId === DuckDBTypeId.VARIANT) return json => json
   if (cellKindOf(typeName(type)) === 'integer') return integerConversion(type)
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check
   switch (type.typeId) {
     case DuckDBTypeId.VARCHAR:
       return json => stringOf(json) ?? json
@@ -102,6 +103,7 @@ export function quickCheckOf(
   type: DuckDBType,
 ): (form: number, bytes: Buffer, from: number, to: number) => boolean {
   if (type.alias === 'JSON') return () => true
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check
   switch (type.typeId) {
     case DuckDBTypeId.VARCHAR:
       return form => form !== forms.escapedString

@@ -50,7 +50,7 @@ async function serializePlan(text: string, optimize: boolean): Promise<Operator[
     text,
   ])
   // As numbers, constants would lose digits, and NaN and Infinity would not parse.
-  const json = (rows[0]?.[0] as string).replace(
+  const json = (rows.flat()[0] as string).replace(
     /("(?:value|upper|lower)":)(-?(?:\d[\d.eE+-]*|nan|inf(?:inity)?))/gi,
     '$1"$2"',
   )

@@ -140,6 +140,7 @@ function timestampText(micros: number): string {
 export function typeName(type: DuckDBType): string {
   if (type.alias !== undefined) return type.alias
   // The API's own names lose the alias of a nested JSON.
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check
   switch (type.typeId) {
     case DuckDBTypeId.LIST:
       return `${typeName(type.valueType)}[]`
@@ -171,6 +172,7 @@ export function floatText(value: number): string {
 }
 
 function formatOf(type: DuckDBType): Format {
+  // oxlint-disable-next-line typescript/switch-exhaustiveness-check
   switch (type.typeId) {
     case DuckDBTypeId.VARCHAR:
       return type.alias === 'JSON' ? value => strictJson(value as string) : String
