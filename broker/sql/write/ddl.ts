@@ -60,11 +60,24 @@ export async function* createTable(
     transaction.endStatement()
     return summary
   } catch (error) {
+    if (isUnknownSetting(error))
+      throw new LogloomError(
+        'UNSUPPORTED_VERSION',
+        'CREATE TABLE needs broker 0.8.0',
+        {},
+        { cause: error, hint: 'upgrade the broker, or write to an existing topic or table' },
+      )
     const isTaken = error instanceof LogloomError && /^(TOPIC_EXISTS|NOT_A_TABLE)$/.test(error.code)
     if (!isTaken && error !== exists) throw error
     if (!ifNotExists) throw exists
     return summaryOf('CREATE TABLE')
   }
+}
+
+/** Brokers before 0.8.0 respond with the settings that they know. */
+function isUnknownSetting(error: unknown): boolean {
+  const details = error instanceof LogloomError ? error.details : {}
+  return details['key'] === sqlColumnsKey && details['known'] !== undefined
 }
 
 export async function dropTable(context: StatementContext, text: string): Promise<SqlSummary> {
