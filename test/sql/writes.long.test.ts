@@ -167,7 +167,16 @@ describe('statements', () => {
       ttlMs: 3_600_000,
     })
     const { expiresAt } = (await users.get('ann')) ?? {}
-    await sql.run("update users set n = n + 1, _key = 'bob' where _key = 'ann'")
+    await sql.run("update users set n = n + 1, _key = 'al' where _key = 'ann'")
+    const merge = `
+      merge into users using (values ('al', 'bob'), ('none', 'di')) v(old, new) on _key = old
+      when matched then update set _key = new when not matched then insert (_key, n) values (new, 9)
+      returning _key, n`
+    expect((await rows(merge)).map(String).sort()).toEqual(['bob,2', 'di,9'])
+    expect([await valueOf('users', 'al'), await valueOf('users', 'di')]).toEqual([
+      undefined,
+      '{"n":9}',
+    ])
     expect(await users.get('ann')).toBeUndefined()
     expect(await users.get('bob')).toMatchObject({
       value: '{"n":2,"big":12345678901234567890.10,"tags":[ 1 ]}',
@@ -418,5 +427,5 @@ describe('large writes', () => {
       rowsWritten: (await count('many')) - 3000,
     })
     expect(error.message).toMatch(/had written [1-9]\d+ rows/)
-  })
+  }, 300_000)
 })

@@ -15,6 +15,8 @@ export interface Write {
   readonly updatesOnConflict: boolean
   /** The number of rows, if the source of an `INSERT` is only a `VALUES` list. */
   readonly valuesCount: number | undefined
+  /** Whether it is an `UPDATE` or `MERGE` that names each column it writes, so that the target may have more. */
+  readonly namesColumns: boolean
   /** Whether the effect on a row depends on that row alone, so that the rows can be processed in parts. */
   readonly isRowWise: boolean
   /** The source of an `INSERT`, unless that is a `VALUES` list, whose types and defaults depend on the target. */
@@ -65,12 +67,18 @@ export function parseWrite(original: string): Write | undefined {
   const updateAt = find(conflictAt, i => word(i) === 'do' && word(i + 1) === 'update')
   const list = tokens.slice(queryAt + 1, tailAt).filter(({ depth }) => depth === 0)
   const isList = word(queryAt) === 'values' && list.every(({ keyword }) => /^[(),]$/.test(keyword))
+  const isPositional = (i: number): boolean =>
+    word(i - 1) === 'then' &&
+    ((word(i) === 'insert' && word(i + 1) !== '(') ||
+      (word(i) === 'update' && (word(i + 1) !== 'set' || word(i + 2) === '*')))
   return {
     command: verb.keyword === 'truncate' ? 'DELETE' : verb.keyword.toUpperCase(),
     target: nameOf(tokens[nameAt] as NestedToken),
     isUpsert: isInsert && (hasOr || conflictAt < tokens.length),
     updatesOnConflict: hasOr ? word(verbAt + 2) === 'replace' : updateAt < tokens.length,
     valuesCount: isList ? list.filter(({ keyword }) => keyword === '(').length : undefined,
+    namesColumns:
+      /^(update|merge)$/.test(verb.keyword) && find(nameAt, isPositional) === tokens.length,
     isRowWise: verbAt === 0 && !tokens.some((_, i) => i > nameAt && readsOthers(i)),
     query: isInsert && word(queryAt) !== 'values' ? query : undefined,
     columnList: listAt < queryAt ? text.slice(startOf(listAt + 1), startOf(listEnd)) : undefined,

@@ -22,7 +22,7 @@ export const workSchema = 'logloom_work'
 /** Has the copy from before the statement, and the table with all constraints. */
 const sideSchema = 'logloom_side'
 const before = `${sideSchema}."logloom before"`
-/** Identifies a row whose key an `UPDATE` changes. */
+/** Identifies a row whose key the statement changes. */
 const storedKey = 'logloom key'
 const callLengthMax = 1 << 19
 
@@ -112,8 +112,8 @@ export class WorkTable {
       const fallback = described[i]?.[4] as string | null | undefined
       return `${quoteName(name)} ${type}${fallback ? ` default (${fallback})` : ''}`
     })
-    const isUpdate = this.write.command === 'UPDATE'
-    if (isUpdate) list.push(`"${storedKey}" varchar`)
+    const { namesColumns } = this.write
+    if (namesColumns) list.push(`"${storedKey}" varchar`)
     if (isTable && this.write.command !== 'DELETE') list.push(`primary key (${key})`)
     await this.query(`create or replace table ${table} (${list.join()})`)
     if (!isTable) return
@@ -125,7 +125,7 @@ export class WorkTable {
     const names = columns.map(({ name }) => quoteName(name)).join()
     await this.query(`
       create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source});
-      insert into ${table} select ${isUpdate ? '*' : names} from ${before}`)
+      insert into ${table} select ${namesColumns ? '*' : names} from ${before}`)
     // The scan keeps its iterator until the job ends.
     chunks.length = 0
   }
@@ -144,7 +144,7 @@ export class WorkTable {
   private async sendChanges(stored: ReadonlyMap<string, ScannedRecord>): Promise<void> {
     const { encoder, key, relation, table } = this
     const names = relation.columns.map(({ name }) => quoteName(name))
-    const identity = this.write.command === 'UPDATE' ? `"${storedKey}"` : key
+    const identity = this.write.namesColumns ? `"${storedKey}"` : key
     // As text, because 0.0 equals -0.0, and a month equals 30 days.
     const differences = names.map(name => `n.${name}::varchar is distinct from o.${name}::varchar`)
     const changed = relation.isTable
