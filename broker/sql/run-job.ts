@@ -24,6 +24,8 @@ export interface JobOptions {
   readonly isBulk?: boolean | undefined
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
+  /** The statement reads no topic, so none is looked up or sampled, even if one of its words names one. */
+  readonly isSelfContained?: boolean | undefined
   /** Called after each chunk that a scan has read. */
   readonly onProgress?: ((progress: Readonly<ScanProgress>) => void) | undefined
   readonly signal?: AbortSignal | undefined
@@ -77,7 +79,9 @@ export async function* runJob(
 ): AsyncGenerator<ResultEvent, { summary: SqlSummary; parameters: readonly string[] }> {
   const { transaction, view, values = [], isBulk = false, output, signal } = context
   const isListing = listing.test(text) || [...namesIn(text)].some(name => catalogWord.test(name))
-  const relations = await transaction.relations(text, signal, isListing)
+  const relations = context.isSelfContained
+    ? []
+    : await transaction.relations(text, signal, isListing)
   if (planned !== undefined) relations.push(planned.relation)
   const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
   const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined

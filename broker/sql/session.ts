@@ -114,6 +114,11 @@ export class SqlSession {
     else this.status = 'failed'
   }
 
+  /** The access mode that the current transaction has chosen, if any. */
+  get isReadOnly(): boolean | undefined {
+    return this.transaction?.isReadOnly
+  }
+
   /** A session of the same client that is in no transaction. */
   fork(): SqlSession {
     return new SqlSession(this.request, this.engine, this.options)

@@ -64,7 +64,7 @@ export class LogView {
 
   /**
    * The topics and tables that a statement names. Without one, or with `isListing`, all that the caller may describe.
-   * Of names that differ only in case, it has at most the one that the statement spells exactly.
+   * Of names that differ only in case, a statement gets at most the one that it spells exactly.
    */
   relations(
     text?: string,
@@ -73,7 +73,7 @@ export class LogView {
   ): Promise<Relation[]> {
     const { position, request } = this
     this.sampleError = undefined
-    return findRelations({ request, position, signal }, text ?? '', isListing)
+    return findRelations({ request, position, signal }, text, isListing)
   }
 
   /** Replaces a statement's error about an unknown table or column with its cause, such as a missing permission. */

@@ -27,14 +27,14 @@ interface Described {
 
 const describesInFlightMax = 32
 
-/** Those that `text` names, or all if `isListing`. No two differ only in case. */
+/** Those that `text` names, or all if `isListing`. With a text, no two differ only in case. */
 export async function findRelations(
   log: Log,
-  text: string,
+  text: string | undefined,
   isListing: boolean,
 ): Promise<Relation[]> {
   const spellings = new Map<string, Set<string>>()
-  for (const token of tokenize(text))
+  for (const token of tokenize(text ?? ''))
     if (token.kind === 'word' || token.kind === 'quotedName') {
       const name = nameOf(token)
       spellings.set(name.toLowerCase(), (spellings.get(name.toLowerCase()) ?? new Set()).add(name))
@@ -42,7 +42,7 @@ export async function findRelations(
   const chosen = [...(await listTopics(log))].flatMap(([name, topics]) => {
     const spelled = spellings.get(name)
     if (spelled === undefined && !isListing) return []
-    if (topics.length === 1) return topics
+    if (topics.length === 1 || text === undefined) return topics
     return topics.filter(({ topic }) => spelled?.size === 1 && spelled.has(topic))
   })
   const relations: (Relation | undefined)[] = []

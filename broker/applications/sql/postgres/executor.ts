@@ -49,7 +49,10 @@ export class Executor {
     else if (text !== '') {
       const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
       const options = { ...settings.executeOptions, values: bound.values, signal: this.signal }
-      description = await session.describe(bound.text, options)
+      description = await session.describe(bound.text, {
+        ...options,
+        isSelfContained: interception?.isSelfContained,
+      })
     }
     const arrays = comparedArraysOf(text)
     const parameterTypes = declaredTypes.map(
@@ -84,6 +87,7 @@ export class Executor {
         ...settings.executeOptions,
         values: bound.values,
         isPipelined: this.isPipelineOpen,
+        isSelfContained: interception?.isSelfContained,
         signal: this.signal,
       })
       let tag = ''

@@ -3,7 +3,14 @@
 
 import type { SqlCell, SqlColumn, SqlParameter } from '../../../../../wire/sql.ts'
 import type { SqlSession } from '../../../../sql/session.ts'
+import { commandOf } from './commands.ts'
+import { rewrite } from './rewrite.ts'
 import type { Settings } from './settings.ts'
+import { parseTree } from './token-tree.ts'
+
+/** Saves parsing most statements. */
+const isCandidate =
+  /^(set|reset|show|discard|deallocate)\b|\b(pg_|current_|session_user|information_schema|format_type|version\s*\()/i
 
 /** The state of one connection. */
 export interface ClientState {
@@ -22,6 +29,8 @@ export type Interception =
       /** The session describes or executes `text` instead, with the same values. */
       readonly type: 'rewritten'
       readonly text: string
+      /** Whether it reads only system catalogs. */
+      readonly isSelfContained: boolean
       /** To be sent as notices. */
       readonly warnings: readonly string[]
     }
@@ -39,15 +48,20 @@ export type Interception =
 /**
  * Has no effect by itself. Call it to describe a statement, and again for each execution, since a rewritten text
  * contains the current catalog.
- * @param text one statement
+ * @param text one statement, as from `splitStatements`
  * @param values undefined when the statement is only described
  * @returns undefined if the session runs the statement as it is
  */
 export async function interceptStatement(
-  _text: string,
-  _values: readonly SqlParameter[] | undefined,
-  _state: ClientState,
-  _signal?: AbortSignal,
+  text: string,
+  values: readonly SqlParameter[] | undefined,
+  state: ClientState,
+  signal?: AbortSignal,
 ): Promise<Interception | undefined> {
-  return undefined
+  // The session rejects everything in a failed transaction.
+  if (state.session.status === 'failed' || !isCandidate.test(text)) return undefined
+  const nodes = parseTree(text)
+  // A definition is stored, so it must not contain this connection's values.
+  if (nodes === undefined || nodes[0]?.key === 'create') return undefined
+  return commandOf(nodes, state) ?? rewrite(text, nodes, values, state, signal)
 }

@@ -3,6 +3,7 @@
 
 import type { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlError } from '../../../../sql/errors.ts'
+import type { ExecuteOptions } from '../../../../sql/session.ts'
 
 interface Parameter {
   readonly initial: string
@@ -53,9 +54,9 @@ const parameters: Readonly<Record<string, Parameter>> = {
   client_min_messages: free('notice'),
   DateStyle: { ...fixed('ISO, MDY', /^iso(, *(mdy|ymd|dmy))?$/i), isReported: true },
   default_transaction_isolation: isolation,
-  default_transaction_read_only: { ...fixed('off', off), isReported: true },
+  default_transaction_read_only: { ...flag, isReported: true },
   extra_float_digits: free('1'),
-  // Transactions hold no locks, so there is nothing to time out.
+  // Transactions hold no locks, so this and `lock_timeout` have nothing to release.
   idle_in_transaction_session_timeout: timeout,
   in_hot_standby: { initial: 'off', isReported: true },
   integer_datetimes: { initial: 'on', isReported: true },
@@ -71,7 +72,6 @@ const parameters: Readonly<Record<string, Parameter>> = {
   statement_timeout: timeout,
   TimeZone: { ...fixed('UTC', /^((etc\/)?(utc|gmt)|z)?([+-]?0+(:00)?)?$/i), isReported: true },
   transaction_isolation: isolation,
-  transaction_read_only: fixed('off', off),
 }
 
 /** The names of all parameters, in PostgreSQL's spelling. */
@@ -102,11 +102,12 @@ export class Settings {
   }
 
   /** For each call of the session. */
-  get executeOptions(): { readonly asOf: number | undefined; readonly isBulk: boolean } {
+  get executeOptions(): ExecuteOptions {
     const asOf = this.get('logloom.as_of')
     return {
       asOf: asOf === '' ? undefined : Number(asOf),
       isBulk: this.get('logloom.bulk') === 'on',
+      isReadOnly: this.get('default_transaction_read_only') === 'on',
     }
   }
 
@@ -149,7 +150,7 @@ export class Settings {
   }
 }
 
-export function unknownParameter(name: string): LogloomError {
+function unknownParameter(name: string): LogloomError {
   return sqlError(
     'undefinedObject',
     `unrecognized configuration parameter "${name}"`,
