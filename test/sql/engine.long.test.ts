@@ -264,6 +264,16 @@ describe('statements', () => {
     expect(await rows('select kind from orders where id = $2', 'unused', '1')).toEqual([['a']])
   })
 
+  it('rejects a JSON array that would be read as text', async () => {
+    const list = JSON.stringify(['ab', 'i\nj'])
+    for (const text of ['select $1::text[]', "select 'a' in $1"])
+      await expect(rows(text, list)).rejects.toThrow('$1 is JSON')
+    expect(await rows("select $1::json::text[], 'a' in $1::json::text[]", list)).toEqual([
+      [list, 'false'],
+    ])
+    expect(await rows('select $1::text[]', '["a\\\\n"]')).toEqual([['["a\\\\n"]']])
+  })
+
   it('describes parameters and columns', async () => {
     expect(await sql.session.describe('select $1, kind from orders where id = $3')).toEqual({
       parameters: ['UNKNOWN', 'UNKNOWN', 'BIGINT'],

@@ -1,6 +1,6 @@
 // A statement's parameters: bound for its execution, and as literals of the same type for its plan.
 
-import type { DuckDBPreparedStatement } from '@duckdb/node-api'
+import { type DuckDBPreparedStatement, DuckDBTypeId } from '@duckdb/node-api'
 import type { SqlParameter } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { sqlError } from '../errors.ts'
@@ -27,6 +27,7 @@ export async function withBound<T>(
   const bindAndUse = (prepared: DuckDBPreparedStatement): Promise<T> => {
     if (prepared.parameterCount > own.length)
       throw sqlError('undefinedParameter', 'parameters cannot have names', 'use $1, $2 and so on')
+    rejectMisreadJson(prepared, renumbered, own, indexes)
     bind(prepared, own)
     return use(prepared)
   }
@@ -41,6 +42,42 @@ export function withoutGaps(text: string): { indexes: number[]; renumbered: stri
   const numbers = new Map(indexes.map((index, i) => [index, `$${i + 1}`]))
   const hasGaps = indexes.some((index, i) => index !== i)
   return { indexes, renumbered: hasGaps ? replaceParameters(text, i => numbers.get(i)) : text }
+}
+
+const nestedTypes: readonly DuckDBTypeId[] = [
+  DuckDBTypeId.LIST,
+  DuckDBTypeId.ARRAY,
+  DuckDBTypeId.STRUCT,
+  DuckDBTypeId.MAP,
+]
+
+/** Arrays and objects arrive as JSON text. A direct cast would read `\n` as `n`, and `IN $1` would find substrings. */
+function rejectMisreadJson(
+  prepared: DuckDBPreparedStatement,
+  text: string,
+  values: readonly SqlParameter[],
+  indexes: readonly number[],
+): void {
+  for (const [i, value] of values.entries()) {
+    if (typeof value !== 'string' || !/^[[{]/.test(value)) continue
+    const isMisread = nestedTypes.includes(prepared.parameterTypeId(i + 1))
+      ? /\\[bfnrtu]/.test(value.replaceAll('\\\\', ''))
+      : value.startsWith('[') && isSearchedIn(text, `$${i + 1}`)
+    const name = `$${(indexes[i] as number) + 1}`
+    if (isMisread)
+      throw sqlError(
+        'dataException',
+        `${name} is JSON, but would be read as text`,
+        `cast it through JSON, as in ${name}::json::text[]`,
+      )
+  }
+}
+
+function isSearchedIn(text: string, parameter: string): boolean {
+  const words = Array.from(tokenize(text), token => token.text.toLowerCase())
+  return words.some(
+    (word, i) => word === parameter && words[i - 1] === 'in' && words[i + 1] !== ':',
+  )
 }
 
 function bind(prepared: DuckDBPreparedStatement, values: readonly SqlParameter[]): void {
