@@ -3,6 +3,7 @@
 import { spawnSync } from 'node:child_process'
 import { statSync } from 'node:fs'
 import { join } from 'node:path'
+import { nodeFlags } from '../../broker/cli/start/node-flags.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { cli, startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
@@ -76,8 +77,8 @@ async function measure(
       return (result as FileResult).rows
     },
     cli: () => {
-      const args = [cli, 'sql', groupBy(topic), '--url', url, '--threads', '1', '--json']
-      return outputOf(startProgram(process.execPath, args), Object.keys(totals).length)
+      const args = ['sql', groupBy(topic), '--url', url, '--threads', '1', '--json']
+      return outputOf(startProcess(cli, args, { flags: nodeFlags }), Object.keys(totals).length)
     },
     broker: async () => (await client.sql(groupBy(topic))).rows,
     jq: async () => {
