@@ -6,7 +6,7 @@ import type { SqlCell } from '../../../../../wire/sql.ts'
 import { quoteName, quoteString } from '../../../../sql/lexer.ts'
 import type { Relation } from '../../../../sql/messages.ts'
 import { postgresTypeOf, postgresTypes, typeModifierOf } from '../types/types.ts'
-import type { ClientState } from './intercept.ts'
+import type { ClientState } from './client-state.ts'
 import { parameterNames } from './settings.ts'
 import { oidOf } from './system-catalog.ts'
 

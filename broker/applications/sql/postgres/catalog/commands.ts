@@ -3,7 +3,7 @@
 import type { SqlCell } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../../../sql/errors.ts'
 import { classify } from '../../../../sql/statement.ts'
-import type { ClientState, Interception } from './intercept.ts'
+import type { ClientState, Interception } from './client-state.ts'
 import { parameterNamed, parameterNames } from './settings.ts'
 import { type Block, literalOf, type Node, splitAt } from './token-tree.ts'
 

@@ -4,7 +4,7 @@
 import { sqlError } from '../../../../sql/errors.ts'
 import { quoteName, quoteString } from '../../../../sql/lexer.ts'
 import type { Relation } from '../../../../sql/messages.ts'
-import type { ClientState } from './intercept.ts'
+import type { ClientState } from './client-state.ts'
 import { parameterNamed, serverVersion } from './settings.ts'
 import { classOid, functions, oidOf } from './system-catalog.ts'
 import { type Block, isName, literalOf, type Node, partsOf, splitAt } from './token-tree.ts'
