@@ -10,6 +10,7 @@ import { sqlError } from '../../../sql/errors.ts'
 import { type Token, tokenize } from '../../../sql/lexer.ts'
 import { MessageReader, utf8Of } from './messages.ts'
 import { decimalTypeOf } from './types/numeric.ts'
+import { temporalFromText } from './types/temporal.ts'
 import { type PostgresType, postgresTypeOf, typeOfOid } from './types/types.ts'
 
 export interface Parameter {
@@ -65,7 +66,10 @@ export function inferredOid(type: string, isElement: boolean): number {
 export function needsType(bytes: Buffer | null, isBinary: boolean, isArray: boolean): boolean {
   if (bytes === null || isBinary) return bytes !== null
   if (isArray) return bytes.includes('\\x')
-  return bytes.toString('latin1', 0, 2) === '\\x' || parseTextArray(bytes.toString()) !== undefined
+  const text = bytes.toString()
+  return (
+    text.startsWith('\\x') || temporalFromText(text) !== text || parseTextArray(text) !== undefined
+  )
 }
 
 /** @param oid 0 if the type is unknown @throws SQL_ERROR */
