@@ -21,7 +21,7 @@ export interface SocketProtocol {
   readonly alpn?: string
   /** Whether it also gets the unencrypted connections of a TLS port, in order to call `startTls`. */
   readonly hasStartTls?: boolean
-  /** Judges all bytes received so far, of which it may only need a bounded number. It must never match Kafka or HTTP. */
+  /** Judges all bytes received so far. It must decide within a bounded number, and never match Kafka or HTTP. */
   detect(bytes: Buffer): Detection
   /** Takes the socket over, paused and with its bytes put back. A rejection is an internal error. */
   accept(socket: Socket, port: SharedPort): Promise<void>

@@ -58,8 +58,8 @@ export async function* runQuery(
   yield { type: 'end', summary: { ...(summaries[resultIndex] as SqlSummary), warnings } }
 }
 
-/** @throws SQL_ERROR if there are no statements or too many, or a transaction would stay open */
-function resultIndexOf(text: string): number {
+/** @throws SQL_ERROR if there are too many */
+export function statementsOf(text: string): string[] {
   const texts = splitStatements(text)
   if (texts.length > sqlStatementsMax)
     throw sqlError(
@@ -67,7 +67,12 @@ function resultIndexOf(text: string): number {
       `the text has ${texts.length} statements, the limit is ${sqlStatementsMax} (sqlStatementsMax)`,
       'insert many rows with one statement, or run the script with `logloom sql`',
     )
-  const statements = texts.map(statement => classify(statement.text))
+  return texts.map(statement => statement.text)
+}
+
+/** @throws SQL_ERROR if there are no statements or too many, or a transaction would stay open */
+function resultIndexOf(text: string): number {
+  const statements = statementsOf(text).map(classify)
   if (statements.length === 0) throw sqlError('syntaxError', 'the text has no statement')
   if (endsInTransaction(statements))
     throw sqlError(

@@ -94,6 +94,7 @@ describe('a simple query', () => {
     const client = await open()
     for (const [text, ...replies] of [
       [' ; -- nothing', 'I', 'Z I'],
+      ['begin;'.repeat(10_001), 'E 54000', 'Z I'],
       ['commit', 'N 01000', 'C COMMIT', 'Z I'],
       ['begin; savepoint s', 'C BEGIN', 'C SAVEPOINT', 'Z T'],
       ['copy t from stdin', 'E 0A000', 'Z E'],

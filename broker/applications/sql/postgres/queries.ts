@@ -6,8 +6,9 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { sqlError } from '../../../sql/errors.ts'
-import { namesIn, splitStatements } from '../../../sql/lexer.ts'
+import { namesIn } from '../../../sql/lexer.ts'
 import { classify, endsTransaction } from '../../../sql/statement.ts'
+import { statementsOf } from '../query.ts'
 import type { ClientState } from './catalog/intercept.ts'
 import { Executor } from './executor.ts'
 import {
@@ -115,10 +116,11 @@ export class Queries {
   }
 
   private async query(request: MessageReader): Promise<void> {
-    const statements = splitStatements(request.string())
+    const statements = statementsOf(request.string())
     request.end()
     this.statements.delete('')
-    for (const [i, { text }] of statements.entries()) {
+    for (const [i, text] of statements.entries()) {
+      await this.channel.drained(this.executor.signal)
       const portal = new Portal({ text, declaredTypes: [] })
       await this.closePortal('')
       this.portals.set('', portal)
@@ -136,7 +138,7 @@ export class Queries {
 
   private async parse(request: MessageReader): Promise<void> {
     const name = request.string()
-    const [first, second] = splitStatements(request.string())
+    const [text = '', second] = statementsOf(request.string())
     const declared = request.list(() => request.int32())
     request.end()
     if (name === '') this.statements.delete(name)
@@ -148,7 +150,6 @@ export class Queries {
       )
     if (second !== undefined)
       throw sqlError('syntaxError', 'cannot insert multiple commands into a prepared statement')
-    const text = first?.text ?? ''
     const length = placeholdersOf(text).reduce((n, { index }) => Math.max(n, index + 1), 0)
     const declaredTypes = Array.from({ length: Math.max(length, declared.length) }, (_, i) =>
       // 705 is `unknown`.

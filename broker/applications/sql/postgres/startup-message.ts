@@ -1,7 +1,7 @@
 // The first message of a PostgreSQL connection, and how to tell it from a Kafka request.
 //
 //   PostgreSQL  length (i32, including itself) · major (i16) · minor (i16) · name NUL value NUL … NUL
-//   Kafka       length (i32, excluding itself) · API key (i16) · version (i16) · correlation id (i32) · client id · body
+//   Kafka       length (i32, excluding itself) · API key (i16) · version (i16) · correlation id (i32) · client id …
 //
 // SSLRequest, GSSENCRequest and CancelRequest have the major version 1234, which is no API key. A StartupMessage has 3,
 // the key of Metadata. Read as a Kafka request it lacks four bytes, so detection never waits for more than Kafka would.
