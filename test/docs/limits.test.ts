@@ -9,6 +9,9 @@ import {
   sqlQueuedMax,
 } from '../../broker/applications/sql/engine-pool.ts'
 import { sqlCursorsMax } from '../../broker/applications/sql/operations.ts'
+import { idleTransactionMsMax } from '../../broker/applications/sql/postgres/connection.ts'
+import { sessionBytesMax } from '../../broker/applications/sql/postgres/portal.ts'
+import { portalsMax, statementsMax } from '../../broker/applications/sql/postgres/queries.ts'
 import { sqlStatementsMax } from '../../broker/applications/sql/query.ts'
 import { sqlFrameBytesMax } from '../../broker/sql/confinement.ts'
 import * as groups from '../../broker/state/group-limits.ts'
@@ -57,6 +60,11 @@ it('docs/limits.md has the values that the broker enforces', () => {
     'time to respond to a WebSocket ping': wireLimits.pingIntervalMs,
     'transactional ids': transactionalIdsMax,
     'consumer groups': groupsMax,
+    'prepared statements per connection (`statementsMax`)': statementsMax,
+    'portals per connection (`portalsMax`)': portalsMax,
+    'their text, parameters and buffered rows (`sessionBytesMax`)': sessionBytesMax,
+    'idle time in a transaction; then the connection is closed (`idleTransactionMsMax`)':
+      idleTransactionMsMax,
     'members per group': groupMembersMax,
     'topics per member': groups.topicsPerMemberMax,
     "characters in a member or instance id with Kafka's `group.protocol=consumer`":
