@@ -48,7 +48,9 @@ describe.skipIf(tools === undefined)('TPC-H (needs LOGLOOM_TEST_SQL)', () => {
     await client.admin().createTopic({ topic, partitions, config })
     const producer = client.producer()
     const rows = await cellsOf(`select #1, to_json(r) from ${topic} r`)
-    await Promise.all(rows.map(([key = null, value = null]) => producer.send(topic, { key, value })))
+    await Promise.all(
+      rows.map(([key = null, value = null]) => producer.send(topic, { key, value })),
+    )
     await client.close()
   }
 
