@@ -39,7 +39,10 @@ export function* tokenize(text: string): Generator<Token> {
       continue
     }
     end = endOf(text, open, start + open.length)
-    if (end < 0) return yield { kind: 'unterminated', text: text.slice(start), start }
+    if (end < 0) {
+      yield { kind: 'unterminated', text: text.slice(start), start }
+      return
+    }
     const kind = open === '"' || open === '`' ? 'quotedName' : 'string'
     if (open !== '/*') yield { kind, text: text.slice(start, end), start }
   }
