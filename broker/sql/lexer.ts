@@ -16,10 +16,6 @@ const punctuation = '(),;'
 
 /** Yields the tokens without comments and white space. Takes linear time. */
 export function* tokenize(text: string): Generator<Token> {
-  const matchAt = (pattern: RegExp, at: number): string | undefined => {
-    pattern.lastIndex = at
-    return pattern.test(text) ? text.slice(at, pattern.lastIndex) : undefined
-  }
   for (let start = 0, end = 0; start < text.length; start = end) {
     const char = text.charAt(start)
     if (punctuation.includes(char)) {
@@ -27,15 +23,13 @@ export function* tokenize(text: string): Generator<Token> {
       yield { kind: 'symbol', text: char, start }
       continue
     }
-    end = start + (matchAt(blank, start)?.length ?? 0)
+    end = start + (matchAt(blank, text, start)?.length ?? 0)
     if (end > start) continue
-    const open = matchAt(opening, start)
+    const open = matchAt(opening, text, start)
     if (open === undefined) {
-      const name = matchAt(word, start)
-      const token = name ?? matchAt(parameter, start)
-      end = start + (token?.length ?? 1)
-      const kind = name !== undefined ? 'word' : token !== undefined ? 'parameter' : 'symbol'
-      yield { kind, text: text.slice(start, end), start }
+      const token = unquotedAt(text, start)
+      end = start + token.text.length
+      yield token
       continue
     }
     end = endOf(text, open, start + open.length)
@@ -46,6 +40,18 @@ export function* tokenize(text: string): Generator<Token> {
     const kind = open === '"' || open === '`' ? 'quotedName' : 'string'
     if (open !== '/*') yield { kind, text: text.slice(start, end), start }
   }
+}
+
+function matchAt(pattern: RegExp, text: string, at: number): string | undefined {
+  pattern.lastIndex = at
+  return pattern.test(text) ? text.slice(at, pattern.lastIndex) : undefined
+}
+
+function unquotedAt(text: string, start: number): Token {
+  const name = matchAt(word, text, start)
+  const token = name ?? matchAt(parameter, text, start)
+  const kind = name !== undefined ? 'word' : token !== undefined ? 'parameter' : 'symbol'
+  return { kind, text: token ?? text.charAt(start), start }
 }
 
 /** The index after the string, name or comment that `open` starts, or -1. */
