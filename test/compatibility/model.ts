@@ -1,7 +1,8 @@
 // The model of one topic: a list of entries per partition, the effect of each step, and what a reader receives. It
 // knows nothing of batches, the log or protocols.
 
-import { type Gap, Outcome } from './outcome.ts'
+import { isUtf8 } from 'node:buffer'
+import { type Gap, Outcome, type SeenRecord } from './outcome.ts'
 import { searchedTime, type TestRecord } from './records.ts'
 import type { TopicKind } from './topics.ts'
 
@@ -9,8 +10,8 @@ export type TransactionState = 'committed' | 'aborted' | 'open'
 
 /** A reader's documented behavior. */
 export interface Contract {
-  /** Default: the committed records up to the oldest open transaction. */
-  readonly view?: 'uncommitted' | 'as of the position' | 'rows'
+  /** Default: the committed records up to the oldest open transaction. `committed` also has those after it. */
+  readonly view?: 'committed' | 'uncommitted' | 'as of the position' | 'rows'
   /** It starts at `searchedTime` instead of {@link Model.resumeAt}. */
   readonly searchesByTime?: true
   /** How it reports each type of gap. It skips the other types silently. */
@@ -19,6 +20,8 @@ export interface Contract {
   readonly valueBytesMax?: number
   /** Only Kafka's format has null headers and negative timestamps; other readers get empty ones and 0. */
   readonly isKafka?: true
+  /** A key or value that is not UTF-8 is null, with a warning. A repeated header has its last value. */
+  readonly isText?: true
 }
 
 interface Entry {
@@ -123,7 +126,7 @@ export class Model {
 
   /** The expected outcome of a read to the end. */
   expected(contract: Contract): Outcome {
-    if (contract.view === 'rows') return this.rows()
+    if (contract.view === 'rows') return this.rows(contract)
     const outcome = new Outcome()
     const isPast = contract.view === 'as of the position'
     const view = isPast ? this.marked : this.partitions
@@ -133,7 +136,7 @@ export class Model {
         const { next, offset, record } = entry
         const type = this.gapAt(contract, partition, entry)
         if (type === undefined && record !== undefined)
-          outcome.records.push({ ...asReadBy(contract, record), partition, offset })
+          deliver(outcome, contract, { ...asReadBy(contract, record), partition, offset })
         const report = type && contract.reports[type]
         if (type !== undefined && report === 'gap')
           outcome.gaps.push({ partition, type, offset, next })
@@ -149,13 +152,14 @@ export class Model {
   }
 
   /** The newest record of each key that is not deleted, in key order. No step but a re-creation changes them. */
-  private rows(): Outcome {
+  private rows(contract: Contract): Outcome {
     const newest = new Map<string, Entry>()
     for (const entry of this.partitions.flat())
       if (entry.record?.key) newest.set(Buffer.from(entry.record.key).toString('hex'), entry)
     const outcome = new Outcome()
     for (const [, { offset, record }] of [...newest].sort(([a], [b]) => (a < b ? -1 : 1)))
-      if (record?.value) outcome.records.push({ ...record, ...noMetadata, partition: 0, offset })
+      if (record?.value)
+        deliver(outcome, contract, { ...record, ...noMetadata, partition: 0, offset })
     return outcome
   }
 
@@ -190,6 +194,14 @@ export class Model {
     if (entry.state !== 'committed' && view !== 'uncommitted') return 'aborted'
     return (entry.record.value?.length ?? 0) > valueBytesMax ? 'too-large' : undefined
   }
+}
+
+function deliver({ records, warnings }: Outcome, { isText }: Contract, record: SeenRecord): void {
+  if (!isText) return void records.push(record)
+  const textOf = (bytes: Uint8Array | null) => (bytes !== null && isUtf8(bytes) ? bytes : null)
+  const [key, value] = [textOf(record.key), textOf(record.value)]
+  if (key !== record.key || value !== record.value) warnings.push('is not UTF-8')
+  records.push({ ...record, key, value, headers: [...new Map(record.headers)] })
 }
 
 function asReadBy({ isKafka }: Contract, record: TestRecord): TestRecord {

@@ -7,6 +7,7 @@ import { kafkaReaders } from './readers/kafka.ts'
 import type { Reader } from './readers/reader.ts'
 import { rowReaders } from './readers/rows.ts'
 import { sdkReaders } from './readers/sdk.ts'
+import { sqlRowReader, sqlTopicReader } from './readers/sql.ts'
 import { type RecordKind, recordKinds } from './records.ts'
 import { regressions } from './regressions.ts'
 import { addedPartitions, type Step, steps, trim } from './steps.ts'
@@ -16,7 +17,15 @@ import { kafkajsWriter, type Writer, writers } from './writers.ts'
 /** One combination. */
 export type Case = readonly [Writer, Reader, Step, RecordKind, TopicKind]
 
-const readers = [...sdkReaders, ...httpReaders, ...cliReaders, ...kafkaReaders, ...rowReaders]
+const readers = [
+  ...sdkReaders,
+  ...httpReaders,
+  ...cliReaders,
+  ...kafkaReaders,
+  ...rowReaders,
+  sqlTopicReader,
+  sqlRowReader,
+]
 
 export const dimensions: readonly (readonly Row[])[] = [
   writers,
@@ -35,7 +44,7 @@ interface Exclusion {
 
 const rowWriters = writers.filter(({ writesRows }) => writesRows)
 /** The rows that require a table, and those that a table rejects. */
-const tableOnly: readonly Row[] = [...rowWriters, ...rowReaders]
+const tableOnly: readonly Row[] = [...rowWriters, ...rowReaders, sqlRowReader]
 const notForTables: readonly Row[] = [
   ...writers.filter(({ transaction }) => transaction !== undefined),
   trim,
@@ -54,6 +63,11 @@ export const exclusions: readonly Exclusion[] = [
     reason:
       'a table rejects Kafka transactions, trims, more partitions, empty keys and large values',
   })),
+  {
+    row: sqlTopicReader,
+    others: [topicKinds.table, ...rowWriters],
+    reason: 'SQL reads a table as rows',
+  },
   ...rowWriters.map(row => ({
     row,
     others: Object.values(recordKinds).filter(kind => !keysAndValues.includes(kind)),
