@@ -55,7 +55,7 @@ describe('relations', () => {
     await request('createTopic', { topic: 'again' })
     const named = async (text?: string) =>
       (await view.relations(text)).map(({ name, partitions }) => `${name}:${partitions}`)
-    expect(await named()).toEqual(['Grown:1'])
+    expect(await named()).toEqual(['Grown:1', 'Orders:1', 'orders:1'])
     expect(await named('from grown, again, gone, Orders')).toEqual(['Grown:1', 'Orders:1'])
     expect(await named('from "orders"')).toEqual(['orders:1'])
     expect([...(await named('from ORDERS')), ...(await named('from Orders, orders'))]).toEqual([])
