@@ -8,6 +8,8 @@ import type { Client } from '../../client/index.ts'
 export const partitions = 12
 const countries = 50
 const recordsPerWrite = 10_000
+/** Half of the producer's buffer. */
+const inflightBytesMax = 16 << 20
 
 export const groupBy = (source: string): string =>
   `select country, sum(total) as total from ${source} group by country`
@@ -46,7 +48,7 @@ export async function loadOrders(
       producer.enqueue(topic, { key: buyer, value })
       lines += `${value}\n`
     }
-    await producer.ready()
+    if (producer.inflightBytes > inflightBytesMax) await producer.flush()
     if (!output.write(lines)) await once(output, 'drain')
   }
   await producer.close()
