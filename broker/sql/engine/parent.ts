@@ -1,4 +1,4 @@
-// The engine's end of the pipe (../messages.ts). All of it blocks.
+// The engine's end of the pipe (../messages.ts). Its reads and writes block.
 
 import { readSync, writeSync } from 'node:fs'
 import { deserialize } from 'node:v8'
@@ -11,6 +11,15 @@ import {
   type ResultEvent,
 } from '../messages.ts'
 
+type ResponseOf<Name extends keyof ParentCalls> = Awaited<ReturnType<ParentCalls[Name]>>
+
+interface PendingCall {
+  response?: unknown
+}
+
+/** The call whose response is next in the pipe. */
+let pending: PendingCall | undefined
+
 export function nextJob(): Job {
   return receive() as Job
 }
@@ -19,11 +28,28 @@ export function nextJob(): Job {
 export function call<Name extends keyof ParentCalls>(
   name: Name,
   request: Parameters<ParentCalls[Name]>[0],
-): Awaited<ReturnType<ParentCalls[Name]>> {
+): ResponseOf<Name> {
+  return startCall(name, request)()
+}
+
+/** Lets the parent work meanwhile. @returns a function that waits for the response, like {@link call} */
+export function startCall<Name extends keyof ParentCalls>(
+  name: Name,
+  request: Parameters<ParentCalls[Name]>[0],
+): () => ResponseOf<Name> {
   send({ type: 'call', name, request })
-  const response = receive()
-  if (response instanceof Error) throw response
-  return response as Awaited<ReturnType<ParentCalls[Name]>>
+  const started: PendingCall = {}
+  pending = started
+  return () => {
+    if (pending === started) finishPendingCall()
+    if (started.response instanceof Error) throw started.response
+    return started.response as ResponseOf<Name>
+  }
+}
+
+function finishPendingCall(): void {
+  if (pending !== undefined) pending.response = receive()
+  pending = undefined
 }
 
 /** Blocks while the client is slow. */
@@ -33,6 +59,7 @@ export function emit(event: ResultEvent): void {
 }
 
 export function send(message: EngineMessage): void {
+  finishPendingCall()
   for (const bytes of frameOf(message))
     for (let at = 0; at < bytes.length; ) at += writeSync(engineFd, bytes, at)
 }

@@ -5,7 +5,7 @@ import type { BatchRecord } from '../../../wire/batches/batch.ts'
 import { type RecordField, schemaIdOf } from '../../../wire/schemas.ts'
 import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../messages.ts'
 import { BatchIndex } from './batch-index.ts'
-import { call } from './parent.ts'
+import { call, startCall } from './parent.ts'
 import { recordsOfChunk, type ScannedRecord } from './records.ts'
 
 /** The bytes `[from, to)` of a key or value. `from` is -1 for null. */
@@ -40,6 +40,9 @@ export interface CursorOptions {
   readonly chunks?: Iterator<ScannedRecord[], void> | undefined
 }
 
+/** A scan that `LIMIT` ends early should not request a chunk that it does not need. */
+const chunksBeforePrefetch = 4
+
 export class RecordCursor {
   readonly key = new Slice()
   readonly value = new Slice()
@@ -57,6 +60,8 @@ export class RecordCursor {
   private readonly keys: Map<number, string[]> | undefined
   private readonly index = new BatchIndex()
   private scan: number | undefined
+  private chunksRead = 0
+  private nextChunk: (() => ScanChunk | undefined) | undefined
   /** The rest of the chunk. */
   private parts: Iterator<ScannedBatch | ScannedRecord[], void>
   /** The current part is either `batch`, which is in `index`, or `records`. */
@@ -86,7 +91,10 @@ export class RecordCursor {
   load(): boolean {
     if (this.isPreloaded) return false
     this.scan ??= call('openScan', { relation: this.relation.name, filter: this.filter })
-    const chunk = call('readScan', { scan: this.scan })
+    const request = { scan: this.scan }
+    const chunk = (this.nextChunk ?? startCall('readScan', request))()
+    const isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
+    this.nextChunk = isLong ? startCall('readScan', request) : undefined
     if (chunk !== undefined) this.parts = this.partsOf(chunk)
     return chunk !== undefined
   }
