@@ -1,6 +1,6 @@
 # Like Members.java, with librdkafka. members.py BOOTSTRAP TOPIC
 import os, sys, threading
-from confluent_kafka import Consumer
+from confluent_kafka import Consumer, KafkaError
 
 bootstrap, topic = sys.argv[1:]
 
@@ -24,7 +24,9 @@ def consume(group, name, protocol, stopped):
     while not stopped.is_set():
         record = consumer.poll(0.1)
         if record is not None and record.error():
-            report('error', record.error())
+            # Like Kafka, the broker fails pending joins when it converts the group. librdkafka then rejoins.
+            if record.error().code() != KafkaError.REBALANCE_IN_PROGRESS:
+                report('error', record.error())
         elif record is not None:
             report('record', record.value().decode())
     consumer.close()
