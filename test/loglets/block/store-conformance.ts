@@ -3,6 +3,7 @@
 
 import assert from 'node:assert/strict'
 import { BlockLogletProvider, type OpenStore } from '../../../loglets/block/block-provider.ts'
+import { StoreError } from '../../../loglets/block/block-store.ts'
 import type { Sequencing } from '../../../loglets/block/sequencing.ts'
 import {
   type ConformanceApi,
@@ -47,13 +48,23 @@ function runStoreRules(
 
   describe(`${name} conforms to BlockStore`, () => {
     rule('lets exactly one client create a key', async (store, other) => {
-      const made = await Promise.all(
+      // A server that closes the connection when it rejects a request can lose its response.
+      const outcomes = await Promise.all(
         Array.from({ length: 16 }, (_, i) =>
-          (i % 2 === 0 ? store : other).create('a/1', [text('by '), text(String(i))]),
+          (i % 2 === 0 ? store : other)
+            .create('a/1', [text('by '), text(String(i))])
+            .catch((error: unknown) => {
+              if (error instanceof StoreError && error.outcome === 'unknown') return 'unknown'
+              throw error
+            }),
         ),
       )
-      assert.equal(made.filter(Boolean).length, 1)
-      assert.deepEqual(plain(await other.get('a/1')), text(`by ${made.indexOf(true)}`))
+      const stored = new TextDecoder().decode(await other.get('a/1'))
+      const winner = outcomes.findIndex((_, i) => stored === `by ${i}`)
+      assert.ok(winner >= 0, stored)
+      assert.ok(outcomes.includes(false))
+      for (const [i, outcome] of outcomes.entries())
+        if (outcome !== 'unknown') assert.equal(outcome, i === winner)
       assert.equal(await store.create('a/1', [text('late')]), false)
     })
 
