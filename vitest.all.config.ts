@@ -4,10 +4,10 @@ import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
 const slowest = [
-  'bench/scenarios',
+  'simulation/determinism',
   'acceptance/acceptance',
   'compatibility/compatibility',
-  'simulation/determinism',
+  'bench/scenarios',
   'reliability/hostile-frames',
   'upgrade/rolling-upgrade',
   'reliability/load',
@@ -39,7 +39,6 @@ export default defineConfig({
           name: 'long',
           include: ['test/**/*.long.test.ts'],
           exclude: configDefaults.exclude,
-          isolate: true,
           globalSetup: ['test/broker/cli/one-file.ts'],
         },
       },

@@ -9,6 +9,7 @@ configureGlobal({ seed: testSeed })
 // Test files share processes (vitest.config.ts), so restore whatever a file has stubbed.
 afterAll(() => {
   vi.restoreAllMocks()
+  vi.unstubAllEnvs()
   vi.unstubAllGlobals()
   vi.useRealTimers()
 })

@@ -10,6 +10,7 @@ import { argumentsOf } from '../../bench/arguments.ts'
 import { scenarios } from '../../bench/scenarios.ts'
 import { backendProgram } from '../backends/installed.ts'
 import { cliPath } from '../broker/cli/cli-process.ts'
+import { rotated } from '../rotation.ts'
 import { sqlToolsDirectory } from '../sql/installed.ts'
 
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
@@ -59,9 +60,11 @@ describe('npm run bench', () => {
     (name === 'kafka-loglet' && 'skip' in kafka) ||
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     (name.startsWith('storage') && 'skip' in minio)
+  const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
+  const groups = rotated([...new Set(standalone.map(({ group }) => group))], 4)
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
-  const ordered = scenarios
-    .filter(({ name }) => !needKafka.includes(name))
+  const ordered = standalone
+    .filter(({ group }) => groups.includes(group))
     .toSorted((a, b) => Number(a.name === a.group) - Number(b.name === b.group))
   for (const { name, title } of ordered)
     it.skipIf(isMissing(name))(
@@ -99,6 +102,7 @@ describe('npm run bench', () => {
 
   it('skips measured scenarios with --resume', async () => {
     const again = ['--tiny', '--resume', '--only', 'limits-hardware']
+    await bench(root, ...again)
     const { code, stderr } = await bench(root, ...again)
     expect(code).toBe(0)
     expect(stderr).not.toContain('limits-hardware')

@@ -1,4 +1,4 @@
-// New formats are enabled only when all members run this release, including those that are down. From then on the last
+// New formats are enabled only when all members run this release, including those that are down. From then on an older
 // release rejects the data without modifying it.
 
 import { execFileSync } from 'node:child_process'
@@ -12,7 +12,7 @@ import { cliPath, runCli, startBrokerProcess, withDirectory } from '../acceptanc
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { type Bucket, read, startBucket, write } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
-import { withLastRelease, withRelease } from './releases.ts'
+import { withPreviousLevel, withRelease } from './releases.ts'
 
 const levelOf = (data: string): number => Number(readFileSync(join(data, 'VERSION'), 'utf8'))
 
@@ -31,11 +31,11 @@ const blockFormats = ({ objects }: Bucket): readonly string[] => [
   ),
 ]
 
-// The timeout includes building the last release in a fresh checkout.
+// The timeout includes building the release in a fresh checkout.
 it(
-  'the last release rejects the directory of a standalone broker that was upgraded',
+  'a release of the previous level rejects the directory of a standalone broker that was upgraded',
   () =>
-    withLastRelease(({ cli }) =>
+    withPreviousLevel(({ cli }) =>
       withDirectory(async data => {
         for (const [release, value] of [
           [cli, 'old'],
@@ -65,9 +65,9 @@ it(
 )
 
 it(
-  'the last release rejects a snapshot with declared SQL columns',
+  'a release of the previous level rejects a snapshot with declared SQL columns',
   () =>
-    withLastRelease(({ cli }) =>
+    withPreviousLevel(({ cli }) =>
       withDirectory(async directory => {
         const config = { [sqlColumnsKey]: 'id int primary key' }
         const file = join(directory, 'declared.snapshot')

@@ -14,6 +14,7 @@ import { cliPath, runCli, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { connected, dump } from '../broker/snapshot/dump.ts'
 import { startBucket } from '../broker/start/bucket.ts'
+import { rotated } from '../rotation.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
 import { groupGate } from './group-gates.ts'
@@ -24,7 +25,7 @@ import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 
-it.each(['0.2.0', '0.6.0', lastRelease] as const)(
+it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   async version => {
     await withRelease(version, before =>
@@ -36,7 +37,8 @@ it.each(['0.2.0', '0.6.0', lastRelease] as const)(
           const gates = {
             '0.2.0': [tables, ...storageGates(directory)],
             '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
-            [lastRelease]: [declaredColumns],
+            '0.7.0': [declaredColumns],
+            [lastRelease]: [],
           }[version]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
