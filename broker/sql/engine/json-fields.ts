@@ -2,6 +2,7 @@
 // `JSON.parse` accepts, and as there, the last of two members with the same name wins.
 
 import { isUtf8 } from 'node:buffer'
+import { MemberCache } from './member-cache.ts'
 
 /** How a value is written. `absent` includes `null`, and `other` is a boolean, an array or an object. */
 export const forms = {
@@ -18,12 +19,16 @@ const quote = 0x22
 const comma = 0x2c
 const minus = 0x2d
 const zero = 0x30
+const nine = 0x39
 const colon = 0x3a
 const backslash = 0x5c
 const openBracket = 0x5b
 const openBrace = 0x7b
 /** Added to an opening bracket or brace, gives the closing one. */
 const closing = 2
+const trueBytes = Buffer.from('true')
+const falseBytes = Buffer.from('false')
+const nullBytes = Buffer.from('null')
 /** Returned instead of a position. */
 const invalid = 2 ** 30 - 1
 
@@ -35,6 +40,7 @@ export class JsonFields {
   private readonly names: readonly string[]
   private readonly nameBytes: readonly Buffer[]
   private readonly indexesByLength: (number[] | undefined)[] = []
+  private readonly cache = new MemberCache()
   /** Of the last value skipped. */
   private form = 0
   /** All bytes of all strings, ORed. */
@@ -55,30 +61,41 @@ export class JsonFields {
   parse(bytes: Buffer, start: number, end: number): boolean {
     for (let i = 0; i < this.forms.length; i++) this.forms[i] = forms.absent
     this.bits = 0
-    let at = skipBlank(bytes, start, end)
-    if (at >= end || bytes[at] !== openBrace) return false
-    at = skipBlank(bytes, at + 1, end)
-    if (bytes[at] !== openBrace + closing)
-      for (;;) {
-        const nameFrom = at
-        if (at >= end || bytes[at] !== quote) return false
-        at = this.skipString(bytes, at, end)
-        if (at >= end) return false
-        const index = this.indexOf(bytes, nameFrom, at)
-        at = skipBlank(bytes, at, end)
-        if (bytes[at] !== colon) return false
-        const from = skipBlank(bytes, at + 1, end)
-        at = this.skipValue(bytes, from, end)
-        if (at >= end) return false
-        if (index >= 0) {
-          this.forms[index] = this.form
-          this.from[index] = from
-          this.to[index] = at
-        }
-        at = skipBlank(bytes, at, end)
-        if (bytes[at] !== comma) break
-        at = skipBlank(bytes, at + 1, end)
+    const { cache } = this
+    cache.use(bytes)
+    let at = start
+    for (let member = 0; ; member++) {
+      let from = cache.match(member, at, end)
+      let index: number
+      if (from >= 0) index = cache.indexes[member] as number
+      else {
+        let next = skipBlank(bytes, at, end)
+        if (member > 0 && bytes[next] !== comma) return this.isEnd(bytes, start, next, end)
+        if (member === 0 && bytes[next] !== openBrace) return false
+        const nameFrom = skipBlank(bytes, next + 1, end)
+        if (bytes[nameFrom] !== quote)
+          return member === 0 && this.isEnd(bytes, start, nameFrom, end)
+        next = this.skipString(bytes, nameFrom, end)
+        if (next >= end) return false
+        index = this.indexOf(bytes, nameFrom, next)
+        from = skipBlank(bytes, next, end) + 1
+        if (from > end || bytes[from - 1] !== colon) return false
+        // A cached name is not checked for UTF-8 again.
+        if (this.bits < 0x80) cache.set(member, at, from, index)
       }
+      from = skipBlank(bytes, from, end)
+      at = this.skipValue(bytes, from, end)
+      if (at >= end) return false
+      if (index >= 0) {
+        this.forms[index] = this.form
+        this.from[index] = from
+        this.to[index] = at
+      }
+    }
+  }
+
+  /** Whether the object ends at `at`, and is valid UTF-8. */
+  private isEnd(bytes: Buffer, start: number, at: number, end: number): boolean {
     if (bytes[at] !== openBrace + closing || skipBlank(bytes, at + 1, end) !== end) return false
     return this.bits < 0x80 || isUtf8(bytes.subarray(start, end))
   }
@@ -104,10 +121,10 @@ export class JsonFields {
     const first = bytes[at]
     if (first === quote) return this.skipString(bytes, at, end)
     if (first === openBrace || first === openBracket) return this.skipNested(bytes, at, end)
-    const word = first === 0x74 ? 'true' : first === 0x66 ? 'false' : first === 0x6e ? 'null' : ''
-    if (word === '') return this.skipNumber(bytes, at, end)
-    for (let i = 1; i < word.length; i++) if (bytes[at + i] !== word.charCodeAt(i)) return invalid
-    this.form = word === 'null' ? forms.absent : forms.other
+    if ((first as number) <= nine) return this.skipNumber(bytes, at, end)
+    const word = first === 0x74 ? trueBytes : first === 0x66 ? falseBytes : nullBytes
+    for (let i = 0; i < word.length; i++) if (bytes[at + i] !== word[i]) return invalid
+    this.form = word === nullBytes ? forms.absent : forms.other
     return at + word.length
   }
 
