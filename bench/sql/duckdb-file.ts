@@ -1,6 +1,6 @@
 // Runs a query with DuckDB alone, on one thread. Usage: node duckdb-file.js SQL. Prints a FileResult as JSON.
 
-import { DuckDBInstance } from '@duckdb/node-api'
+import { DuckDBInstance } from '../../broker/sql/engine/duckdb-api.ts'
 
 export interface FileResult {
   readonly rows: readonly unknown[]

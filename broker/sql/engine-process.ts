@@ -109,6 +109,11 @@ export class EngineProcess implements Engine {
     }
   }
 
+  /** Starts the process ahead of the first job. @throws SQL_UNAVAILABLE */
+  prestart(): void {
+    if (this.running === undefined) keepAlive(this.start().child, false)
+  }
+
   get isRunning(): boolean {
     return this.running !== undefined
   }
@@ -122,10 +127,12 @@ export class EngineProcess implements Engine {
     const main = join(packageRoot(), 'dist/broker/sql/engine/main.js')
     const args = [main, JSON.stringify(this.options)]
     const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
+    // With this variable, Node parses all root certificates when it starts. The engine makes no TLS connections.
+    const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
     const child = this.options.isConfined
       ? spawnConfined(args, stdio, this.options.memoryBytes)
       : // In its own process group, so that a terminal's Ctrl-C reaches only the parent.
-        spawn(process.execPath, args, { stdio, detached: true })
+        spawn(process.execPath, args, { stdio, detached: true, env })
     const pipe = child.stdio[engineFd] as Duplex
     const running = { child, pipe, messages: messagesOf(child, pipe, this.options) }
     child.on('close', () => this.stop(running))

@@ -14,7 +14,7 @@ export interface Import {
   readonly isOurs: boolean
 }
 
-const statement = /(?<!')(?:\bfrom|\bimport)\s*\(?\s*'([^'\n]+)'/g
+const statement = /(?<!['.])(?:\bfrom|\bimport)\s*\(?\s*'([^'\n]+)'/g
 
 /** All TypeScript files below a folder, relative to the root. */
 export function sourceFiles(folder: string): readonly string[] {

@@ -36,6 +36,8 @@ it('accepts the objects that JSON.parse accepts, and finds the same members', ()
   const outcomes = new Set<boolean>()
   const property = fc.property(object, fc.nat(1), edits, piece, (value, indent, changes, after) => {
     let text = JSON.stringify(value, null, indent)
+    // Fills the member cache with the names that the changes then alter.
+    expect(fields.parse(Buffer.from(text), 0, Buffer.byteLength(text))).toBe(true)
     for (const [position, removed, inserted] of changes) {
       const at = position % (text.length + 1)
       text = text.slice(0, at) + inserted + text.slice(at + removed)
@@ -55,9 +57,23 @@ it('accepts the objects that JSON.parse accepts, and finds the same members', ()
 })
 
 it('rejects invalid UTF-8, and takes any depth', () => {
-  const parse = (bytes: Buffer): boolean => new JsonFields(names).parse(bytes, 0, bytes.length)
-  expect(parse(Buffer.from('{"x":["\xff"]}', 'latin1'))).toBe(false)
+  const fields = new JsonFields(names)
+  const parse = (bytes: Buffer): boolean => fields.parse(bytes, 0, bytes.length)
+  for (const text of ['{"x":["\xff"]}', '{"\xff":1}', '{"\xff":1}'])
+    expect(parse(Buffer.from(text, 'latin1'))).toBe(false)
   expect(parse(Buffer.from(`{"a":${'['.repeat(1e5)}${']'.repeat(1e5)}}`))).toBe(true)
+})
+
+it('finds members with long names, and among hundreds', () => {
+  const long = 'n'.repeat(100)
+  const fields = new JsonFields([long, 'm299'])
+  const members = Array.from({ length: 300 }, (_, i) => `"m${i}":${i}`).join()
+  for (const name of [long, long, `${long.slice(1)}x`]) {
+    const bytes = Buffer.from(`{"${name}":1,${members}}`)
+    expect(fields.parse(bytes, 0, bytes.length)).toBe(true)
+    expect(fields.forms[0]).toBe(name === long ? forms.integer : forms.absent)
+    expect(bytes.toString('utf8', fields.from[1], fields.to[1])).toBe('299')
+  }
 })
 
 it('indexes batches of both formats as the decoders read them', async () => {

@@ -41,11 +41,11 @@ export class Runner {
   private writes: Writes = { acknowledged: 0, abandon: AbortSignal.abort() }
   private isPrinting = false
 
-  constructor(connection: Connection, o: SqlOptions, mustFinish: boolean) {
+  /** Takes ownership of `engine`. */
+  constructor(connection: Connection, engine: EngineProcess, o: SqlOptions, mustFinish: boolean) {
     this.o = o
     this.mustFinish = mustFinish
     const request = requesterOf(connection, () => this.writes)
-    const engine = new EngineProcess({ isConfined: false, threads: o.threads })
     const completionEngine = new EngineProcess({ isConfined: true })
     this.engines = [engine, completionEngine]
     this.files = new FileEngine(engine, { ...o, warn: warning => warn(warning, o.format) })

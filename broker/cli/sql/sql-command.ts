@@ -45,6 +45,10 @@ export function addSqlCommand(program: Command): void {
     )
     .action(async (text: string | undefined, o: SqlOptions, command: Command) => {
       if (o.json === true) program.setOptionValue('format', 'json')
-      await (await import('./sql.ts')).sql(text, command.optsWithGlobals())
+      const { EngineProcess } = await import('../../sql/engine-process.ts')
+      const engine = new EngineProcess({ isConfined: false, threads: o.threads })
+      // It loads DuckDB while this process loads the client and connects.
+      engine.prestart()
+      await (await import('./sql.ts')).sql(text, engine, command.optsWithGlobals())
     })
 }

@@ -4,8 +4,8 @@ import { isatty } from 'node:tty'
 import { LogloomError } from '../../../wire/errors.ts'
 import { mayWrite } from '../../../wire/sql.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
+import type { EngineProcess } from '../../sql/engine-process.ts'
 import { sqlError } from '../../sql/errors.ts'
-import { requireDuckDb } from '../../sql/installation.ts'
 import { splitStatements } from '../../sql/lexer.ts'
 import { classify } from '../../sql/statement.ts'
 import { withConnection } from '../base/broker-client.ts'
@@ -21,10 +21,13 @@ import type { SqlOptions } from './sql-options.ts'
 
 const scriptBytesMax = 256 * 2 ** 20
 
-export async function sql(argument: string | undefined, o: SqlOptions): Promise<void> {
+export async function sql(
+  argument: string | undefined,
+  engine: EngineProcess,
+  o: SqlOptions,
+): Promise<void> {
   const isInteractive = argument === undefined && o.file === undefined && isatty(0)
   checkOptions(argument, isInteractive, o)
-  requireDuckDb()
   const source = (o.file ?? '-') === '-' ? 'stdin' : (o.file as string)
   const text = argument ?? (isInteractive ? '' : await readScript(o.file ?? '-', source))
   if (o.output !== undefined && !endsWithQuery(text))
@@ -34,7 +37,7 @@ export async function sql(argument: string | undefined, o: SqlOptions): Promise<
   let release = (): void => {}
   try {
     await withConnection(o.url, async connection => {
-      const runner = new Runner(connection, o, isInteractive || mayWrite(text))
+      const runner = new Runner(connection, engine, o, isInteractive || mayWrite(text))
       release = onInterrupt(signal => {
         stoppedBy = signal
         stop.abort(canceled())

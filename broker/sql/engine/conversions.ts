@@ -1,9 +1,10 @@
 // Decides whether a JSON value fits a column's type. DuckDB's own casts would round, truncate or guess, and their
 // errors cannot name the record.
 
-import { type DuckDBType, DuckDBTypeId } from '@duckdb/node-api'
+import type { DuckDBType } from '@duckdb/node-api'
 import { cellKindOf } from '../../../wire/sql.ts'
 import { elementsOf, membersOf } from '../../../wire/text/json-text.ts'
+import { DuckDBTypeId } from './duckdb-api.ts'
 import { forms, skipDigits } from './json-fields.ts'
 import { floatText, typeName } from './results.ts'
 

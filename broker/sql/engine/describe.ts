@@ -1,11 +1,12 @@
 // Finds the types of a statement's parameters and columns without running it.
 
-import { type DuckDBPreparedStatement, DuckDBTypeId, StatementType } from '@duckdb/node-api'
+import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlColumn } from '../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
 import { namesIn } from '../lexer.ts'
 import type { Job } from '../messages.ts'
 import { withPrepared } from './duckdb.ts'
+import { DuckDBTypeId, StatementType } from './duckdb-api.ts'
 import { literalOf, replaceParameters, withoutGaps } from './parameters.ts'
 import { emit } from './parent.ts'
 import { columnsOf, typeName } from './results.ts'

@@ -1,13 +1,8 @@
 // The DuckDB instance of this process: in memory, with one connection, and with settings that no statement can change.
 
-import { createRequire } from 'node:module'
-import { DuckDBInstance, type DuckDBPreparedStatement, type DuckDBValue } from '@duckdb/node-api'
+import type { DuckDBPreparedStatement, DuckDBValue } from '@duckdb/node-api'
 import type { EngineOptions } from '../engine-process.ts'
-
-/** The low-level API. It is a dependency of the other package, and may be installed inside it. */
-export const bindings = createRequire(import.meta.resolve('@duckdb/node-api'))(
-  '@duckdb/node-bindings',
-) as typeof import('@duckdb/node-bindings')
+import { DuckDBInstance } from './duckdb-api.ts'
 
 export const options = JSON.parse(process.argv[2] as string) as EngineOptions
 

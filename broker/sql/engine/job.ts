@@ -1,12 +1,13 @@
 // Runs one statement: declares its relations as empty tables, plans it on them, replaces those that it reads with views
 // of the log, and then runs its unchanged text. The caller rolls all of that back.
 
-import { type DuckDBPreparedStatement, StatementType } from '@duckdb/node-api'
+import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import { sqlError } from '../errors.ts'
 import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
 import type { Job, JobResult } from '../messages.ts'
 import { describeStatement } from './describe.ts'
 import { query, withPrepared } from './duckdb.ts'
+import { StatementType } from './duckdb-api.ts'
 import { withBound } from './parameters.ts'
 import { planOf } from './plan.ts'
 import { readAll } from './read-all.ts'

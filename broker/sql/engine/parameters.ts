@@ -1,11 +1,12 @@
 // A statement's parameters: bound for its execution, and as literals of the same type for its plan.
 
-import { type DuckDBPreparedStatement, DuckDBTypeId } from '@duckdb/node-api'
+import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlParameter } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { sqlError } from '../errors.ts'
 import { quoteString, tokenize } from '../lexer.ts'
 import { connection, withPrepared } from './duckdb.ts'
+import { DuckDBTypeId } from './duckdb-api.ts'
 
 /** Like {@link withPrepared}, with those of `values` bound that the statement names. */
 export async function withBound<T>(

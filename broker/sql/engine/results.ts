@@ -1,24 +1,21 @@
 // Turns DuckDB's results into the columns and cells of wire/sql.ts.
 
-import {
-  type DuckDBBlobValue,
-  type DuckDBDataChunk,
-  type DuckDBDateValue,
-  type DuckDBListValue,
-  type DuckDBMapValue,
-  type DuckDBResult,
-  type DuckDBStructValue,
-  DuckDBTimestampTZValue,
-  DuckDBTupleValue,
-  type DuckDBType,
-  DuckDBTypeId,
-  type DuckDBUnionValue,
-  type DuckDBValue,
-  type DuckDBVariantValue,
+import type {
+  DuckDBBlobValue,
+  DuckDBDataChunk,
+  DuckDBDateValue,
+  DuckDBListValue,
+  DuckDBMapValue,
+  DuckDBResult,
+  DuckDBStructValue,
+  DuckDBType,
+  DuckDBUnionValue,
+  DuckDBValue,
+  DuckDBVariantValue,
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../wire/sql.ts'
 import { quoteName } from '../lexer.ts'
-import { bindings } from './duckdb.ts'
+import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { emit } from './parent.ts'
 
 type Format = (value: DuckDBValue) => string

@@ -4,7 +4,6 @@
 // Fields are passed as text and cast in SQL. The SQL has no checks of its own, since those would hinder the optimizer.
 
 import { isUtf8 } from 'node:buffer'
-import { BIGINT, DuckDBTableFunction, INTEGER, TIMESTAMPTZ, VARCHAR } from '@duckdb/node-api'
 import type { DataChunk } from '@duckdb/node-bindings'
 import { type RecordField, recordFields } from '../../../wire/schemas.ts'
 import { cellKindOf } from '../../../wire/sql.ts'
@@ -14,7 +13,15 @@ import { sqlError } from '../errors.ts'
 import { quoteName, quoteString } from '../lexer.ts'
 import type { JobResult, ScanFilter } from '../messages.ts'
 import { conversionTo, quickCheckOf } from './conversions.ts'
-import { bindings, connection } from './duckdb.ts'
+import { connection } from './duckdb.ts'
+import {
+  BIGINT,
+  bindings,
+  DuckDBTableFunction,
+  INTEGER,
+  TIMESTAMPTZ,
+  VARCHAR,
+} from './duckdb-api.ts'
 import { forms, JsonFields } from './json-fields.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { ScannedRecord } from './records.ts'

@@ -1,7 +1,7 @@
 // Builds the vectors of a DuckDB chunk in JavaScript memory, and hands each over in a few native calls.
 
 import type { Vector } from '@duckdb/node-bindings'
-import { bindings } from './duckdb.ts'
+import { bindings } from './duckdb-api.ts'
 
 export const rowsMax = bindings.vector_size()
 

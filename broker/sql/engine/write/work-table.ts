@@ -3,12 +3,13 @@
 // because clients other than SQL may have stored rows that violate them.
 
 import { isUtf8 } from 'node:buffer'
-import { type DuckDBConnection, ResultReturnType } from '@duckdb/node-api'
+import type { DuckDBConnection } from '@duckdb/node-api'
 import type { SqlCell } from '../../../../wire/sql.ts'
 import { duplicateKey, sqlError } from '../../errors.ts'
 import { quoteName } from '../../lexer.ts'
 import type { Change, Job, ResultEvent } from '../../messages.ts'
 import { query, sideConnection } from '../duckdb.ts'
+import { ResultReturnType } from '../duckdb-api.ts'
 import { withBound } from '../parameters.ts'
 import { call, emit } from '../parent.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
