@@ -30,6 +30,17 @@ export function anonymousBytesOf(pid: number): number {
   return fieldOf(readFileSync(`/proc/${pid}/status`, 'utf8'), 'RssAnon') * 1024
 }
 
+/** Samples a figure every 50 ms. @returns a function that stops the sampling and gives the peak */
+export function samplePeak(measure: () => number): () => number {
+  let peak = 0
+  const sample = (): number => (peak = Math.max(peak, measure()))
+  const timer = setInterval(sample, 50).unref()
+  return () => {
+    clearInterval(timer)
+    return sample()
+  }
+}
+
 /** @returns a function that gives the usage since this call */
 export function trackUsage(pid: number): () => Usage {
   const io = (): string => readFileSync(`/proc/${pid}/io`, 'utf8')

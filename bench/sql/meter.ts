@@ -1,7 +1,7 @@
 // Measures work that several short-lived processes share.
 
 import { readFileSync } from 'node:fs'
-import { anonymousBytesOf } from '../process-usage.ts'
+import { anonymousBytesOf, samplePeak } from '../process-usage.ts'
 
 export interface Cost {
   readonly seconds: number
@@ -11,19 +11,12 @@ export interface Cost {
   readonly peakBytes: number
 }
 
-const sampleMs = 50
-
 export async function costOf(work: () => Promise<void>): Promise<Cost> {
-  let peakBytes = 0
-  const sample = (): void => {
-    peakBytes = Math.max(peakBytes, bytesBelow(process.pid))
-  }
-  const timer = setInterval(sample, sampleMs)
+  const stopSampling = samplePeak(() => bytesBelow(process.pid))
   const [startedAt, cpuBefore] = [performance.now(), machineCpuSeconds()]
-  await work().finally(() => clearInterval(timer))
+  await work().finally(stopSampling)
   const seconds = (performance.now() - startedAt) / 1000
-  sample()
-  return { seconds, cpuSeconds: machineCpuSeconds() - cpuBefore, peakBytes }
+  return { seconds, cpuSeconds: machineCpuSeconds() - cpuBefore, peakBytes: stopSampling() }
 }
 
 /** User, nice, system and interrupt time, from the first line of /proc/stat. */

@@ -1,11 +1,10 @@
 // How a table's size affects the broker's memory, reads, checkpoints and restarts.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect } from '../../client/index.ts'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { commitState, startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
-import { anonymousBytesOf } from '../process-usage.ts'
+import { anonymousBytesOf, samplePeak } from '../process-usage.ts'
 import { blocks, bytesText, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { valueBytes } from './result.ts'
@@ -53,7 +52,7 @@ export const tableRows = scenario<Params, readonly Row[]>({
 async function measure(rows: number, context: BenchContext): Promise<Row> {
   const options = { data: context.directory('broker'), gauges: false }
   const first = await startBroker(context, options)
-  const stopSampling = samplePeakBytes(first.process.pid)
+  const stopSampling = samplePeak(() => anonymousBytesOf(first.process.pid))
   let client = await connect(first.url)
   await client.admin().createTable('users')
   const users = client.table('users', { as: 'bytes', keyAs: 'text' })
@@ -63,7 +62,7 @@ async function measure(rows: number, context: BenchContext): Promise<Row> {
     if ((await users.get(keyOf(i))) === undefined) throw new Error(`${keyOf(i)} is missing`)
   })
   const listedPerSecond = await listAll(client, rows)
-  const peakBytes = await stopSampling()
+  const peakBytes = stopSampling()
   await client.close()
   await first.stop('SIGKILL')
 
@@ -99,21 +98,6 @@ async function listAll(client: Client, expected: number): Promise<number> {
   for await (const _ of client.table('users', { as: 'bytes', keyAs: 'text' }).list()) rows++
   if (rows !== expected) throw new Error(`listed ${rows} of ${expected} rows`)
   return (rows * 1000) / (performance.now() - startedAt)
-}
-
-/** @returns a function that stops the sampling and gives the peak */
-function samplePeakBytes(pid: number): () => Promise<number> {
-  const state = { isStopped: false }
-  const peak = (async () => {
-    let bytes = 0
-    for (; !state.isStopped; await sleep(50, undefined, { ref: false }))
-      bytes = Math.max(bytes, anonymousBytesOf(pid))
-    return bytes
-  })()
-  return () => {
-    state.isStopped = true
-    return peak
-  }
 }
 
 function section(results: readonly Row[]): Section {
