@@ -117,6 +117,8 @@ export interface Change {
   /** That of the row that it replaces. Absent if there is none. */
   readonly revision?: number | undefined
   readonly expiresAt?: number | undefined
+  /** Whether it must be in the same commit as the next change. */
+  readonly isLinked?: boolean
 }
 
 /** What the engine asks of its parent, which does it with the caller's permissions. */

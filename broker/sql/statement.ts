@@ -15,7 +15,7 @@ export type ClassifiedStatement = { readonly text: string } & (
   | { readonly kind: 'create' | 'drop' | 'write' | 'read' }
 )
 
-/** A token with its number of enclosing parentheses. `keyword` is a word in lower case, or a symbol. */
+/** A token with its number of enclosing brackets. `keyword` is a word in lower case, or a symbol. */
 export interface NestedToken extends Token {
   readonly depth: number
   readonly keyword: string
@@ -92,14 +92,14 @@ export function writeVerbOf(tokens: Iterable<NestedToken>): NestedToken | undefi
   return undefined
 }
 
-/** A parenthesis has the depth of what surrounds it. */
+/** A bracket has the depth of what surrounds it. */
 export function* nestedTokens(text: string): Generator<NestedToken> {
   let depth = 0
   for (const token of tokenize(text)) {
     const keyword = token.kind === 'word' || token.kind === 'symbol' ? token.text.toLowerCase() : ''
-    if (keyword === ')') depth--
+    if (keyword === ')' || keyword === ']' || keyword === '}') depth--
     // Spreading the token would be several times slower.
     yield { kind: token.kind, text: token.text, start: token.start, depth, keyword }
-    if (keyword === '(') depth++
+    if (keyword === '(' || keyword === '[' || keyword === '{') depth++
   }
 }

@@ -182,7 +182,7 @@ describe('statements', () => {
       value: '{"n":2,"big":12345678901234567890.10,"tags":[ 1 ]}',
       expiresAt,
     })
-    expect((await errorOf('update users set n = n * 1.1')).message).toContain('would be rounded')
+    expect((await errorOf('update users set n = n * 1.1')).message).toContain('would change')
     await sql.run("insert into users (_key, n) values ('bob', 7), ('cy', 3) on conflict do nothing")
     await sql.run("insert into users (_key, _value) values ('raw', 'text')")
     expect([await valueOf('users', 'cy'), await valueOf('users', 'raw')]).toEqual([
@@ -205,19 +205,61 @@ describe('statements', () => {
       `${update} n = $1`,
       `${update} n = n::bigint / 2`,
       `${update} h = 1.5`,
+      `${update} n = x from (select 1::bigint a, 1.5 x)`,
+      `${update} (h, n) = (case when n is distinct from 0 then [1, 2][1] end, 1e-30) where true`,
+      `merge into whole_numbers using (select 'b' _key, 1.5 n) using (_key) when not matched then insert by name`,
+      `merge into whole_numbers using (select 1.5 x) on false when not matched then insert values ('b', x, 1)`,
+      `${insert} values ('b', 1) union all select 'c', 1.5`,
       `${insert} values ('b', $1)`,
       `${insert} select 'b', $1`,
       `${insert} select 'b', 1.5`,
       `${insert} values ('a', 1) on conflict do update set n = excluded.n / 2`,
     ])
-      expect((await errorOf(text, { values: ['1.5'] })).message, text).toContain('be rounded')
+      expect((await errorOf(text, { values: ['1.5'] })).message, text).toMatch(
+        /would (be rounded|change)/,
+      )
     await sql.run(`
-      ${update} n = '4', h = 1.2::hugeint; ${update} n = (n * 1.1)::bigint;
+      ${update} n = '4.0', h = 1.2::hugeint; ${update} n = (n * 1.1)::bigint;
       ${insert} select 'b', cast(x as bigint) from (values (2.2)) v(x) where x::text <> 'a'`)
     expect(await rows('select n, h from whole_numbers order by _key')).toEqual([
       ['4', '1'],
       ['2', null],
     ])
+  })
+
+  it('rounds a number to a declared integer, but never a string', async () => {
+    await sql.run(
+      'create table rounded (id int primary key, n int); insert into rounded values (1, 1.5)',
+    )
+    for (const text of [
+      'insert into rounded values (2, $1)',
+      'insert into rounded select 2, $1',
+      "update rounded set n = id || '.5'",
+      'update rounded set n = coalesce($1, n)',
+      'delete from rounded where n = $1',
+      "from rounded where n in (0, '1.5')",
+    ])
+      expect((await errorOf(text, { values: ['1.5'] })).message, text).toMatch(
+        /would (be rounded|change)/,
+      )
+    expect(await rows("from rounded where n = '1.5'::int")).toEqual([['1', '2']])
+  })
+
+  it('writes an unchanged field over a new _value, and returns the row by its name', async () => {
+    await client.admin().createTable('docs')
+    await client.table('docs').put('a', '{"n":1,"m":2}')
+    for (const text of [
+      `update docs set _value = '{"n":5,"x":0}', n = n`,
+      `insert or replace into docs (_key, _value, n) values ('a', '{"n":6,"x":0}', 1)`,
+    ]) {
+      await sql.run(text)
+      expect(await valueOf('docs', 'a')).toBe('{"n":1,"x":0}')
+    }
+    const row = '{"_key":"a","n":2,"x":0}'
+    const result = await sql.run('update docs set n = 2 returning docs, to_json(docs) j, docs.n')
+    expect(result.rows).toEqual([[row, row, '2']])
+    expect(result.columns.map(({ name }) => name)).toEqual(['docs', 'j', 'n'])
+    expect(await rows('update docs d set n = 2 returning d')).toEqual([[row]])
   })
 
   it('rejects an upsert that would drop one of two rows with the same key', async () => {
@@ -404,6 +446,36 @@ describe('large writes', () => {
     expect([await count('rows'), await count('records')]).toEqual([0, 0])
     await sql.run('insert into rows select range, 0 from range(1000); update rows set n = 1')
     expect(await rows('select sum(n) from rows')).toEqual([['1000']])
+  })
+
+  it('neither lose nor duplicate a row if a change of keys stops early', async () => {
+    await sql.run('create table moved (id int primary key, n int)')
+    await sql.run('insert into moved select range, range from range(1200)', bulk)
+    const expectIntact = async () =>
+      expect(await rows('select count(*), count(distinct n) from moved')).toEqual([
+        ['1200', '1200'],
+      ])
+    for (const text of [
+      'update moved set id = id + 1',
+      'merge into moved using (select 1) on true when matched then update set id = id + 1 when not matched then insert values (0, 0)',
+    ])
+      expect(await errorOf(text, bulk)).toMatchObject({
+        code: 'LIMIT_EXCEEDED',
+        details: { rowsWritten: 0 },
+      })
+    // Cycles, chains and single moves.
+    for (const id of ['(id + 400) % 1200', 'id + 400', '-1 - id']) {
+      let commits = 0
+      const session = intercepted(send =>
+        commits++ === 0 ? send() : Promise.reject(new LogloomError('READ_ONLY', 'injected')),
+      )
+      await expect(resultsOf(session, `update moved set id = ${id}`, bulk)).rejects.toThrow(
+        /had written .* injected/,
+      )
+      await expectIntact()
+    }
+    await sql.run('update moved set id = n + 10000', bulk)
+    expect(await rows('select count(*), min(id - n) from moved')).toEqual([['1200', '10000']])
   })
 
   it('commit in parts in bulk mode, and count the rows before an error', async () => {

@@ -13,8 +13,8 @@ import { planOf } from './plan.ts'
 import { readAll } from './read-all.ts'
 import { declareRelations } from './relations.ts'
 import { streamResult } from './results.ts'
+import { rejectRoundedLiterals } from './rounded-literals.ts'
 import { selectRecords } from './scan.ts'
-import { rejectLossyInsert } from './write/lossy-insert.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
@@ -37,6 +37,7 @@ export async function runJob(job: Job): Promise<Outcome> {
   const plan = await planOf(statement, job.values, relations)
   // Reports an invalid statement in terms of tables, not of the views below.
   if (!plan.isKnown) await withPrepared(job.text, () => {})
+  rejectRoundedLiterals(plan.root)
   const write = isExplained ? undefined : parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))
@@ -50,10 +51,8 @@ export async function runJob(job: Job): Promise<Outcome> {
     const name = `public.${quoteName(relation.name)}`
     await query(`drop table ${name}; create view ${name} as ${selectRecords(relation, filter)}`)
   }
-  if (write !== undefined && target !== undefined) {
-    await rejectLossyInsert(job, write)
+  if (write !== undefined && target !== undefined)
     return { command: write.command, rowCount: await runWrite(job, write, target, plan) }
-  }
   if (job.output !== undefined) return exportResult(job, job.output.path)
   return withBound(job.text, job.values, async prepared => {
     requireQuery(prepared)

@@ -1,12 +1,13 @@
 // Commits the writes of one statement in as many transactions as they need, one at a time, while the engine computes
-// the next. Each commit checks only the rows that it replaces, so no concurrent update is lost.
+// the next. Each commit checks only the rows that it replaces, so no concurrent update is lost. Linked changes,
+// such as the delete and the put that change a row's key, are never split between commits.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { duplicateKey } from '../errors.ts'
 import type { Change, Relation } from '../messages.ts'
 import type { Committer } from './committer.ts'
-import { WriteSet } from './write-set.ts'
+import { type Limit, WriteSet } from './write-set.ts'
 
 export class BulkWriter {
   private readonly committer: Committer
@@ -14,6 +15,8 @@ export class BulkWriter {
   private readonly beforeCommit: (() => Promise<unknown>) | undefined
   private relation: Relation | undefined
   private writes = new WriteSet()
+  /** How many of the last `writes` are linked to a change that has not been added yet. */
+  private linked = 0
   private inFlight: Promise<void> = Promise.resolve()
   private isStopped = false
   private rowsWritten = 0
@@ -33,12 +36,20 @@ export class BulkWriter {
     for (const change of changes) {
       // The second write of a key must be checked against the first.
       if (this.writes.hasRow(relation.name, change.key)) await this.startCommit()
-      while (this.writes.tryAdd(relation, change) !== undefined) await this.startCommit()
+      for (
+        let exceeded;
+        (exceeded = this.writes.tryAdd(relation, change));
+        await this.startCommit()
+      )
+        if (this.linked === this.writes.changesOf(relation.name).length)
+          throw tooManyLinked(exceeded)
+      this.linked = change.isLinked === true ? this.linked + 1 : 0
     }
   }
 
   /** Resolves once all writes so far are committed. */
   async flush(): Promise<void> {
+    this.linked = 0
     await this.startCommit()
     await this.inFlight
   }
@@ -60,9 +71,16 @@ export class BulkWriter {
 
   private async startCommit(): Promise<void> {
     await this.inFlight
-    const { relation, writes } = this
+    const { relation, linked } = this
+    let { writes } = this
     this.writes = new WriteSet()
     if (relation === undefined || writes.isEmpty || this.isStopped) return
+    if (linked > 0) {
+      const changes = writes.changesOf(relation.name)
+      writes = new WriteSet()
+      for (const [i, change] of changes.entries())
+        (i < changes.length - linked ? writes : this.writes).tryAdd(relation, change)
+    }
     this.inFlight = this.commit(relation, writes)
     // The next call reports it.
     this.inFlight.catch(() => {})
@@ -84,4 +102,10 @@ export class BulkWriter {
     })
     this.rowsWritten += changes.length
   }
+}
+
+function tooManyLinked({ limit, description }: Limit): LogloomError {
+  const message = `key changes that must commit together exceed ${limit} ${description}`
+  const hint = 'use UPDATE to move the rows to unused keys first, and then to their final keys'
+  return new LogloomError('LIMIT_EXCEEDED', message, { limit }, { hint })
 }

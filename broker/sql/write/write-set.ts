@@ -23,6 +23,11 @@ export interface Conditions {
   readonly expect?: readonly Frame[]
 }
 
+export interface Limit {
+  readonly limit: number
+  readonly description: string
+}
+
 interface RelationWrites {
   readonly relation: Relation
   /** A table's by key, and a topic's by index. */
@@ -55,7 +60,7 @@ export class WriteSet {
   }
 
   /** @returns undefined, or else the limit that the change would exceed. @throws if no commit can hold it */
-  tryAdd(relation: Relation, change: Change): { limit: number; description: string } | undefined {
+  tryAdd(relation: Relation, change: Change): Limit | undefined {
     const { name, isTable, partitions } = relation
     const writes = this.byName.get(name) ?? { relation, changes: new Map() }
     const { changes } = writes

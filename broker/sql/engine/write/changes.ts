@@ -10,6 +10,7 @@ import type { Change } from '../../messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
+import type { Write } from './parse-write.ts'
 
 type Cells = readonly SqlCell[]
 
@@ -23,9 +24,23 @@ export class ChangeEncoder {
   /** The index of each metadata column. */
   private readonly metadata = new Map<string, number>()
   private isSchemaChecked = false
+  /** For each update that sets `_value`, the indexes of the fields that it also sets. */
+  private readonly setWithValue: readonly number[][]
 
-  constructor(relation: TypedRelation) {
+  constructor(relation: TypedRelation, { updates }: Write) {
     this.relation = relation
+    this.setWithValue = updates
+      .filter(update => update.has('_value'))
+      .map(update =>
+        relation.columns.flatMap(({ name, field }, i) =>
+          field && update.has(name.toLowerCase()) ? i : [],
+        ),
+      )
+    if (new Set(this.setWithValue.map(String)).size > 1)
+      throw unsupported(
+        'the actions that set _value must all set the same fields',
+        'use a statement for each',
+      )
     this.fields = relation.columns.flatMap(({ name, type, field }, index) => {
       if (field === undefined) this.metadata.set(name, index)
       if (field === undefined) return []
@@ -65,8 +80,11 @@ export class ChangeEncoder {
       )
     if (stored?.isDecoded === true) throw this.schemaError()
     const isComplete = definition !== undefined && before === undefined
+    // A field that keeps its value must still be written over a new `_value`.
+    const set = whole !== undefined && before !== undefined ? this.setWithValue[0] : undefined
     const fields = this.fields.filter(
-      ({ index }) => isComplete || after[index] !== (before?.[index] ?? null),
+      ({ index }) =>
+        isComplete || set?.includes(index) === true || after[index] !== (before?.[index] ?? null),
     )
     let value = whole !== undefined ? whole : stored === undefined ? null : this.textOf(stored, key)
     if (fields.length > 0 || (before === undefined && !this.metadata.has('_value'))) {

@@ -11,8 +11,8 @@ import type { Plan } from '../plan.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { columnsOf } from '../results.ts'
-import type { Write } from './parse-write.ts'
-import { rejectRounding } from './rounding.ts'
+import { CastGuard } from './lossy-casts.ts'
+import type { Source, Write } from './parse-write.ts'
 import { WorkTable, workSchema } from './work-table.ts'
 
 const partRowsMax = 32_768
@@ -33,17 +33,38 @@ export async function runWrite(
       `${target.name} is a topic, so it takes only a plain INSERT`,
       'CREATE TABLE with a primary key makes a table, whose rows can change',
     )
-  rejectRounding(job, target, plan)
-  if (write.query !== undefined) return insertQuery(job, write, write.query, target)
+  const casts = new CastGuard(job, target)
+  // A bulk import checks the whole file before it commits any of it.
+  if (!isInsert || (job.isBulk && casts.readsFile))
+    for (const source of write.sources) await casts.check(source)
+  const [source] = write.sources
+  if (isInsert && source !== undefined) return insertQuery(job, write, source, target, casts)
+  const text = textOf(write, target, casts)
   const canSplit = !isInsert && write.isRowWise
   const table = new WorkTable(job, write, target, canSplit ? sideConnection : connection)
   const parts = isInsert ? [[]] : partsOf(target, plan.scans.get(target.name) ?? {}, canSplit)
   let rowCount = 0
   for (const rows of parts)
-    rowCount += await table.withSchemas(() =>
-      table.run(write.textFor(workSchema), rows, write.valuesCount),
-    )
+    rowCount += await table.withSchemas(() => table.run(text, rows, write.valuesCount))
   return rowCount
+}
+
+function textOf(
+  write: Write,
+  { columns }: TypedRelation,
+  casts: CastGuard,
+  source?: string,
+): string {
+  return write.textFor({
+    schema: workSchema,
+    source,
+    assigned: (expression, column) => casts.guard(expression, column),
+    // The copy has one more column. A column of the same name takes precedence.
+    row: alias =>
+      columns.some(({ name }) => name.toLowerCase() === alias)
+        ? undefined
+        : `struct_pack(${columns.map(({ name }) => `${quoteName(alias)}.${quoteName(name)}`).join()})`,
+  })
 }
 
 /** At least one part. */
@@ -68,13 +89,28 @@ function* partsOf(
 }
 
 /** A streamed result occupies its connection, so the side connection inserts its parts. */
-function insertQuery(job: Job, write: Write, text: string, target: TypedRelation): Promise<number> {
-  const table = new WorkTable(job, write, target, sideConnection)
+function insertQuery(
+  job: Job,
+  write: Write,
+  from: Source,
+  target: TypedRelation,
+  casts: CastGuard,
+): Promise<number> {
   const source = `${workSchema}."${sourceTable}"`
-  const insert = write.textFor(workSchema, `select * from ${source} where true`)
-  return withBound(text, job.values, async prepared => {
+  return withBound(from.query, job.values, async prepared => {
     const result = await prepared.stream()
-    const list = columnsOf(result).map(({ name, type }) => `${quoteName(name)} ${type}`)
+    const columns = columnsOf(result)
+    const list = columns.map(({ name, type }) => `${quoteName(name)} ${type}`)
+    const guarded = casts
+      .guardAll(from, columns)
+      .map((each, i) => `${each} as ${quoteName(columns[i]?.name ?? '')}`)
+    const insert = textOf(
+      write,
+      target,
+      casts,
+      `select ${guarded.join()} from ${source} where true`,
+    )
+    const table = new WorkTable(job, write, target, sideConnection)
     let chunk: DuckDBDataChunk | undefined
     // Small parts come first, since the size of the rows is unknown.
     let rowsMax = 1

@@ -17,6 +17,7 @@ import type { TypedRelation } from '../relations.ts'
 import { cellsOf, streamResult } from '../results.ts'
 import { selectRecords } from '../scan.ts'
 import { ChangeEncoder } from './changes.ts'
+import { type KeyChange, linkKeyChanges } from './key-changes.ts'
 import type { Write } from './parse-write.ts'
 
 export const workSchema = 'logloom_work'
@@ -38,6 +39,8 @@ export class WorkTable {
   private readonly table: string
   /** The column that has the key, if any. */
   private readonly key: string | undefined
+  /** Whether it may change keys without {@link storedKey}, so that any two changes may belong together. */
+  private readonly isAtomic: boolean
   private hasSentColumns = false
   private changes: Change[] = []
   private length = 0
@@ -47,10 +50,16 @@ export class WorkTable {
     this.write = write
     this.relation = relation
     this.connection = connection
-    this.encoder = new ChangeEncoder(relation)
+    this.encoder = new ChangeEncoder(relation, write)
     this.table = `${workSchema}.${quoteName(relation.name)}`
     const key = relation.key ?? relation.columns.find(({ name }) => name === '_key')
     this.key = key && quoteName(key.name)
+    const name = key?.name.toLowerCase() ?? ''
+    // `SET id = excluded.id` only repeats the key of the source's row.
+    const isComputed = (text?: string): boolean =>
+      text !== undefined && text.replace(/^[\w"]+\.|["\s]/g, '').toLowerCase() !== name
+    this.isAtomic =
+      !write.namesColumns && write.updates.some(update => isComputed(update.get(name)))
   }
 
   /**
@@ -95,8 +104,8 @@ export class WorkTable {
       if (met !== undefined) return await this.run(text, [...rows, met, ...others])
       await this.sendChanges(stored)
       if (!hasRows) return result.rowsChanged
-      const omitted = result.columnNames().indexOf(storedKey)
-      return await streamResult(result, event => this.emit(event, omitted))
+      const names = result.columnNames()
+      return await streamResult(result, event => this.emit(event, names))
     } finally {
       result.closeSync()
     }
@@ -141,7 +150,6 @@ export class WorkTable {
     return keys.length === 0 ? [] : [...recordsOf(relation, { keys, isForInsert: true })].flat()
   }
 
-  /** Puts come first, so that a row whose key changes is not lost if bulk mode stops in between. */
   private async sendChanges(stored: ReadonlyMap<string, ScannedRecord>): Promise<void> {
     const { encoder, key, relation, table } = this
     const names = relation.columns.map(({ name }) => quoteName(name))
@@ -161,20 +169,25 @@ export class WorkTable {
     const select = relation.isTable
       ? `select if(n.${key} = o.${key}, o."${storedKey}", ${newKey}), ${after}, o.* from ${changed} order by n.rowid`
       : `select ${newKey}, ${after} from ${changed}`
+    const keyChanges = new Map<string | undefined, KeyChange>()
     for await (const rows of this.rowsOf(select))
       for (const [text = null, ...cells] of rows) {
-        const old = stored.get(cells[2 * names.length] ?? '')
-        const change = encoder.encode(text, cells, old && cells.slice(names.length), old)
-        this.add(
-          relation.isTable ? { ...change, revision: stored.get(text ?? '')?.revision } : change,
-        )
+        const from = cells[2 * names.length] ?? undefined
+        const [old, replaced] = [stored.get(from ?? ''), stored.get(text ?? '')]
+        const encoded = encoder.encode(text, cells, old && cells.slice(names.length), old)
+        const change = replaced ? { ...encoded, revision: replaced.revision } : encoded
+        if (old === replaced) this.add(change)
+        else keyChanges.set(text ?? '', { change, from })
       }
     if (stored.size > 0)
       for await (const rows of this.rowsOf(
         `select "${storedKey}" from ${before} anti join ${table} using (${key}) order by 1`,
       ))
-        for (const [text = null] of rows)
-          this.add({ key: text, value: null, revision: stored.get(text ?? '')?.revision })
+        for (const [text] of rows as Iterable<[string]>)
+          keyChanges.set(text, {
+            change: { key: text, value: null, revision: stored.get(text)?.revision },
+          })
+    for (const change of linkKeyChanges(keyChanges)) this.add(change)
     this.flush()
   }
 
@@ -196,7 +209,7 @@ export class WorkTable {
   }
 
   private add(change: Change): void {
-    this.changes.push(change)
+    this.changes.push(this.isAtomic ? { ...change, isLinked: true } : change)
     this.length += 64 + (change.key?.length ?? 0) + (change.value?.length ?? 0)
     for (const [name, value] of change.headers ?? []) this.length += name.length + value.length
     if (this.length >= callLengthMax) this.flush()
@@ -210,8 +223,8 @@ export class WorkTable {
     this.length = 0
   }
 
-  private emit(event: ResultEvent, omitted: number): void {
-    const isKept = (_: unknown, index: number): boolean => index !== omitted
+  private emit(event: ResultEvent, names: readonly string[]): void {
+    const isKept = (_: unknown, index: number): boolean => names[index] !== storedKey
     if (event.type === 'rows') emit({ ...event, rows: event.rows.map(row => row.filter(isKept)) })
     else if (!this.hasSentColumns) emit({ ...event, columns: event.columns.filter(isKept) })
     this.hasSentColumns = true

@@ -153,6 +153,12 @@ describe('writes', () => {
         '{"k":"a","d":"01/02/26"}',
         'insert into s by name from FILE on conflict do nothing',
       ],
+      [
+        'f.csv',
+        'k,n,d\na,1.7,\n',
+        'merge into s using FILE using (k) when not matched then insert *',
+      ],
+      ['f.csv', 'x\n1.7\n', "insert into s (k) values ('a'); update s set n = x from FILE"],
     ] as const)
       await expect(run(name, content, text), text).rejects.toThrow(/would change in column "[nd]"/)
     const text = 'insert into s (k, n) select k, round(n) from FILE; select k, n from s order by 1'
