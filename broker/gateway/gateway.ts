@@ -225,6 +225,7 @@ export class Gateway {
     routeByProtocol(this.http, {
       protocols: this.services.protocols,
       timeoutMs: headersTimeoutMsMax,
+      messageTimeoutMs: settings.messageTimeoutMs,
       toKafka: socket => (this.kafka === undefined ? socket.destroy() : this.kafka.accept(socket)),
       checkCapacity: () => this.checkCapacity(),
       register: connection => this.register(connection),

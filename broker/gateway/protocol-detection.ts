@@ -12,7 +12,10 @@ import type { ClientConnection } from './client-connection.ts'
 import { tlsHandshakeMsMax } from './listen-on.ts'
 import type { Rejection } from './request-checks.ts'
 
-/** `incomplete` and `ambiguous` wait for more bytes. If none come before the timeout, only the latter is a match. */
+/**
+ * `incomplete` waits for more bytes. `ambiguous` is a whole message that is also the start of a Kafka request. Kafka
+ * wins: it is a match only once that request has timed out, when a Kafka client would be disconnected anyway.
+ */
 export type Detection = 'match' | 'mismatch' | 'incomplete' | 'ambiguous'
 
 /** A wire protocol that an application serves on the main port. */
@@ -43,6 +46,8 @@ export interface RoutingOptions extends Omit<SharedPort, 'startTls'> {
   readonly protocols: readonly SocketProtocol[]
   /** A client that sends nothing for this long is disconnected. */
   readonly timeoutMs: number
+  /** The time that a Kafka client has to complete a request. */
+  readonly messageTimeoutMs: number
   /** Gets the socket paused and with its bytes put back. */
   toKafka(socket: Socket): void
   onInternalError(error: unknown): void
@@ -52,7 +57,7 @@ const kafkaByte = 0
 
 /** Intercepts a server's new sockets before its TLS and HTTP handling. */
 export function routeByProtocol(server: Server, options: RoutingOptions): void {
-  const { protocols, timeoutMs } = options
+  const { protocols } = options
   const isTls = server instanceof TlsServer
   /** The sockets for which a protocol has started TLS, by name. */
   const upgrading = new Map<string, SocketProtocol>()
@@ -75,7 +80,7 @@ export function routeByProtocol(server: Server, options: RoutingOptions): void {
         protocols.find(({ alpn }) => alpn && alpn === alpnProtocol))
       : undefined
     if (chosen !== undefined) return toProtocol(chosen, socket.on('error', destroy))
-    detect(socket, protocols, timeoutMs, (protocol, bytes) => {
+    detect(socket, options, (protocol, bytes) => {
       if (protocol !== undefined) toProtocol(protocol, socket)
       else if (bytes[0] === kafkaByte) options.toKafka(socket)
       else {
@@ -86,10 +91,14 @@ export function routeByProtocol(server: Server, options: RoutingOptions): void {
       }
     })
   })
-  const cleartext = protocols.filter(({ hasStartTls }) => hasStartTls)
+  const cleartext = {
+    ...options,
+    protocols: protocols.filter(({ hasStartTls }) => hasStartTls),
+    timeoutMs: tlsHandshakeMsMax,
+  }
   const toTls: ((socket: Socket) => void) | undefined = isTls
     ? intercept(server, 'connection', socket =>
-        detect(socket, cleartext, tlsHandshakeMsMax, protocol =>
+        detect(socket, cleartext, protocol =>
           protocol === undefined ? toTls?.(socket) : toProtocol(protocol, socket),
         ),
       )
@@ -112,8 +121,7 @@ function intercept(
 /** Reads until one protocol matches or all have declined, and then puts the bytes back. */
 function detect(
   socket: Socket,
-  protocols: readonly SocketProtocol[],
-  timeoutMs: number,
+  { protocols, timeoutMs, messageTimeoutMs }: RoutingOptions,
   route: (protocol: SocketProtocol | undefined, bytes: Buffer) => void,
 ): void {
   let bytes: Buffer | undefined
@@ -121,7 +129,12 @@ function detect(
   const decide = (received: Buffer, isFinal: boolean): void => {
     const detections = protocols.map(protocol => protocol.detect(received))
     const at = detections.findIndex(each => each === 'match' || (isFinal && each === 'ambiguous'))
-    if (at < 0 && !isFinal && detections.some(each => each !== 'mismatch')) return
+    if (at < 0 && !isFinal && detections.some(each => each !== 'mismatch')) {
+      if (!detections.includes('ambiguous')) return
+      cancelTimer()
+      timer = setTimeout(onTimeout, messageTimeoutMs)
+      return
+    }
     cancelTimer()
     socket.off('close', cancelTimer).off('data', onData).off('end', destroy)
     socket.pause().unshift(received)
@@ -132,10 +145,8 @@ function detect(
     bytes = bytes === undefined ? chunk : Buffer.concat([bytes, chunk])
     decide(bytes, false)
   }
-  const timer = setTimeout(
-    () => (bytes === undefined ? socket.destroy() : decide(bytes, true)),
-    timeoutMs,
-  )
+  const onTimeout = (): void => (bytes === undefined ? void socket.destroy() : decide(bytes, true))
+  let timer = setTimeout(onTimeout, timeoutMs)
   socket.on('close', cancelTimer).on('data', onData).on('end', destroy).on('error', destroy)
 }
 

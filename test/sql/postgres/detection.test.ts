@@ -23,8 +23,13 @@ import {
 
 const options = { seed: testSeed, numRuns: 300 }
 const zeros = Buffer.alloc(4)
-/** With four more zeros it is a Metadata request, with the correlation id "user" and a client id of 0x21 bytes. */
-const ambiguous = startup({ user: '!'.padEnd(32, 'x') })
+const ofLength = (length: number, user = 'admin'): Buffer => {
+  const parameters = { user, database: 'logloom', application_name: '' }
+  const padding = 'x'.repeat(length - startup(parameters).length)
+  return startup({ ...parameters, application_name: padding })
+}
+/** With four more zeros it is a Metadata request, with the correlation id "user" and a client id of 97 ("a") bytes. */
+const ambiguous = ofLength(111)
 
 /** The first decision while the bytes arrive one at a time, or else the state after the last one. */
 function decisionOn(bytes: Buffer): string {
@@ -88,7 +93,7 @@ describe('detection', () => {
       fc.property(startups, message => {
         const decision = decisionOn(message)
         const requests = tails.map(tail => Buffer.concat([message, tail])).filter(isMetadataRequest)
-        expect(decision).toMatch(requests.length > 0 ? /^ambiguous$/ : /^(match|ambiguous)$/)
+        if (requests.length > 0) expect(decision).not.toBe('match')
         for (const request of requests) expect(decisionOn(request)).toBe('mismatch')
         if (decision === 'match') seen.match++
         if (requests.length > 0) seen.both++
@@ -98,7 +103,16 @@ describe('detection', () => {
     expect(Math.min(seen.match, seen.both)).toBeGreaterThan(0)
   })
 
+  it('matches an ordinary startup message at once, except at three lengths', () => {
+    const lengths = Array.from({ length: 400 }, (_, i) => 60 + i)
+    const undecided = (user: string): number[] =>
+      lengths.filter(length => detectPostgres(ofLength(length, user)) !== 'match')
+    expect(undecided('admin')).toEqual([111, 112, 113])
+    expect(undecided('postgres')).toEqual([126, 127, 128])
+  })
+
   it.each([
+    ['a Kafka client id without NUL', startup({ user: '!'.padEnd(34, 'x') }), 'mismatch'],
     ['SSLRequest', sslRequest, 'match'],
     ['GSSENCRequest', gssRequest, 'match'],
     ['CancelRequest', cancelRequest(Buffer.alloc(8)), 'match'],
@@ -112,9 +126,10 @@ describe('detection', () => {
 })
 
 describe('a broker without --sql', () => {
+  const messageTimeoutMs = 30_000
   let broker: RunningBroker
   beforeAll(async () => {
-    broker = await startBroker({ loglet: 'memory', port: 0 })
+    broker = await startBroker({ loglet: 'memory', port: 0, messageTimeoutMs })
   })
   afterAll(() => broker.close())
 
@@ -140,19 +155,24 @@ describe('a broker without --sql', () => {
     expect(rest).toEqual([])
   })
 
-  it('serves a Kafka request that starts with a whole startup message', async () => {
+  async function sendAmbiguous(silenceMs: number): Promise<RawPostgres> {
+    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
+    onTestFinished(() => void vi.useRealTimers())
     const client = await trickle(ambiguous)
+    vi.advanceTimersByTime(silenceMs)
+    vi.useRealTimers()
+    return client
+  }
+
+  it('serves a Kafka request that pauses after a whole startup message', async () => {
+    const client = await sendAmbiguous(messageTimeoutMs - 1)
     client.send(zeros)
     const [response] = (await once(client.socket, 'data')) as [Buffer]
     expect(response.toString('latin1', 4, 8)).toBe('user')
   })
 
-  it('takes that message for PostgreSQL once its client has stayed silent', async () => {
-    vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    onTestFinished(() => void vi.useRealTimers())
-    const client = await trickle(ambiguous)
-    vi.advanceTimersByTime(4000)
-    vi.useRealTimers()
+  it('takes that message for PostgreSQL once the Kafka request has timed out', async () => {
+    const client = await sendAmbiguous(messageTimeoutMs)
     expect(await client.exchange()).toEqual(['E 08004'])
   })
 })

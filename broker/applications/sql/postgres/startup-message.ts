@@ -14,6 +14,8 @@ export const requestCode = { cancel: 80_877_102, ssl: 80_877_103, gssEncryption:
 export const startupBytesMax = 10_000
 /** From this version on, Metadata requests have variable-length integers. */
 const flexibleMetadataVersion = 9
+/** In a Kafka request, after the client id's length (i16). */
+const clientIdAt = 14
 
 export function detectPostgres(bytes: Buffer): Detection {
   if ((bytes[0] ?? 0) !== 0 || (bytes[1] ?? 0) !== 0) return 'mismatch'
@@ -26,9 +28,12 @@ export function detectPostgres(bytes: Buffer): Detection {
   if (bytes.length < length) return 'incomplete'
   const message = bytes.subarray(0, length)
   if (startupParameters(message) === undefined) return 'mismatch'
-  if (!mayStartMetadataRequest(message)) return 'match'
-  // A PostgreSQL client now waits for the server, while a Kafka client sends the rest.
-  return bytes.length > length ? 'mismatch' : 'ambiguous'
+  const bodyAt = clientIdAt + Math.max(0, message.readInt16BE(clientIdAt - 2))
+  if (!mayStartMetadataRequest(message, bodyAt)) return 'match'
+  // A PostgreSQL client now waits for the server, while a Kafka client sends the rest. What would be the client id
+  // spans several of its parameters, and so contains NUL.
+  const isKafka = bytes.length > length || !message.subarray(clientIdAt, bodyAt).includes(0)
+  return isKafka ? 'mismatch' : 'ambiguous'
 }
 
 /** @returns undefined unless the message is well-formed and names a user */
@@ -42,8 +47,7 @@ export function startupParameters(message: Buffer): Map<string, string> | undefi
 }
 
 /** False only if no four further bytes can make the message a Metadata request. */
-function mayStartMetadataRequest(message: Buffer): boolean {
-  const bodyAt = 14 + Math.max(0, message.readInt16BE(12))
+function mayStartMetadataRequest(message: Buffer, bodyAt: number): boolean {
   // Each version's body has at least four bytes.
   if (bodyAt > message.length) return false
   if (message.readInt16BE(6) >= flexibleMetadataVersion) return true
