@@ -39,6 +39,18 @@ describe('parameters', { timeout: 600_000 }, () => {
     expect(await after('set application_name to x; discard all')).toBe('a b')
   })
 
+  it('follow savepoints', async () => {
+    const after = async (text: string) => (await cells(`${text}; show application_name`))[0]
+    const set = (value: string, scope = '') => `set ${scope} application_name to ${value}`
+    await db.query(`begin; ${set('a')}; savepoint s; ${set('b', 'local')}; savepoint s`)
+    expect(await after(`${set('c')}; rollback to s`)).toBe('b')
+    expect(await after(`${set('d')}; rollback to s`)).toBe('b')
+    expect(await after(`${set('e')}; release s`)).toBe('e')
+    expect(await stateOf('rollback to unknown')).toBe('3B001')
+    expect(await after('rollback to s')).toBe('a')
+    expect(await after('commit')).toBe('a')
+  })
+
   it('reject values that would not be honored', async () => {
     for (const each of [
       "time zone 'Europe/Berlin'",

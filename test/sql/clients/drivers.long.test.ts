@@ -3,7 +3,8 @@
 import { join } from 'node:path'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { sqlToolsDirectory } from '../installed.ts'
-import { endlessQuery, type PostgresServer, startServer } from './server.ts'
+import { endless } from '../server.ts'
+import { type PostgresServer, startServer } from './server.ts'
 
 const tools = sqlToolsDirectory()
 const checks = [
@@ -28,14 +29,14 @@ describe.skipIf(tools === undefined)('PostgreSQL drivers', { timeout: 600_000 },
   afterAll(() => server.close())
 
   it('psycopg passes its checks', async () => {
-    const args = [join(import.meta.dirname, 'psycopg_checks.py'), endlessQuery]
+    const args = [join(import.meta.dirname, 'psycopg_checks.py'), endless]
     expect(await server.run(`${tools}/venv/bin/python`, args)).toEqual(passed)
   })
 
   it('JDBC passes its checks, in a time zone other than UTC', async () => {
     const jvm = ['-XX:TieredStopAtLevel=1', '-XX:+UseSerialGC', '-Duser.timezone=Asia/Kolkata']
     const source = join(import.meta.dirname, 'JdbcChecks.java')
-    const args = [...jvm, '-cp', `${tools}/postgresql.jar`, source, endlessQuery]
+    const args = [...jvm, '-cp', `${tools}/postgresql.jar`, source, endless]
     expect(await server.run('java', args)).toEqual(passed)
   })
 })

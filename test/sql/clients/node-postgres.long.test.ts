@@ -1,6 +1,7 @@
 import { type Client, Pool } from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { endlessQuery, type PostgresServer, startServer } from './server.ts'
+import { endless } from '../server.ts'
+import { type PostgresServer, startServer } from './server.ts'
 
 describe('node-postgres', { timeout: 600_000 }, () => {
   let server: PostgresServer
@@ -80,6 +81,6 @@ describe('node-postgres', { timeout: 600_000 }, () => {
 
   it('ends a statement after statement_timeout', async () => {
     const other = await server.connect({ statement_timeout: 50 })
-    await expect(other.query(endlessQuery)).rejects.toMatchObject({ code: '57014' })
+    await expect(other.query(endless)).rejects.toMatchObject({ code: '57014' })
   })
 })

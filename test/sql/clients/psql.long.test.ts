@@ -3,7 +3,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { until } from '../../until.ts'
 import { sqlToolsDirectory } from '../installed.ts'
-import { endlessQuery, type PostgresServer, startServer } from './server.ts'
+import { endless } from '../server.ts'
+import { type PostgresServer, startServer } from './server.ts'
 
 describe.skipIf(sqlToolsDirectory() === undefined)('psql', { timeout: 600_000 }, () => {
   let server: PostgresServer
@@ -101,7 +102,7 @@ describe.skipIf(sqlToolsDirectory() === undefined)('psql', { timeout: 600_000 },
   })
 
   it('cancels a statement on Ctrl-C', async () => {
-    const output = start(['\\set VERBOSITY sqlstate', '\\warn started', endlessQuery])
+    const output = start(['\\set VERBOSITY sqlstate', '\\warn started', endless])
     let stderr = ''
     output.child.stderr?.on('data', (text: string) => {
       stderr += text

@@ -13,8 +13,6 @@ import { TestCa, writeCertificate } from '../../broker/security/certificates.ts'
 import { SecureBroker } from '../../broker/security/secure-broker.ts'
 import { sumOf } from '../../metrics-page.ts'
 
-export const endlessQuery = 'select max(hash(i)) from range(1000000000000000) t(i)'
-
 export interface Output {
   readonly stdout: string
   readonly stderr: string
@@ -47,7 +45,8 @@ export async function startServer(options: StartBrokerOptions = {}): Promise<Pos
   const caFile = join(broker.root, 'ca.pem')
   writeFileSync(caFile, ca.cert)
   const tls = { tlsCertFile: certFile, tlsKeyFile: keyFile }
-  await broker.start({ sql: true, sqlTimeoutMs: 600_000, ...tls, ...options })
+  const timeouts = { sqlTimeoutMs: 600_000, helloTimeoutMs: 60_000 }
+  await broker.start({ sql: true, ...timeouts, ...tls, ...options })
   const { port } = new URL(broker.url)
   const token = broker.adminToken
   const admin = await connect(`wss://127.0.0.1:${port}`, { token, tls: { ca: ca.cert } })

@@ -4,7 +4,6 @@ import { once } from 'node:events'
 import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { Client } from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import {
   idleTransactionMsMax,
@@ -38,6 +37,8 @@ const settings = {
   sqlTimeoutMs: 600_000,
   helloTimeoutMs: 60_000,
 }
+/** Starts an implicit transaction without an engine process. */
+const pipelined = run('set transaction read only')
 const untilBusy = (broker: RunningBroker, count: number): Promise<void> =>
   untilMetric(broker, 'logloom_sql_engines{state="busy"}', busy => busy === count)
 
@@ -102,7 +103,7 @@ describe('a port without TLS', () => {
       await RawPostgres.open(port),
     ]
     await explicit.exchange(query('begin'))
-    implicit.send(run('select 1'), flush)
+    implicit.send(pipelined, flush)
     await implicit.replies('C')
     const { prototype } = PostgresConnection
     const check = Reflect.get(prototype, 'checkOutput')
@@ -125,13 +126,13 @@ describe('a port without TLS', () => {
     expect(await fatalOf(new RawPostgres(port), startup())).toMatch(/C53300.*connectionsMax/)
     // Nothing runs yet, so it must not affect what follows.
     await cancel(new RawPostgres(port), client.key)
-    client.send(run('select 1'), flush)
+    client.send(pipelined, flush)
     await client.replies('C')
     await cancel(
       new RawPostgres(port),
       Buffer.from(client.key.map((byte, i) => (i === 7 ? ~byte : byte))),
     )
-    expect(await client.exchange(run('select 2'), sync)).toContain('D 2')
+    expect(await client.exchange(pipelined, sync)).toContain('C SET')
     client.send(query(endless))
     await untilBusy(broker, 1)
     await cancel(new RawPostgres(port), client.key)
@@ -141,12 +142,6 @@ describe('a port without TLS', () => {
     await untilBusy(broker, 1)
     client.socket.destroy()
     await untilBusy(broker, 0)
-  })
-
-  it('applies statement_timeout', async () => {
-    const client = new RawPostgres((await start()).port)
-    await client.exchange(startup({ user: 'ann', statement_timeout: '10' }))
-    expect(await client.exchange(query(endless))).toEqual(['E 57014', 'Z I'])
   })
 
   it('stops producing rows for a client that does not read, and then disconnects it', async () => {
@@ -168,17 +163,12 @@ describe('a port without TLS', () => {
       await RawPostgres.open(broker.port),
       await RawPostgres.open(broker.port),
     ]
-    active.send(run('select 1'), flush)
+    idle.send(flush)
+    active.send(pipelined, flush)
     await active.replies('C')
     const closed = broker.close()
     expect(await fatalOf(idle)).toMatch('C57P01')
-    expect(await active.exchange(run('select 2'), sync)).toEqual([
-      '1',
-      '2',
-      'D 2',
-      'C SELECT 1',
-      'Z I',
-    ])
+    expect(await active.exchange(pipelined, sync)).toEqual(['1', '2', 'C SET', 'Z I'])
     expect(await fatalOf(active)).toMatch('C57P01')
     await closed
   })
@@ -255,19 +245,6 @@ describe('a TLS port', () => {
     expect([await client.request(gssRequest), await client.request(sslRequest)]).toEqual(['N', 'S'])
     return { client, socket: await client.startTls({ ...tls, ALPNProtocols: ['postgresql'] }) }
   }
-
-  it('serves node-postgres', async () => {
-    const client = new Client({
-      host: '127.0.0.1',
-      port,
-      user: 'ann',
-      password: broker.adminToken,
-      ssl: tls,
-    })
-    await client.connect()
-    expect((await client.query('select $1::int as n', [7])).rows).toEqual([{ n: 7 }])
-    await client.end()
-  })
 
   it('serves a client that starts with the TLS handshake', async () => {
     const client = new RawPostgres(port)

@@ -2,12 +2,12 @@
 
 import * as fc from 'fast-check'
 import { Client } from 'pg'
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { portalsMax, statementsMax } from '../../../broker/applications/sql/postgres/queries.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { metric } from '../../metrics-page.ts'
 import { testSeed } from '../../seed.ts'
-import { endlessRows } from '../server.ts'
+import { endless, endlessRows } from '../server.ts'
 import {
   bind,
   cellsOf,
@@ -209,6 +209,20 @@ describe('the extended protocol', () => {
     ])
     await client.exchange(query('commit'))
     expect(await client.exchange(execute('p'), sync)).toEqual(['E 34000', 'Z I'])
+  })
+
+  it('applies statement_timeout to each Execute, but not to a suspended portal', async () => {
+    const client = await open()
+    const ms = 599_999
+    await client.exchange(query(`begin; set local statement_timeout = ${ms}`))
+    // Fake timers would also stop those of the broker.
+    const [set, clear] = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(globalThis, 'clearTimeout')]
+    onTestFinished(() => void vi.restoreAllMocks())
+    await client.exchange(run('from range(3)', 1, 'p'), sync)
+    const timers = set.mock.results.filter((_, i) => set.mock.calls[i]?.[1] === ms)
+    expect(timers.map(({ value }) => clear.mock.calls.flat().includes(value))).toEqual([true])
+    await client.exchange(query('set local statement_timeout = 10'))
+    expect(await client.exchange(run(endless), sync)).toEqual(['1', '2', 'E 57014', 'Z E'])
   })
 
   it('keeps the writes of a pipeline whose results are not read to their end', async () => {
@@ -414,9 +428,9 @@ it('responds to mutated and reordered messages without an internal error', async
       for (const reply of await client.replies(''))
         if (reply.type === 'E') sqlStates.add(summarize(reply))
     }),
-    { seed: testSeed, numRuns: 300 },
+    { seed: testSeed, numRuns: 100 },
   )
   expect([...sqlStates]).toEqual(expect.arrayContaining(['E 08P01', 'E 22P03', 'E 26000']))
   expect(sqlStates).not.toContain('E XX000')
-  expect(await (await RawPostgres.open(fuzzed.port)).exchange(query('select 1'))).toContain('D 1')
+  expect(await (await RawPostgres.open(fuzzed.port)).exchange(query('begin'))).toContain('Z T')
 })

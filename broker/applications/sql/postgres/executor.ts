@@ -3,7 +3,9 @@
 import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
 import { sqlError } from '../../../sql/errors.ts'
 import type { Description } from '../../../sql/session.ts'
-import { type ClientState, interceptStatement } from './catalog/intercept.ts'
+import { classify } from '../../../sql/statement.ts'
+import type { ClientState } from './catalog/client-state.ts'
+import { interceptStatement } from './catalog/intercept.ts'
 import { bindParameters, comparedArraysOf, inferredOid, type Parameter } from './parameters.ts'
 import type { Execution, Statement } from './portal.ts'
 
@@ -37,6 +39,14 @@ export class Executor {
     if (this.signal.aborted) this.controller = new AbortController()
   }
 
+  /** Applies `statement_timeout`. As in PostgreSQL, each Execute has its own, and a suspended portal has none. */
+  async withTimeout(run: () => Promise<void>): Promise<void> {
+    const { statementTimeoutMs: ms } = this.state.settings
+    const onTimeout = (): void => this.cancel('statement timeout', 'raise statement_timeout')
+    const timer = ms > 0 ? setTimeout(onTimeout, ms).unref() : undefined
+    await run().finally(() => clearTimeout(timer))
+  }
+
   async describe(
     { text, declaredTypes }: Statement,
     parameters: readonly Parameter[] | undefined,
@@ -68,36 +78,29 @@ export class Executor {
     isPipelined: boolean,
   ): Execution {
     const { session, settings } = this.state
-    const { statementTimeoutMs: ms } = settings
-    const onTimeout = (): void => this.cancel('statement timeout', 'raise statement_timeout')
-    const timer = ms > 0 ? setTimeout(onTimeout, ms).unref() : undefined
-    try {
-      const interception = await this.intercept(text, parameters)
-      if (interception?.type === 'handled') {
-        const { columns, command } = interception
-        const rows = interception.run()
-        if (columns !== undefined) yield { type: 'columns', columns }
-        yield { type: 'rows', rows }
-        return command
-      }
-      for (const warning of interception?.warnings ?? []) this.warn(warning)
-      const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
-      this.isPipelineOpen ||= isPipelined
-      const events = session.execute(bound.text, {
-        ...settings.executeOptions,
-        values: bound.values,
-        isPipelined: this.isPipelineOpen,
-        isSelfContained: interception?.isSelfContained,
-        signal: this.signal,
-      })
-      let tag = ''
-      for await (const event of events)
-        if (event.type === 'end') tag = this.complete(event.summary)
-        else yield event
-      return tag
-    } finally {
-      clearTimeout(timer)
+    const interception = await this.intercept(text, parameters)
+    if (interception?.type === 'handled') {
+      const { columns, command } = interception
+      const rows = interception.run()
+      if (columns !== undefined) yield { type: 'columns', columns }
+      yield { type: 'rows', rows }
+      return command
     }
+    for (const warning of interception?.warnings ?? []) this.warn(warning)
+    const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
+    this.isPipelineOpen ||= isPipelined
+    const events = session.execute(bound.text, {
+      ...settings.executeOptions,
+      values: bound.values,
+      isPipelined: this.isPipelineOpen,
+      isSelfContained: interception?.isSelfContained,
+      signal: this.signal,
+    })
+    let tag = ''
+    for await (const event of events)
+      if (event.type === 'end') tag = this.complete(text, event.summary)
+      else yield event
+    return tag
   }
 
   /** Call at Sync, outside `BEGIN` … `COMMIT`. */
@@ -126,9 +129,12 @@ export class Executor {
   }
 
   /** @returns the command tag */
-  private complete({ command, rowCount, warnings }: SqlSummary): string {
+  private complete(text: string, { command, rowCount, warnings }: SqlSummary): string {
     for (const warning of warnings) this.warn(warning)
-    if ((command === 'COMMIT' || command === 'ROLLBACK') && this.state.session.status === 'idle')
+    const statement = classify(text)
+    const savepoint = statement.kind === 'control' ? statement.control.savepoint : undefined
+    if (savepoint !== undefined) this.state.settings.savepoint(command, savepoint)
+    else if (command === 'COMMIT' || command === 'ROLLBACK')
       this.endTransaction(command === 'COMMIT')
     if (command === 'INSERT') return `INSERT 0 ${rowCount}`
     return /^(SELECT|UPDATE|DELETE|MERGE)$/.test(command) ? `${command} ${rowCount}` : command

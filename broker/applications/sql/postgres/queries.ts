@@ -9,7 +9,7 @@ import { sqlError } from '../../../sql/errors.ts'
 import { namesIn } from '../../../sql/lexer.ts'
 import { classify, endsTransaction } from '../../../sql/statement.ts'
 import { statementsOf } from '../query.ts'
-import type { ClientState } from './catalog/intercept.ts'
+import type { ClientState } from './catalog/client-state.ts'
 import { Executor } from './executor.ts'
 import {
   errorResponse,
@@ -78,6 +78,8 @@ export class Queries {
         if (!'QPBDECHSFdcf'.includes(type))
           throw protocolViolation(`invalid message type ${request.bytes[0]}`)
         if (isSkipping && type !== 'S') continue
+        // Ignores Flush, since output is never held back, and like PostgreSQL the messages of a rejected COPY.
+        if ('Hdcf'.includes(type)) continue
         this.isReady = false
         if ('PDE'.includes(type)) this.next = await this.channel.receive()
         isSkipping = !(await this.tryHandle(request)) && !'QSF'.includes(type)
@@ -101,18 +103,16 @@ export class Queries {
     }
   }
 
-  /** Ignores Flush, since output is never held back, and like PostgreSQL the messages of a rejected COPY. */
   private async handle(request: MessageReader): Promise<void> {
     const { type } = request
     if (type === 'Q') await this.query(request)
     else if (type === 'P') await this.parse(request)
     else if (type === 'B') await this.bind(request)
     else if (type === 'D') await this.describe(request)
-    else if (type === 'E') await this.execute(request)
+    else if (type === 'E') await this.executor.withTimeout(() => this.execute(request))
     else if (type === 'C') await this.close(request)
     else if (type === 'S') await this.sync()
-    else if (type === 'F')
-      throw sqlError('featureNotSupported', 'FunctionCall is not supported', 'use SELECT')
+    else throw sqlError('featureNotSupported', 'FunctionCall is not supported', 'use SELECT')
   }
 
   private async query(request: MessageReader): Promise<void> {
@@ -124,9 +124,11 @@ export class Queries {
       const portal = new Portal({ text, declaredTypes: [] })
       await this.closePortal('')
       this.portals.set('', portal)
-      await this.start(portal, i < statements.length - 1)
-      if (portal.columns !== undefined) this.channel.send(rowDescription(portal.columns, []))
-      await this.sendRows(portal, 0)
+      await this.executor.withTimeout(async () => {
+        await this.start(portal, i < statements.length - 1)
+        if (portal.columns !== undefined) this.channel.send(rowDescription(portal.columns, []))
+        await this.sendRows(portal, 0)
+      })
       // The last command is only complete once the transaction has committed.
       if (i === statements.length - 1) await this.sync()
       this.channel.send(message('C', [portal.tag ?? '']))

@@ -90,6 +90,11 @@ export class PostgresSocket {
   private async take(length: number): Promise<Buffer> {
     const bytes = await this.peek(length)
     this.start += length
+    // Otherwise an idle connection would keep the buffer of its largest message.
+    if (this.unreadBytes === 0 && this.buffer.length > readAheadBytes) {
+      this.buffer = Buffer.alloc(0)
+      this.start = this.end = 0
+    }
     return bytes
   }
 

@@ -21,7 +21,6 @@ const sqlNames: Readonly<Record<string, string>> = {
   time: 'time without time zone',
   timestamp: 'timestamp without time zone',
   timestamptz: 'timestamp with time zone',
-  timetz: 'time with time zone',
   varchar: 'character varying',
 }
 

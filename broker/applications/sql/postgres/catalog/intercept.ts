@@ -7,8 +7,6 @@ import { commandOf } from './commands.ts'
 import { rewrite } from './rewrite.ts'
 import { parseTree } from './token-tree.ts'
 
-export type { ClientState }
-
 /** Saves parsing most statements. */
 const isCandidate =
   /^(set|reset|show|discard|deallocate)\b|\b(pg_|current_|session_user|information_schema|format_type|version\s*\()/i

@@ -1,7 +1,6 @@
 // The run-time parameters of a PostgreSQL connection. A value is accepted only if it is honored or has no effect on
 // results, because a client that sets `TimeZone` or `DateStyle` relies on it.
 
-import type { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlError } from '../../../../sql/errors.ts'
 import type { ExecuteOptions } from '../../../../sql/session.ts'
 
@@ -13,6 +12,12 @@ interface Parameter {
   readonly expected?: string
   /** Whether clients get a ParameterStatus message. */
   readonly isReported?: true
+}
+
+interface Savepoint {
+  readonly name: string
+  readonly pending: ReadonlyMap<string, string>
+  readonly local: ReadonlyMap<string, string>
 }
 
 /** Clients choose their catalog queries by it. */
@@ -87,8 +92,9 @@ export class Settings {
   private readonly defaults = new Map<string, string>()
   private readonly committed = new Map<string, string>()
   /** What `SET` and `SET LOCAL` have changed in the current transaction. */
-  private readonly pending = new Map<string, string>()
-  private readonly local = new Map<string, string>()
+  private pending = new Map<string, string>()
+  private local = new Map<string, string>()
+  private readonly savepoints: Savepoint[] = []
   private readonly reported = new Map<string, string>()
 
   /** @param startup all parameters of the startup message @throws SQL_ERROR, which is fatal for the connection */
@@ -133,11 +139,26 @@ export class Settings {
     ;(isLocal ? this.local : this.pending).set(...entry)
   }
 
+  /** Call it after each `SAVEPOINT`, `RELEASE` and `ROLLBACK TO` that has succeeded. */
+  savepoint(command: string, name: string): void {
+    const { savepoints } = this
+    if (command === 'SAVEPOINT') {
+      savepoints.push({ name, pending: new Map(this.pending), local: new Map(this.local) })
+      return
+    }
+    const index = savepoints.findLastIndex(each => each.name === name)
+    savepoints.length = command === 'ROLLBACK' ? index + 1 : index
+    if (command !== 'ROLLBACK') return
+    this.pending = new Map(savepoints[index]?.pending)
+    this.local = new Map(savepoints[index]?.local)
+  }
+
   /** Call it at the end of each transaction, also an implicit one: as in PostgreSQL, a rollback undoes `SET`. */
   endTransaction(isCommitted: boolean): void {
     if (isCommitted) for (const entry of this.pending) this.committed.set(...entry)
     this.pending.clear()
     this.local.clear()
+    this.savepoints.length = 0
   }
 
   /** The ParameterStatus messages that are due before ReadyForQuery: at first all, and then the changes. */
@@ -150,18 +171,13 @@ export class Settings {
   }
 }
 
-function unknownParameter(name: string): LogloomError {
-  return sqlError(
-    'undefinedObject',
-    `unrecognized configuration parameter "${name}"`,
-    'SHOW ALL lists the parameters',
-  )
-}
-
 function parse(name: string, value: string): readonly [name: string, value: string] {
   const known = parameterNamed(name)
   const parameter = parameters[known ?? '']
-  if (known === undefined || parameter === undefined) throw unknownParameter(name)
+  if (known === undefined || parameter === undefined) {
+    const reason = `unrecognized configuration parameter "${name}"`
+    throw sqlError('undefinedObject', reason, 'SHOW ALL lists the parameters')
+  }
   const parsed = parameter.parse?.(value)
   if (parsed !== undefined) return [known, parsed]
   const expected = parameter.expected ?? parameter.initial
