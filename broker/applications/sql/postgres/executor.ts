@@ -131,8 +131,8 @@ export class Executor {
   /** @returns the command tag */
   private complete(text: string, { command, rowCount, warnings }: SqlSummary): string {
     for (const warning of warnings) this.warn(warning)
-    const statement = classify(text)
-    const savepoint = statement.kind === 'control' ? statement.control.savepoint : undefined
+    const statement = /^(SAVEPOINT|RELEASE|ROLLBACK)$/.test(command) ? classify(text) : undefined
+    const savepoint = statement?.kind === 'control' ? statement.control.savepoint : undefined
     if (savepoint !== undefined) this.state.settings.savepoint(command, savepoint)
     else if (command === 'COMMIT' || command === 'ROLLBACK')
       this.endTransaction(command === 'COMMIT')

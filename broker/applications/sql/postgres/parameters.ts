@@ -39,13 +39,14 @@ export function placeholdersOf(text: string): Placeholder[] {
     const index = Number(name.slice(1)) - 1
     if (index < 0 || index >= parametersMax)
       throw sqlError('syntaxError', `parameters are numbered from $1 to $${parametersMax}`)
-    const before = tokens.slice(Math.max(0, i - 4), i)
+    const plain = [{ index, start, end: start + name.length }]
     const after = tokens[i + 1]
+    if (after?.text !== ')' || tokens[i - 1]?.text !== '(') return plain
+    const before = tokens.slice(Math.max(0, i - 4), i)
     // The lexer yields operators character by character.
     const words = before.map(token => token.text.toUpperCase()).join(' ')
     const isAny = /(?<![<>!=] )= (ANY|SOME) \($/.test(words)
-    if (after?.text !== ')' || !(isAny || /(< >|! =) ALL \($/.test(words)))
-      return [{ index, start, end: start + name.length }]
+    if (!isAny && !/(< >|! =) ALL \($/.test(words)) return plain
     const from = (before.at(isAny ? -3 : -4) as Token).start
     return [{ index, start: from, end: after.start + 1, operator: isAny ? 'IN' : 'NOT IN' }]
   })
@@ -53,6 +54,7 @@ export function placeholdersOf(text: string): Placeholder[] {
 
 /** The indexes of the parameters that the text uses as arrays, in `= ANY(…)` or `<> ALL(…)`. */
 export function comparedArraysOf(text: string): Set<number> {
+  if (!/any|some|all/i.test(text)) return new Set()
   return new Set(placeholdersOf(text).flatMap(({ operator, index }) => (operator ? index : [])))
 }
 

@@ -363,5 +363,7 @@ function targetOf(request: MessageReader): { isPortal: boolean; name: string } {
 }
 
 function isWriteWithResult(text: string): boolean {
-  return classify(text).kind === 'write' && namesIn(text).has('returning')
+  return (
+    /returning/i.test(text) && classify(text).kind === 'write' && namesIn(text).has('returning')
+  )
 }

@@ -7,9 +7,10 @@ import { commandOf } from './commands.ts'
 import { rewrite } from './rewrite.ts'
 import { parseTree } from './token-tree.ts'
 
-/** Saves parsing most statements. */
-const isCandidate =
-  /^(set|reset|show|discard|deallocate)\b|\b(pg_|current_|session_user|information_schema|format_type|version\s*\()/i
+/** These save parsing most statements. */
+const commandStart = /^(set|reset|show|discard|deallocate)\b/i
+const catalogWord =
+  /\b(pg_|current_(?!date|time)|session_user|information_schema|format_type|version\s*\()/i
 
 /**
  * Has no effect by itself. Call it to describe a statement, and again for each execution, since a rewritten text
@@ -25,7 +26,8 @@ export async function interceptStatement(
   signal?: AbortSignal,
 ): Promise<Interception | undefined> {
   // The session rejects everything in a failed transaction.
-  if (state.session.status === 'failed' || !isCandidate.test(text)) return undefined
+  if (state.session.status === 'failed') return undefined
+  if (!commandStart.test(text) && !catalogWord.test(text)) return undefined
   const nodes = parseTree(text)
   // A definition is stored, so it must not contain this connection's values.
   if (nodes === undefined || nodes[0]?.key === 'create') return undefined
