@@ -1,6 +1,12 @@
-// Reads this package's version and commit.
+// Finds this package's directory, version and commit.
 
 import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { dirname } from 'node:path'
+
+export function packageRoot(): string {
+  return dirname(createRequire(import.meta.url).resolve('logloom/package.json'))
+}
 
 /** `unknown` if there is no manifest next to the code, as in a bundle. */
 export function packageVersion(): string {

@@ -5,8 +5,9 @@
 
 import { type ChildProcess, fork } from 'node:child_process'
 import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
+import { join } from 'node:path'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
+import { packageRoot } from '../host/package-version.ts'
 import type { SchemaSource } from './registry-client.ts'
 import { sizeOf } from './schema-cache.ts'
 import {
@@ -187,8 +188,8 @@ export class DecoderProcess {
 
 function forkWorker(): ChildProcess {
   const require = createRequire(import.meta.url)
-  const manifest = require.resolve('logloom/package.json')
-  const dist = join(dirname(manifest), 'dist')
+  const manifest = join(packageRoot(), 'package.json')
+  const dist = join(packageRoot(), 'dist')
   // The libraries may be hoisted out of this package, or linked from a store.
   const libraries = ['@bufbuild/protobuf', 'protobufjs'].map(name =>
     require.resolve(name).replace(/(node_modules).*/, '$1'),

@@ -11,9 +11,10 @@ import { deserialize } from 'node:v8'
 import { abortable } from '../../wire/async/abortable.ts'
 import { onAbort } from '../../wire/async/on-abort.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { packageRoot } from '../host/package-version.ts'
 import { isOutOfMemory, outOfMemory, spawnConfined, sqlFrameBytesMax } from './confinement.ts'
 import { sqlError, sqlStates } from './errors.ts'
-import { packageRoot, requireDuckDb } from './installation.ts'
+import { requireDuckDb } from './installation.ts'
 import {
   type EngineMessage,
   engineFd,

@@ -1,19 +1,16 @@
-// Finds the engine's files. DuckDB is an optional peer dependency, and this checks its version without loading it.
+// DuckDB is an optional peer dependency. This checks its version without loading it.
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { basename, dirname, join } from 'node:path'
+import { basename, join } from 'node:path'
 import { LogloomError } from '../../wire/errors.ts'
+import { packageRoot } from '../host/package-version.ts'
 
 const duckDb = '@duckdb/node-api'
 
 interface Manifest {
   readonly version: string
   readonly peerDependencies: Readonly<Record<string, string>>
-}
-
-export function packageRoot(): string {
-  return dirname(createRequire(import.meta.url).resolve('logloom/package.json'))
 }
 
 /** @throws SQL_UNAVAILABLE, with the command that installs the right version for the package at `root` */

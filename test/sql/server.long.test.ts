@@ -11,9 +11,9 @@ import {
   sqlEnginesMax,
   sqlQueuedMax,
 } from '../../broker/applications/sql/engine-pool.ts'
+import { packageRoot } from '../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { EngineProcess } from '../../broker/sql/engine-process.ts'
-import { packageRoot } from '../../broker/sql/installation.ts'
 import type { Job, ParentCalls } from '../../broker/sql/messages.ts'
 import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { untilMetric } from '../broker/gateway/scrape.ts'
