@@ -3,15 +3,9 @@
 import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { namesIn } from './lexer.ts'
-import type {
-  ExportTarget,
-  Job,
-  ParentCalls,
-  Relation,
-  ResultEvent,
-  ScanChunk,
-} from './messages.ts'
+import type { ExportTarget, Job, ParentCalls, Relation, ResultEvent } from './messages.ts'
 import { LogView, type ScanProgress } from './read/log-view.ts'
+import { OpenScans } from './read/open-scans.ts'
 import type { Requester } from './read/requester.ts'
 import { BulkWriter } from './write/bulk-writer.ts'
 import type { Committer } from './write/committer.ts'
@@ -86,7 +80,7 @@ export async function* runJob(
   const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
   const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined
   const progress = { recordsRead: 0, recordsTotal: 0 }
-  const scans: AsyncGenerator<ScanChunk, void>[] = []
+  const scans = new OpenScans()
   const calls: ParentCalls = {
     openScan: async ({ relation, filter, isSample }) => {
       let source: Pick<LogView, 'scan'> = transaction
@@ -96,12 +90,12 @@ export async function* runJob(
         source = await LogView.open(context.request, undefined, signal)
       }
       const scanContext = { progress: isSample ? { ...progress } : progress, isSample, signal }
-      return scans.push(source.scan(named(relation), filter, scanContext)) - 1
+      return scans.add(source.scan(named(relation), filter, scanContext))
     },
     readScan: async ({ scan }) => {
-      const chunk = (await scans[scan]?.next())?.value
+      const chunk = await scans.read(scan)
       context.onProgress?.(progress)
-      return chunk ?? undefined
+      return chunk
     },
     write: async ({ relation, changes }) => (bulk ?? transaction).write(named(relation), changes),
     decode: request => view.decode(request, signal),
@@ -116,7 +110,7 @@ export async function* runJob(
     const cause = await view.explain(error, signal).catch(() => error)
     throw bulk === undefined ? cause : await bulk.stop(cause)
   } finally {
-    await Promise.all([bulk?.stop(), ...scans.map(scan => scan.return())])
+    await Promise.all([bulk?.stop(), scans.close()])
   }
 }
 

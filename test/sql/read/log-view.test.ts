@@ -4,6 +4,7 @@ import { CompressionTypes } from 'kafkajs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
 import { LogView } from '../../../broker/sql/read/log-view.ts'
+import { OpenScans } from '../../../broker/sql/read/open-scans.ts'
 import type { Requester } from '../../../broker/sql/read/requester.ts'
 import { TableReader } from '../../../broker/sql/read/table-reader.ts'
 import { connect } from '../../../client/index.ts'
@@ -261,4 +262,24 @@ describe('a table', () => {
       await expect(scanned(view, 'kv', filter)).rejects.toMatchObject({ code: 'CONFLICT' })
     expect(await scanned(view, 'kv', { keys: ['b'] })).toEqual(['b=b1'])
   })
+})
+
+it('ends the least recently used of too many unfinished scans, which then fails instead of ending early', async () => {
+  const scans = new OpenScans()
+  let running = 0
+  async function* endless() {
+    running++
+    try {
+      for (;;) yield { rows: [] }
+    } finally {
+      running--
+    }
+  }
+  const [used, abandoned] = [await scans.add(endless()), await scans.add(endless())]
+  for (let i = 0; i < 100; i++)
+    for (const id of [used, await scans.add(endless())]) await scans.read(id)
+  expect(running).toBe(64)
+  await expect(scans.read(abandoned)).rejects.toThrow('sqlOpenScansMax')
+  await scans.close()
+  expect(running).toBe(0)
 })
