@@ -160,6 +160,17 @@ it.each([
 })
 
 it.each([
+  'select count(*) from t where _offset = 5',
+  'select median(id), list(id order by id), avg(id) from t where _offset = 5',
+  'select id, n from t, unnest([1, 2]) u(n) where _offset = 5 order by all',
+  'select t.id, kv.id from t left join kv using (_key) where _offset = 5 order by all',
+  'select id from t where _offset = 5 qualify row_number() over (partition by _key order by id) = 1 order by 1',
+  'with w as (from t) select id from w where _offset = 5 union select id from w where _offset = 6 order by 1',
+])('reads little for %s', async text => {
+  expect(await compare(text)).toBeLessThan(20)
+})
+
+it.each([
   'select id from t order by _offset desc, _partition limit 10',
   'select id from t order by _timestamp desc, id limit 10',
   'select id, _timestamp as at from t order by 2 desc, 1 limit 3 offset 5',

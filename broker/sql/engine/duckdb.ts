@@ -1,24 +1,10 @@
-// The DuckDB instance of this process: in memory, with one connection, and with settings that no statement can change.
+// The DuckDB instance of this process: in memory, and with settings that no statement of a user can change.
 
 import type { DuckDBPreparedStatement, DuckDBValue } from '@duckdb/node-api'
 import type { EngineOptions } from '../engine-process.ts'
 import { DuckDBInstance } from './duckdb-api.ts'
 
 export const options = JSON.parse(process.argv[2] as string) as EngineOptions
-
-/**
- * Statements are planned on empty tables (plan.ts). These optimizers would draw conclusions from that, make the plan
- * impossible to serialize, or change what the filters of a scan apply to.
- */
-const disabledOptimizers = [
-  'statistics_propagation',
-  'row_group_pruner',
-  'partitioned_execution',
-  'late_materialization',
-  'type_pushdown',
-  'scalar_fn_pushdown',
-  'window_rewriter',
-]
 
 const { isConfined, memoryBytes, threads = isConfined ? 1 : undefined } = options
 export const instance = await DuckDBInstance.create(':memory:', {
@@ -37,12 +23,12 @@ export const connection = await instance.connect()
 export const sideConnection = await instance.connect()
 await sideConnection.run("set TimeZone = 'UTC'; set Calendar = 'gregorian'")
 await connection.run(`
-  set disabled_optimizers = '${disabledOptimizers.join()}';
   set TimeZone = 'UTC';
   set Calendar = 'gregorian';
   create schema public;
   use public;
   ${isConfined ? 'set enable_external_access = false;' : ''}
+  set allowed_configs = ['disabled_optimizers'];
   set lock_configuration = true`)
 
 /** Runs one of our own statements. */

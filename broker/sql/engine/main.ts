@@ -18,7 +18,7 @@ for (;;) {
   await query('begin')
   invalidDefinitions.clear()
   const message = await attempt(job)
-  await query('rollback')
+  await query('rollback; reset disabled_optimizers')
   send(message)
 }
 

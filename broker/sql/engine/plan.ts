@@ -6,12 +6,13 @@
 import type { SqlParameter } from '../../../wire/sql.ts'
 import type { ScanFilter } from '../messages.ts'
 import { options, query } from './duckdb.ts'
+import { withoutFileScans } from './file-scans.ts'
 import { literalOf, replaceParameters } from './parameters.ts'
 import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
 import type { TypedRelation } from './relations.ts'
 
 export interface Plan {
-  /** False if DuckDB gave no plan. All relations are then read whole, and none is a target. */
+  /** False if DuckDB gave no plan for the statement as it is. All relations then count as read, and none as a target. */
   readonly isKnown: boolean
   /** The target of each of its writes. A `SELECT` can have some too, in its `WITH` clause. */
   readonly targets: readonly string[]
@@ -20,6 +21,22 @@ export interface Plan {
   /** Before optimization. */
   readonly root?: PlanNode | undefined
 }
+
+/**
+ * These move filters and limits toward the scans. Others would draw conclusions from the empty tables, change what the
+ * filters of a scan apply to, or make the plan impossible to serialize.
+ */
+const pushdownOptimizers = new Set([
+  'expression_rewriter',
+  'filter_pullup',
+  'filter_pushdown',
+  'cte_inlining',
+  'cte_filter_pusher',
+  'top_n',
+])
+const otherOptimizers = (await query('select name from duckdb_optimizers()'))
+  .map(([name]) => name as string)
+  .filter(name => !pushdownOptimizers.has(name))
 
 export async function planOf(
   statement: string,
@@ -31,9 +48,9 @@ export async function planOf(
   const text = replaceParameters(statement, i =>
     values[i] === undefined ? undefined : literalOf(values[i]),
   )
-  const bound = await serializePlan(text, false)
-  const optimized =
-    bound && !options.isPushdownDisabled ? await serializePlan(text, true) : undefined
+  const withoutFiles = await withoutFileScans(text)
+  const bound = withoutFiles === text ? await serializePlan(text, false) : undefined
+  const optimized = options.isPushdownDisabled ? undefined : await optimizedPlan(withoutFiles)
   for (const relation of relations) {
     const isScan = ({ node }: Operator): boolean => node.function_data?.table === relation.name
     // The optimizer only narrows a scan: a relation whose scans it has removed is still not left empty.
@@ -42,6 +59,13 @@ export async function planOf(
   }
   const targets = bound?.flatMap(({ node }) => node.table_info?.table ?? []) ?? []
   return { isKnown: bound !== undefined, targets, scans, root: bound?.[0]?.node }
+}
+
+async function optimizedPlan(text: string): Promise<Operator[] | undefined> {
+  await query(`set disabled_optimizers = '${otherOptimizers.join()}'`)
+  const operators = await serializePlan(text, true)
+  await query('reset disabled_optimizers')
+  return operators
 }
 
 /** @returns all operators, or undefined if the statement is invalid or its plan cannot be serialized */

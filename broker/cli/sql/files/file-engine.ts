@@ -8,7 +8,7 @@ import { basename, join } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlColumn } from '../../../../wire/sql.ts'
 import type { Engine } from '../../../sql/engine-process.ts'
-import { quoteName } from '../../../sql/lexer.ts'
+import { quoteName, quoteString } from '../../../sql/lexer.ts'
 import type { Job, JobResult, ParentCalls, ResultEvent } from '../../../sql/messages.ts'
 import { type CsvOptions, convertCsv } from './csv-file.ts'
 import { fileReferencesIn } from './file-references.ts'
@@ -74,6 +74,8 @@ export class FileEngine implements Engine {
   ): Promise<string | undefined> {
     if (unsupportedName.test(path))
       throw fileError(`cannot read the format of ${path}`, 'save it as CSV, JSON or Parquet')
+    // Pushdown needs the call (engine/file-scans.ts).
+    if (/\.parquet$/i.test(path)) return `from read_parquet(${quoteString(path)})`
     if (!csvName.test(path) && !jsonName.test(path)) return undefined
     const known = this.copies.get(path)
     if (known !== undefined) return known.table

@@ -141,6 +141,12 @@ describe('writes', () => {
     ])
   })
 
+  it('reads only the rows that a statement with a file needs', async () => {
+    const create = 'create table kv (k int primary key); insert into kv from range(9)'
+    const text = `${create}; commit; select k, name from kv, FILE where k = 3 and zip = '99999'`
+    expect(await run('p.csv', plain, text)).toMatchObject({ rows: [['3', null]], recordsRead: 1 })
+  })
+
   it('rejects a value that its column would change', async () => {
     await run('f.csv', '', 'create table s (k text primary key, n int, d date)')
     for (const [name, content, text] of [
