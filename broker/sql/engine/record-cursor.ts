@@ -137,7 +137,8 @@ export class RecordCursor {
       yield batch
     }
     const rest = chunk.rows ? chunk : { batches: batches.slice(indexed) }
-    yield* recordsOfChunk(this.relation, rest, { fields: this.fields })
+    const keys = this.keys && new Set(this.filter.keys)
+    yield* recordsOfChunk(this.relation, rest, { fields: this.fields, keys })
   }
 
   /** In the data, a schema id follows a zero byte. */

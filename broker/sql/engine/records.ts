@@ -33,6 +33,8 @@ export interface RecordOptions {
   readonly isSample?: boolean
   /** The fields to decode with their schemas. Default: both. */
   readonly fields?: readonly RecordField[]
+  /** Omits the records with other keys, before their values are decoded. */
+  readonly keys?: ReadonlySet<string> | undefined
 }
 
 /** Compressed batches can expand a thousandfold, so a chunk of the parent may become many. */
@@ -58,34 +60,34 @@ export function* recordsOf(
 export function* recordsOfChunk(
   relation: Relation,
   chunk: ScanChunk,
-  { isSample = false, fields = recordFields }: RecordOptions,
+  { isSample = false, fields = recordFields, keys }: RecordOptions,
 ): Generator<ScannedRecord[], void> {
   const parts = chunk.batches
     ? recordsIn(relation, chunk.batches, isSample)
     : [chunk.rows.map(row => ({ ...row, headers: noHeaders }))]
-  for (const records of parts) {
-    decodeSchemas(relation, records, fields)
+  for (let records of parts) {
+    if (fields.includes('key') && !relation.isTable) decodeSchemas(relation, records, 'key')
+    if (keys !== undefined)
+      records = records.filter(({ key }) => key !== null && keys.has(Buffer.from(key).toString()))
+    if (fields.includes('value')) decodeSchemas(relation, records, 'value')
     if (records.length > 0) yield records
   }
 }
 
-/** Replaces the keys and values that name a schema, if the broker has a registry. */
-export function decodeSchemas(
+/** Replaces the keys or values that name a schema, if the broker has a registry. */
+function decodeSchemas(
   relation: Relation,
   records: readonly ScannedRecord[],
-  fields: readonly RecordField[],
+  field: RecordField,
 ): void {
-  for (const field of fields) {
-    if (field === 'key' && relation.isTable) continue
-    const encoded = records.filter(record => schemaIdOf(record, field) !== undefined)
-    decodeField(relation, encoded, field, 'json').forEach((json, i) => {
-      if (json === null) return
-      const record = encoded[i] as ScannedRecord
-      const isText = field === 'key' && json[0] === '"'
-      record[field] = Buffer.from(isText ? (JSON.parse(json) as string) : json)
-      if (field === 'value') record.isDecoded = true
-    })
-  }
+  const encoded = records.filter(record => schemaIdOf(record, field) !== undefined)
+  decodeField(relation, encoded, field, 'json').forEach((json, i) => {
+    if (json === null) return
+    const record = encoded[i] as ScannedRecord
+    const isText = field === 'key' && json[0] === '"'
+    record[field] = Buffer.from(isText ? (JSON.parse(json) as string) : json)
+    if (field === 'value') record.isDecoded = true
+  })
 }
 
 /** The records MUST name a schema for the field. @returns nothing if the broker has no registry */

@@ -108,6 +108,8 @@ it('counts records that do not match a schema, and keeps the order of many', asy
     rows: [['2700', '2702']],
     recordsUnreadable: 2,
   })
+  await write('many', { key: 'k', value: framed(id, long(7)) })
+  expect((await sql.run(`select n from many where _key = 'k'`)).rows).toEqual([['7']])
 })
 
 it('fails during an outage of the registry, also on a broker that ignores `output`', async () => {
