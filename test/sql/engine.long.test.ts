@@ -84,8 +84,19 @@ describe('fields', () => {
     ['json', { '[1,\n2]': '[1,2]', '"x"': '"x"' }, []],
     [
       'date',
-      { '"2024-02-29"': '2024-02-29' },
-      ['"2023-02-29"', '"2024-13-01"', '"2024-01-01T10:00:00"', '19000'],
+      {
+        '"2024-02-29"': '2024-02-29',
+        '"2000-02-29"': '2000-02-29',
+        '"300000-12-31"': '300000-12-31',
+      },
+      [
+        '"2023-02-29"',
+        '"1900-02-29"',
+        '"2024-04-31"',
+        '"2024-13-01"',
+        '"2024-01-01T10:00:00"',
+        '19000',
+      ],
     ],
     [
       'timestamp',
@@ -177,10 +188,19 @@ describe('fields', () => {
     expect(await rows("select _headers, _value->>'kind' from orders")).toEqual([['{"h":"v"}', 'a']])
   })
 
-  it('rejects a key that a lookup would not find', async () => {
-    await sql.run('create table numbered (id int primary key)')
-    await client.table('numbered').put('007', '{}')
-    expect((await errorOf('from numbered')).message).toContain('"007"')
+  it.each([
+    ['int', '7', '007'],
+    ['decimal(2,2)', '-0.50', '0.123'],
+    ['date', '2026-01-02', '2026-01-02 10:00'],
+    ['timestamptz', '2026-01-02T03:04:05Z', '2026-01-02 03:04:05.1234567'],
+  ])('rejects a key that a cast to %s would change', async (type, fitting, other) => {
+    const table = `t${topics++}`
+    await sql.run(`create table ${table} (id ${type} primary key)`)
+    expect(await rows(`insert into ${table} values ($1); from ${table}`, fitting)).toEqual([
+      [fitting],
+    ])
+    await client.table(table).put(other, '{}')
+    expect((await errorOf(`from ${table}`)).message).toContain(`"${other}"`)
   })
 
   it.each([
@@ -311,6 +331,7 @@ describe('statements', () => {
     ['select st_point(1, 2)', '0A000', 'extensions'],
     ['explain analyze set threads = 2', '0A000', 'SET'],
     ["from enable_logging(storage := 'memory')", '0A000', 'enable_logging'],
+    ['select setseed(0.5)', '0A000', 'other sessions'],
     ['explain analyze insert into orders (id) values (2)', '0A000', 'EXPLAIN'],
   ])('explains the error of %s', async (text, sqlState, expected) => {
     const { details, message, hint } = await errorOf(text)

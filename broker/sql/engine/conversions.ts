@@ -11,9 +11,13 @@ import { floatText, typeName } from './results.ts'
 /** From the source text of a JSON value other than null, to text that DuckDB casts exactly, or to undefined. */
 export type Conversion = (json: string) => string | undefined
 
-const cachedDatesMax = 10_000
-
-const date = String.raw`(?<year>\d{4,5})-(?<month>\d\d)-(?<day>\d\d)(?: \(BC\))?`
+const monthAndDay = [
+  String.raw`(?:0[1-9]|1[0-2])-(?:0[1-9]|1\d|2[0-8])`,
+  '(?:0[13-9]|1[0-2])-(?:29|30)',
+  '(?:0[13578]|1[02])-31',
+].join('|')
+const leapYear = String.raw`\d{2,5}(?:0[48]|[2468][048]|[13579][26])|\d{0,3}(?:[02468][048]|[13579][26])00`
+const date = String.raw`(?:\d{4,7}-(?:${monthAndDay})|(?:${leapYear})-02-29)(?: \(BC\))?`
 const zone = String.raw`(?:Z|[+-](?:0\d|1[0-5])(?::?[0-5]\d)?)?`
 const utc = '(?:Z|[+-]00(?::?00)?)?'
 const minutes = String.raw`(?:[01]\d|2[0-3]):[0-5]\d`
@@ -91,10 +95,7 @@ export function conversionTo(type: DuckDBType): Conversion {
     }
     default: {
       const pattern = new RegExp(`^(?:${patterns[type.typeId] ?? '.*'})$`)
-      return stringConversion(text => {
-        const match = pattern.exec(text)
-        return match !== null && (match.groups?.['day'] === undefined || isDate(match.groups))
-      })
+      return stringConversion(text => pattern.test(text))
     }
   }
 }
@@ -126,20 +127,11 @@ export function quickCheckOf(
           end - point - 1 <= type.scale
         )
       }
-    case DuckDBTypeId.DATE: {
-      // Dates repeat, and checking one takes much longer than looking it up.
-      const valid = new Set<string>()
-      const convert = conversionTo(type)
-      return (form, bytes, from, to) => {
-        if (form !== forms.string) return false
-        const json = bytes.toString('latin1', from, to)
-        if (valid.size < cachedDatesMax && !valid.has(json) && convert(json) !== undefined)
-          valid.add(json)
-        return valid.has(json)
-      }
+    default: {
+      if (patterns[type.typeId] === undefined) return () => false
+      const pattern = new RegExp(`^"(?:${patterns[type.typeId]})"$`)
+      return (_, bytes, from, to) => pattern.test(bytes.toString('latin1', from, to))
     }
-    default:
-      return () => false
   }
 }
 
@@ -185,11 +177,6 @@ function plainDecimal(text: string, wholeMax: number, fractionMax: number): stri
   if (point >= digits.length) return sign + digits.padEnd(point, '0')
   if (point <= 0) return `${sign}0.${'0'.repeat(-point)}${digits}`
   return `${sign}${digits.slice(0, point)}.${digits.slice(point)}`
-}
-
-function isDate({ year, month, day }: Record<string, string>): boolean {
-  const utcDate = new Date(Date.UTC(2000 + (Number(year) % 400), Number(month) - 1, Number(day)))
-  return utcDate.getUTCMonth() === Number(month) - 1
 }
 
 function stringOf(json: string): string | undefined {

@@ -6,7 +6,7 @@ import { sqlError } from '../errors.ts'
 import { namesIn, quoteName, quoteString, tokenize } from '../lexer.ts'
 import type { Job, JobResult } from '../messages.ts'
 import { describeStatement } from './describe.ts'
-import { query, withPrepared } from './duckdb.ts'
+import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
 import { withBound } from './parameters.ts'
 import { planOf } from './plan.ts'
@@ -79,11 +79,17 @@ function withoutExplain(text: string): { statement: string; isExplained: boolean
   throw sqlError('syntaxError', 'syntax error at end of input')
 }
 
-/** These table functions would change the engine for later statements. */
+/** These functions would change the engine for later statements. */
 function rejectStatefulCalls(text: string): void {
   for (const name of namesIn(text))
     if (/^(en|dis)able_(logging|profiling)$/.test(name))
       throw sqlError('featureNotSupported', `${name} is not supported`)
+    else if (name === 'setseed' && options.isConfined)
+      throw sqlError(
+        'featureNotSupported',
+        'setseed is not supported in the broker, where it would repeat the uuid() values of other sessions',
+        'use `logloom sql`, or USING SAMPLE … REPEATABLE',
+      )
 }
 
 function unsupported(word: string): Error {

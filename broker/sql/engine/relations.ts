@@ -95,14 +95,15 @@ function checkDefinition(definition: string): void {
   if (depth > 0) throw new Error('not a column list')
 }
 
-/** DuckDB itself rejects subqueries in defaults and constraints. These functions bind SQL or read the environment. */
+/** DuckDB itself rejects subqueries in defaults and constraints. These bind SQL, or use the engine's state. */
 const forbiddenCalls =
-  /^(json_\w*serialize\w*|current_setting|current_query|getenv|getvariable|union)$/
+  /^(json_\w*serialize\w*|current_setting|current_query|getenv|getvariable|union|setseed)$/
 
 async function declare(relation: Relation, names: ReadonlySet<string>): Promise<TypedRelation> {
   const { definition, isTable } = relation
   if (definition !== undefined) checkDefinition(definition)
-  const inferred = definition === undefined ? inferColumns(relation) : []
+  const isNameOnly = [...names].join() === 'show,tables'
+  const inferred = definition === undefined && !isNameOnly ? inferColumns(relation) : []
   const isKeyedByText = isTable && !namesIn(definition ?? '').has('primary')
   const isDefault = (name: string): boolean =>
     (name === '_key' && isKeyedByText) ||

@@ -297,6 +297,9 @@ function keyCheckOf({ type, field }: Column): ((key: string) => boolean) | undef
   if (field === undefined) return undefined
   const convert = conversionTo(field.type)
   if (type === 'UUID') return key => convert(JSON.stringify(key)) === key.toLowerCase()
+  // A cast would round these. DuckDB writes some decimals without a leading zero.
+  if (/^(DECIMAL|DATE|TIMESTAMP)[^[]*$/.test(type))
+    return key => convert(JSON.stringify(key.replace(/^-?\./, '0.'))) !== undefined
   return cellKindOf(type) === 'integer'
     ? key => !key.includes('"') && convert(key) === key
     : undefined
