@@ -23,6 +23,8 @@ export interface Call extends Reservation {
   decidedAt?: number
   /** Set if a write reports an error inside its response, as Kafka's does for each partition. */
   hasFailed?: boolean
+  /** Set if the handler makes requests of its own, whose denials have already been reported. */
+  reportsDenials?: boolean
 }
 
 /** Memory for one caller's responses. Large responses are built one at a time. */

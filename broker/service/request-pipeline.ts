@@ -75,8 +75,8 @@ export class RequestPipeline<C extends Caller> {
           ? 0
           : this.chargeQuotas(isAdmitted ? bytes : 0, call.readBytes)
       const error = cause === undefined ? undefined : toClientError(context, cause, op)
-      if (error?.code === 'AUTHORIZATION_FAILED') caller.reportDenied(op, error)
-      else audit?.(error, reply)
+      if (error?.code !== 'AUTHORIZATION_FAILED') audit?.(error, reply)
+      else if (call.reportsDenials !== true) caller.reportDenied(op, error)
       const ms = performance.now() - start - call.parkedMs
       context.stats.request(api, error?.code ?? 'ok', ms / 1000)
       context.stats.operation(op, error?.code ?? 'ok')
@@ -170,7 +170,7 @@ export function chargeQuota(
 
 export function reportDenied(
   context: GatewayContext,
-  { principal, address, name: client }: Caller,
+  { principal, address, name: client }: Pick<Caller, 'principal' | 'address' | 'name'>,
   op: string,
   { details }: LogloomError,
 ): void {

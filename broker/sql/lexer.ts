@@ -1,5 +1,7 @@
 // Splits SQL text into tokens, to find its statements, names and parameters. Parsing is left to DuckDB.
 
+import { runUnsliced, scanChunkBytes, yieldIfNeeded } from '../../wire/async/time-slice.ts'
+
 export interface Token {
   /** `unterminated` is a string, quoted name or comment that is still open at the end of the text. */
   readonly kind: 'word' | 'quotedName' | 'string' | 'parameter' | 'symbol' | 'unterminated'
@@ -7,12 +9,14 @@ export interface Token {
   readonly start: number
 }
 
-const blank = /\s+|--[^\n\r]*/y
+/** The bound keeps the stack of the match small. */
+const blank = /(?:\s+|--[^\n\r]*|\/\*[^*/]*\*\/){1,1000}/y
 const opening = /[eE]?'|["`]|\/\*|\$(?:[A-Za-z_\u0080-\uffff][\w\u0080-\uffff]*)?\$/y
 const word = /[\w\u0080-\uffff][\w$\u0080-\uffff]*/y
 const parameter = /\$\d+|\?\d*/y
 /** The most common symbols, which need no pattern. */
 const punctuation = '(),;'
+const backslash = 0x5c
 
 /** Yields the tokens without comments and white space. Takes linear time. */
 export function* tokenize(text: string): Generator<Token> {
@@ -60,16 +64,44 @@ function endOf(text: string, open: string, from: number): number {
     const at = text.indexOf(open, from)
     return at < 0 ? -1 : at + open.length
   }
-  const quote = open.at(-1)
-  for (let at = from, depth = 1; at < text.length; at++)
-    if (open === '/*') {
-      const step = text.startsWith('/*', at) ? 1 : text.startsWith('*/', at) ? -1 : 0
-      depth += step
-      if (step !== 0) at++
+  if (open === '/*') {
+    for (let at = from, depth = 1; at < text.length; at++) {
+      const char = text[at]
+      if (char === '/' && text[at + 1] === '*') depth++
+      else if (char === '*' && text[at + 1] === '/') depth--
+      else continue
+      at++
       if (depth === 0) return at + 1
-    } else if (text[at] === '\\' && open.length === 2) at++
-    else if (text[at] === quote && text[++at] !== quote) return at
+    }
+    return -1
+  }
+  const quote = open.charCodeAt(open.length - 1)
+  const escape = open.length === 2 ? backslash : -1
+  for (let at = from; at < text.length; at++) {
+    const code = text.charCodeAt(at)
+    if (code === escape) at++
+    else if (code === quote && text.charCodeAt(++at) !== quote) return at
+  }
   return -1
+}
+
+/** For time slicing: returns a test of whether a token, taken in order, completes another chunk of the text. */
+export function chunkCounter(): (token: Token) => boolean {
+  let chunkEnd = scanChunkBytes
+  return ({ start, text }) => {
+    if (start + text.length < chunkEnd) return false
+    chunkEnd = start + text.length + scanChunkBytes
+    return true
+  }
+}
+
+/** Visits the tokens in time slices, for a text that may be long. */
+export async function forEachToken(text: string, visit: (token: Token) => void): Promise<void> {
+  const endsChunk = chunkCounter()
+  for (const token of tokenize(text)) {
+    if (endsChunk(token)) await yieldIfNeeded()
+    visit(token)
+  }
 }
 
 export interface Statement {
@@ -82,11 +114,16 @@ export interface Statement {
 }
 
 /** Omits empty statements. */
-export function splitStatements(text: string): Statement[] {
+export const splitStatements = (text: string): Statement[] => runUnsliced(splitSteps(text))
+
+/** {@link splitStatements} for `runSliced`. */
+export function* splitSteps(text: string): Generator<void, Statement[]> {
   const statements: Statement[] = []
   let start = -1
   let end = 0
-  for (const token of tokenize(text))
+  const endsChunk = chunkCounter()
+  for (const token of tokenize(text)) {
+    if (endsChunk(token)) yield
     if (token.text !== ';') {
       if (start < 0) start = token.start
       end = token.start + token.text.length
@@ -94,6 +131,7 @@ export function splitStatements(text: string): Statement[] {
       statements.push({ text: text.slice(start, end), start, isTerminated: true })
       start = -1
     }
+  }
   if (start >= 0) statements.push({ text: text.slice(start, end), start, isTerminated: false })
   return statements
 }
@@ -104,6 +142,21 @@ export function namesIn(text: string): Set<string> {
   for (const token of tokenize(text))
     if (token.kind === 'word' || token.kind === 'quotedName') names.add(nameOf(token).toLowerCase())
   return names
+}
+
+/** How a text spells those of its names that `isWanted` accepts, by lower-case name. It runs in time slices. */
+export async function spellingsIn(
+  text: string,
+  isWanted: (name: string) => boolean,
+): Promise<Map<string, Set<string>>> {
+  const spellings = new Map<string, Set<string>>()
+  await forEachToken(text, token => {
+    if (token.kind !== 'word' && token.kind !== 'quotedName') return
+    const spelling = nameOf(token)
+    const name = spelling.toLowerCase()
+    if (isWanted(name)) spellings.set(name, (spellings.get(name) ?? new Set()).add(spelling))
+  })
+  return spellings
 }
 
 /** The name that a word or a quoted name stands for. */

@@ -2,7 +2,7 @@
 
 import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
-import { namesIn } from './lexer.ts'
+import { spellingsIn } from './lexer.ts'
 import type { ExportTarget, Job, ParentCalls, Relation, ResultEvent } from './messages.ts'
 import { LogView, type ScanProgress } from './read/log-view.ts'
 import { OpenScans } from './read/open-scans.ts'
@@ -72,7 +72,8 @@ export async function* runJob(
   type: Job['type'] = 'execute',
 ): AsyncGenerator<ResultEvent, { summary: SqlSummary; parameters: readonly string[] }> {
   const { transaction, view, values = [], isBulk = false, output, signal } = context
-  const isListing = listing.test(text) || [...namesIn(text)].some(name => catalogWord.test(name))
+  const isListing =
+    listing.test(text) || (await spellingsIn(text, name => catalogWord.test(name))).size > 0
   const relations = context.isSelfContained
     ? []
     : await transaction.relations(text, signal, isListing)

@@ -5,7 +5,6 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { SqlCell, SqlSummary } from '../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { sqlError } from './errors.ts'
-import { splitStatements } from './lexer.ts'
 import type { Relation, ResultEvent } from './messages.ts'
 import { LogView } from './read/log-view.ts'
 import type { Requester } from './read/requester.ts'
@@ -17,7 +16,12 @@ import {
   type StatementContext,
   summaryOf,
 } from './run-job.ts'
-import { type ClassifiedStatement, type Control, classify, endsTransaction } from './statement.ts'
+import {
+  type ClassifiedStatement,
+  type Control,
+  classifyAll,
+  endsTransaction,
+} from './statement.ts'
 import { backOff, Committer, retryTimeoutMs } from './write/committer.ts'
 import { createTable, dropTable } from './write/ddl.ts'
 import { parseCreateTable } from './write/parse-ddl.ts'
@@ -68,12 +72,12 @@ export class SqlSession {
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
     try {
-      const statements = splitStatements(text).map(each => classify(each.text))
+      const statements = await classifyAll(text)
       let group: ClassifiedStatement[] = []
       for (const [i, statement] of statements.entries()) {
         group.push(statement)
         const isLast = i === statements.length - 1
-        const isBulk = options.isBulk === true && this.isBetweenTransactions()
+        const isBulk = options.isBulk === true && this.transaction === undefined
         const isAlone = isBulk && group.length === 1 && statement.kind !== 'control'
         if (!isLast && !isAlone && !endsTransaction(statement)) continue
         const output = isLast ? options.output : undefined
@@ -91,7 +95,7 @@ export class SqlSession {
 
   /** Describes one statement without running it. */
   async describe(text: string, options: ExecuteOptions = {}): Promise<Description> {
-    const [statement] = splitStatements(text).map(each => classify(each.text))
+    const [statement] = await classifyAll(text)
     const { kind = 'control' } = statement ?? {}
     if (kind !== 'control') this.requireNotFailed()
     const query =
@@ -140,7 +144,7 @@ export class SqlSession {
     const isWriting = statements.some(({ kind }) => kind !== 'read' && kind !== 'control')
     const deadline = performance.now() + retryTimeoutMs
     const { succeeded } = this.committer
-    let canRetry = this.isBetweenTransactions()
+    let canRetry = this.transaction === undefined
     for (let attempt = 0; ; attempt++) {
       const withheld: SqlEvent[] = []
       /** Those that stay true if the transaction is rolled back. */
@@ -254,10 +258,6 @@ export class SqlSession {
       options.asOf === undefined ? current : new Transaction(request, options.asOf)
     const view = await transaction.beginStatement(options.signal)
     return { ...options, request, engine, committer, transaction, view }
-  }
-
-  private isBetweenTransactions(): boolean {
-    return this.transaction === undefined
   }
 
   private requireNotFailed(): void {

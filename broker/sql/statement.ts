@@ -1,8 +1,9 @@
 // Classifies statements by their tokens. The session itself runs transaction control and DDL, because the engine keeps
 // no state. Any other statement goes to the engine, which asks the plan what it really does.
 
+import { mapSliced, runSliced, runUnsliced } from '../../wire/async/time-slice.ts'
 import { sqlError } from './errors.ts'
-import { nameOf, type Token, tokenize } from './lexer.ts'
+import { chunkCounter, nameOf, splitSteps, type Token, tokenize } from './lexer.ts'
 
 export interface Control {
   readonly command: 'BEGIN' | 'SET' | 'COMMIT' | 'ROLLBACK' | 'SAVEPOINT' | 'RELEASE'
@@ -40,7 +41,18 @@ const controlStart = /^(begin|start|set transaction|commit|end|rollback|abort|sa
 const controlTokensMax = 32
 
 /** @throws SQL_ERROR for transaction control that is not supported */
-export function classify(text: string): ClassifiedStatement {
+export const classify = (text: string): ClassifiedStatement => runUnsliced(classifySteps(text))
+
+/** Classifies the statements of a text, or those already split, in time slices. @throws like {@link classify} */
+export async function classifyAll(
+  text: string | readonly string[],
+): Promise<ClassifiedStatement[]> {
+  const texts =
+    typeof text === 'string' ? (await runSliced(splitSteps(text))).map(each => each.text) : text
+  return mapSliced(texts, each => runSliced(classifySteps(each)))
+}
+
+function* classifySteps(text: string): Generator<void, ClassifiedStatement> {
   const words: string[] = []
   for (const token of nestedTokens(text))
     if (words.push(token.keyword || nameOf(token)) === controlTokensMax) break
@@ -49,7 +61,7 @@ export function classify(text: string): ClassifiedStatement {
     return { text, kind: 'control', control: controlOf(words.join(' ')) }
   if (start === 'create table ') return { text, kind: 'create' }
   if (start === 'drop table ') return { text, kind: 'drop' }
-  return { text, kind: writeVerbOf(nestedTokens(text)) === undefined ? 'read' : 'write' }
+  return { text, kind: (yield* findWriteVerb(nestedTokens(text))) === undefined ? 'read' : 'write' }
 }
 
 /** Every isolation level is accepted, since the SQL standard allows a stricter one than was asked for. */
@@ -69,19 +81,14 @@ export function endsTransaction(statement: ClassifiedStatement): boolean {
   return command === 'COMMIT' || (command === 'ROLLBACK' && savepoint === undefined)
 }
 
-/** Whether there is a `BEGIN` without a later `COMMIT` or `ROLLBACK`. */
-export function endsInTransaction(statements: readonly ClassifiedStatement[]): boolean {
-  let isOpen = false
-  for (const statement of statements)
-    if (endsTransaction(statement)) isOpen = false
-    else if (statement.kind === 'control' && statement.control.command === 'BEGIN') isOpen = true
-  return isOpen
-}
-
 /** The `INSERT`, `UPDATE` or other verb of a statement that writes: its first token, or the first after its CTEs. */
-export function writeVerbOf(tokens: Iterable<NestedToken>): NestedToken | undefined {
+export function* findWriteVerb(
+  tokens: Iterable<NestedToken>,
+): Generator<void, NestedToken | undefined> {
   let previous: string | undefined
+  const endsChunk = chunkCounter()
   for (const token of tokens) {
+    if (endsChunk(token)) yield
     const { keyword, depth } = token
     if (depth > 0) continue
     if ((previous ?? ')') === ')' && writeVerbs.test(keyword)) return token

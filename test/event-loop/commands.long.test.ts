@@ -3,9 +3,11 @@
 // `LOGLOOM_EVENT_LOOP=full` uses the largest sizes; measure.ts prints the figures.
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { runQuery } from '../../broker/applications/sql/query.ts'
 import { operations } from '../../broker/gateway/operations.ts'
+import { SqlSession } from '../../broker/sql/session.ts'
 import { commands } from './commands.ts'
-import { machineMs } from './loop-probe.ts'
+import { longestIteration, machineMs } from './loop-probe.ts'
 import { measure } from './measure.ts'
 import { ThreadClient } from './thread-client.ts'
 import { type Sizes, World } from './world.ts'
@@ -49,3 +51,16 @@ describe('the largest request of each operation', () => {
     60_000,
   )
 })
+
+it('lets others in while it scans a long SQL statement', async () => {
+  const text = `with a as (select ${'a+'.repeat(isFull ? 1_000_000 : 100_000)}1) from a`
+  const session = new SqlSession(async () => ({ position: 0, topics: [] }), {
+    run: () => expect.unreachable('the engine was called'),
+  })
+  const run = () =>
+    expect(runQuery(session, { text }, {}).next()).rejects.toThrow('the engine was called')
+  const limit = blockedMax * machineMs()
+  let ms = Number.POSITIVE_INFINITY
+  for (let i = 0; i < tries && ms >= limit; i++) ms = await longestIteration(run)
+  expect(ms).toBeLessThan(limit)
+}, 60_000)

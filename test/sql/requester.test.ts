@@ -25,7 +25,13 @@ it('returns batches that stay intact when the tail cache reuses its memory', asy
   const context = contexts[0] as GatewayContext
   const client = { principal: anonymous, name: '', address: '', access: undefined }
   const caller = { ...client, isClosing: false, onClosing: () => () => {} }
-  const request = requesterFor(context, caller, context.load.accounts.connect(anonymous), () => {})
+  const request = requesterFor(
+    context,
+    caller,
+    context.load.accounts.connect(anonymous),
+    () => {},
+    () => {},
+  )
   const partition = { topic: 't', partition: 0 }
   await request('produce', { ...partition, batch: rawBatch([{ value: 'first' }]) })
   const { items } = await request('fetch', { ...partition, from: 0 })

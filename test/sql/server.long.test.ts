@@ -194,7 +194,7 @@ describe('the caller', () => {
       await client.producer().send(topic, { value: '{"n":1}' })
     await client.admin().createAcls([
       { principal, resource: 'topic', name: 'open', operation: 'read' },
-      { principal, resource: 'topic', name: 'closed', operation: 'describe' },
+      { principal, resource: 'topic', name: 'closed', operation: 'write' },
       ...(['create', 'read', 'write'] as const).map(operation => ({
         principal,
         resource: 'topic' as const,
@@ -216,6 +216,13 @@ describe('the caller', () => {
     const run = (sql: string) => query(broker, sql, token)
     expect((await run('select n from open')).rows).toEqual([{ n: 1 }])
     expect((await run('select count(*) from closed')).status).toBe(403)
+    expect(
+      await metric('logloom_authorization_denied_total{operation="read",resource="topic"}'),
+    ).toBe(1)
+    // Its values might have a schema.
+    expect((await run(`insert into closed (_value) values ('x')`)).error).toMatchObject({
+      operation: 'read',
+    })
     expect((await run(`insert into open (_value) values ('x')`)).status).toBe(403)
     expect((await run('create table theirs (k text primary key)')).status).toBe(403)
     expect(await run('create table mine (k text primary key)')).toMatchObject({

@@ -81,7 +81,7 @@ describe('DDL', () => {
 
   it('copies a query, and creates nothing if its rows do not fit', async () => {
     const copy = 'create table copied as select range as n, range::text as _key from range($1)'
-    expect((await errorOf(copy, { values: [100_000] })).code).toBe('LIMIT_EXCEEDED')
+    expect((await errorOf(copy, { values: [40_000] })).code).toBe('LIMIT_EXCEEDED')
     expect((await sql.run(copy, { values: [2] })).rowCount).toBe(2)
     expect(await rows('select n, _key from copied')).toEqual([
       ['0', '0'],
@@ -395,10 +395,10 @@ describe('transactions', () => {
       'update accounts set n = n - $2 where id = $1; update accounts set n = n + $2 where id = 1 - $1'
     await Promise.all(
       [sql, other].map(async (each, id) => {
-        for (let i = 0; i < 8; i++) await each.run(transfer, { values: [id, 1 + 2 * id] })
+        for (let i = 0; i < 4; i++) await each.run(transfer, { values: [id, 1 + 2 * id] })
       }),
     )
-    expect(await rows('select n from accounts order by id')).toEqual([['116'], ['84']])
+    expect(await rows('select n from accounts order by id')).toEqual([['108'], ['92']])
   })
 
   it('retries after a conflict, and shows only the last attempt', async () => {

@@ -78,6 +78,14 @@ export async function runSliced<T>(steps: Generator<void, T, void>): Promise<T> 
   }
 }
 
+/** Like {@link runSliced}, without yielding. */
+export function runUnsliced<T>(steps: Generator<void, T, void>): T {
+  for (;;) {
+    const step = steps.next()
+    if (step.done === true) return step.value
+  }
+}
+
 /** Call before each small step. Returns undefined while the slice has time left, or else a promise to await. */
 export function yieldIfNeeded(): Promise<void> | undefined {
   return isSliceOver() ? nextSlice() : undefined

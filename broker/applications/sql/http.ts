@@ -108,6 +108,7 @@ async function run(http: HttpRequest, service: SqlService): Promise<void> {
     // A slow query must not be evicted like a socket that never sent its hello.
     context.load.connectionLimiter.onHandshake(message.socket)
     const start = performance.now()
+    call.reportsDenials = true
     try {
       await stream(http, runQuery(session, query, {}))
       return {}

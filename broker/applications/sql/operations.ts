@@ -56,6 +56,7 @@ export function sqlOperations(service: SqlService): Record<string, ApplicationOp
         { hint: 'run the query again, and read its rows without long pauses' },
       )
     const start = performance.now()
+    call.reportsDenials = true
     const { page, bytes } = await cursor.nextPage()
     // Reserved only now, so that a slow query does not hold up the connection's other responses.
     await session.output.reserve(call, bytes)

@@ -1,15 +1,15 @@
 // A query over WebSocket or HTTP: a text of one or more statements, with one result. Nothing outlives it.
 
+import { runSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { optArray, optBool, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { mayWrite, type SqlParameter, type SqlSummary } from '../../../wire/sql.ts'
 import { sqlError } from '../../sql/errors.ts'
-import { splitStatements } from '../../sql/lexer.ts'
+import { splitSteps } from '../../sql/lexer.ts'
 import type { ExecuteOptions, SqlEvent, SqlSession } from '../../sql/session.ts'
-import { type ClassifiedStatement, classify, endsInTransaction } from '../../sql/statement.ts'
+import { classifyAll, endsTransaction } from '../../sql/statement.ts'
 
-/** All statements of a text are classified at once, on the event loop. */
 export const sqlStatementsMax = 10_000
 
 export interface Query extends Pick<ExecuteOptions, 'values' | 'asOf' | 'isBulk'> {
@@ -43,7 +43,7 @@ export async function* runQuery(
   { text, ...fields }: Query,
   options: Pick<ExecuteOptions, 'signal' | 'onProgress'>,
 ): AsyncGenerator<SqlEvent, void> {
-  const resultIndex = resultIndexOf(text)
+  const resultIndex = await resultIndexOf(text)
   const summaries: SqlSummary[] = []
   try {
     for await (const event of session.execute(text, { ...fields, ...options }))
@@ -59,8 +59,8 @@ export async function* runQuery(
 }
 
 /** @throws SQL_ERROR if there are too many */
-export function statementsOf(text: string): string[] {
-  const texts = splitStatements(text)
+export async function statementsOf(text: string): Promise<string[]> {
+  const texts = await runSliced(splitSteps(text))
   if (texts.length > sqlStatementsMax)
     throw sqlError(
       'programLimitExceeded',
@@ -71,16 +71,18 @@ export function statementsOf(text: string): string[] {
 }
 
 /** @throws SQL_ERROR if there are no statements or too many, or a transaction would stay open */
-function resultIndexOf(text: string): number {
-  const statements = statementsOf(text).map(classify)
+async function resultIndexOf(text: string): Promise<number> {
+  const statements = await classifyAll(await statementsOf(text))
   if (statements.length === 0) throw sqlError('syntaxError', 'the text has no statement')
-  if (endsInTransaction(statements))
+  const commands = statements.map(each => each.kind === 'control' && each.control.command)
+  if (commands.lastIndexOf('BEGIN') > statements.findLastIndex(endsTransaction))
     throw sqlError(
       'activeTransaction',
       'the text begins a transaction and does not end it',
       'send the whole transaction, with its COMMIT, in one text',
     )
-  const isResult = (statement: ClassifiedStatement): boolean =>
-    statement.kind !== 'control' || statement.control.command !== 'COMMIT'
-  return Math.max(0, statements.findLastIndex(isResult))
+  return Math.max(
+    0,
+    commands.findLastIndex(command => command !== 'COMMIT'),
+  )
 }

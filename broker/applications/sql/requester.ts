@@ -11,7 +11,7 @@ import { type Account, throttleKinds } from '../../load/account.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { Lanes } from '../../service/lanes.ts'
-import { RequestPipeline, reportDenied } from '../../service/request-pipeline.ts'
+import { RequestPipeline } from '../../service/request-pipeline.ts'
 import type { Requester } from '../../sql/read/requester.ts'
 
 export type SqlCaller = Pick<
@@ -25,8 +25,14 @@ export function requesterFor(
   caller: SqlCaller,
   account: Account,
   check: () => void,
+  reportDenied: Caller['reportDenied'],
 ): Requester {
-  const pipeline = new RequestPipeline(context, innerCaller(context, caller), account, () => {})
+  const pipeline = new RequestPipeline(
+    context,
+    innerCaller(context, caller, reportDenied),
+    account,
+    () => {},
+  )
 
   const send = (op: string, fields: Frame): Promise<Frame> =>
     new Promise((resolve, reject) => {
@@ -58,9 +64,13 @@ export function requesterFor(
 }
 
 /** It has its own lanes and response budget: those of the connection may be waiting for the statement's result. */
-function innerCaller(context: GatewayContext, outer: SqlCaller): Caller {
+function innerCaller(
+  context: GatewayContext,
+  outer: SqlCaller,
+  reportDenied: Caller['reportDenied'],
+): Caller {
   const lanes = new Lanes()
-  const caller: Caller = {
+  return {
     // A WebSocket client can replace its credential.
     get principal() {
       return outer.principal
@@ -77,9 +87,8 @@ function innerCaller(context: GatewayContext, outer: SqlCaller): Caller {
     onClosing: fn => outer.onClosing(fn),
     onReauthorize: () => () => {},
     enterLane: lane => lanes.enter(lane),
-    reportDenied: (op, error) => reportDenied(context, caller, op, error),
+    reportDenied,
   }
-  return caller
 }
 
 function copyBytes(value: unknown): unknown {

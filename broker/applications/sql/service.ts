@@ -8,6 +8,8 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Account } from '../../load/account.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { GatewayContext } from '../../service/context.ts'
+import { reportDenied } from '../../service/request-pipeline.ts'
+import type { Engine } from '../../sql/engine-process.ts'
 import type { Job, ParentCalls } from '../../sql/messages.ts'
 import type { SqlSession } from '../../sql/session.ts'
 import { EnginePool } from './engine-pool.ts'
@@ -29,18 +31,41 @@ export class SqlService {
 
   /**
    * A session that needs no closing. Its statements fail once the caller disconnects or is no longer trusted.
+   * It reports their denials itself.
    * @throws SQL_UNAVAILABLE, AUTHENTICATION_FAILED, AUTHORIZATION_FAILED
    */
   async open(caller: SqlCaller, account: Account): Promise<SqlSession> {
     this.check(caller)
     // Loaded lazily, since most brokers never run SQL.
     const { SqlSession } = await import('../../sql/session.ts')
-    const request = requesterFor(this.context, caller, account, () => this.check(caller))
-    return new SqlSession(
-      request,
-      { run: (...args) => this.run(caller, ...args) },
-      { isInBroker: true },
-    )
+    /** The denials of the running statement, whose samples and scans may each lack the same permission. */
+    let denials: Set<string> | undefined
+    const report = (op: string, error: LogloomError): void => {
+      if (denials?.has(error.message) !== true) reportDenied(this.context, caller, op, error)
+      denials?.add(error.message)
+    }
+    const check = (): void => {
+      try {
+        this.check(caller)
+      } catch (error) {
+        if (error instanceof LogloomError && error.code === 'AUTHORIZATION_FAILED')
+          report('sql', error)
+        throw error
+      }
+    }
+    const runJob = this.run.bind(this, caller, check)
+    const engine: Engine = {
+      async *run(...args) {
+        denials = new Set()
+        try {
+          return yield* runJob(...args)
+        } finally {
+          denials = undefined
+        }
+      },
+    }
+    const request = requesterFor(this.context, caller, account, check, report)
+    return new SqlSession(request, engine, { isInBroker: true })
   }
 
   /** @throws SQL_UNAVAILABLE */
@@ -49,13 +74,19 @@ export class SqlService {
       throw new LogloomError('SQL_UNAVAILABLE', 'SQL is off in this broker (sql)')
   }
 
-  private async *run(caller: SqlCaller, job: Job, calls: ParentCalls, signal?: AbortSignal) {
-    this.check(caller)
+  private async *run(
+    caller: SqlCaller,
+    check: () => void,
+    job: Job,
+    calls: ParentCalls,
+    signal?: AbortSignal,
+  ) {
+    check()
     const revoked = new AbortController()
     const linked = linkSignals(signal, revoked.signal)
     const timer = setInterval(() => {
       try {
-        this.check(caller)
+        check()
       } catch (error) {
         revoked.abort(error)
       }

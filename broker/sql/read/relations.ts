@@ -7,7 +7,7 @@ import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
-import { nameOf, tokenize } from '../lexer.ts'
+import { spellingsIn } from '../lexer.ts'
 import type { Relation } from '../messages.ts'
 import type { Source } from './partition-reader.ts'
 
@@ -33,13 +33,9 @@ export async function findRelations(
   text: string | undefined,
   isListing: boolean,
 ): Promise<Relation[]> {
-  const spellings = new Map<string, Set<string>>()
-  for (const token of tokenize(text ?? ''))
-    if (token.kind === 'word' || token.kind === 'quotedName') {
-      const name = nameOf(token)
-      spellings.set(name.toLowerCase(), (spellings.get(name.toLowerCase()) ?? new Set()).add(name))
-    }
-  const chosen = [...(await listTopics(log))].flatMap(([name, topics]) => {
+  const byName = await listTopics(log)
+  const spellings = await spellingsIn(text ?? '', name => byName.has(name))
+  const chosen = [...byName].flatMap(([name, topics]) => {
     const spelled = spellings.get(name)
     if (spelled === undefined && !isListing) return []
     if (topics.length === 1 || text === undefined) return topics

@@ -1,5 +1,6 @@
 // Parses `CREATE TABLE` and `DROP TABLE` as far as Logloom must. DuckDB validates the column list.
 
+import { sqlColumnsBytesMax } from '../../../wire/sql.ts'
 import { checkNewTopicName } from '../../../wire/topic-name.ts'
 import { sqlError } from '../errors.ts'
 import { nameOf } from '../lexer.ts'
@@ -21,6 +22,8 @@ const unsupported = new Map([
   ['collate', 'COLLATE is not supported in a table: use it in queries'],
   ['as', 'generated and identity columns are not supported: use a DEFAULT such as uuid()'],
 ])
+
+const tokensMax = sqlColumnsBytesMax + 100
 
 /** @throws SQL_ERROR, INVALID_TOPIC_NAME */
 export function parseCreateTable(text: string): CreateTable {
@@ -72,14 +75,14 @@ function primaryKeyOf(list: readonly NestedToken[]): string | undefined {
   return key && nameOf(key)
 }
 
-/** Reads the tokens after the first two. */
+/** Reads the tokens after the first two. Only a query may be much longer than a column list, and it is not read. */
 class TokenReader {
-  private readonly tokens: readonly NestedToken[]
+  private readonly tokens: NestedToken[] = []
   private readonly syntax: string
   private at = 2
 
   constructor(text: string, syntax: string) {
-    this.tokens = [...nestedTokens(text)]
+    for (const token of nestedTokens(text)) if (this.tokens.push(token) > tokensMax) break
     this.syntax = syntax
   }
 
@@ -101,10 +104,15 @@ class TokenReader {
   }
 
   end(): void {
-    if (this.at < this.tokens.length) this.fail()
+    if (this.at < this.tokens.length || this.at > tokensMax) this.fail()
   }
 
   fail(): never {
+    if (this.at > tokensMax)
+      throw sqlError(
+        'programLimitExceeded',
+        `the list is longer than ${sqlColumnsBytesMax} bytes (sqlColumnsBytesMax)`,
+      )
     const near = this.tokens[this.at]?.text.slice(0, 100)
     const message = `syntax error at ${near === undefined ? 'end of input' : `or near "${near}"`}`
     const isName = near === '.' || near === '-'

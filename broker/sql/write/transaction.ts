@@ -3,7 +3,7 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { sqlError } from '../errors.ts'
-import { namesIn } from '../lexer.ts'
+import { spellingsIn } from '../lexer.ts'
 import type { Change, Relation, ScanChunk, ScanFilter } from '../messages.ts'
 import { LogView, type ScanContext } from '../read/log-view.ts'
 import type { Requester } from '../read/requester.ts'
@@ -56,8 +56,9 @@ export class Transaction {
   async relations(text: string, signal?: AbortSignal, isListing = false): Promise<Relation[]> {
     const relations = await this.view.relations(text, signal, isListing)
     if (this.redefined.size === 0) return relations
-    const names = namesIn(text)
     const created = [...this.redefined.values()].filter(each => each !== null)
+    const lowerNames = new Set(created.map(({ name }) => name.toLowerCase()))
+    const names = await spellingsIn(text, name => lowerNames.has(name))
     return [
       ...relations.filter(({ name }) => !this.redefined.has(name)),
       ...created.filter(({ name }) => isListing || names.has(name.toLowerCase())),

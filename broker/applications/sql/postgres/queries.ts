@@ -116,7 +116,7 @@ export class Queries {
   }
 
   private async query(request: MessageReader): Promise<void> {
-    const statements = statementsOf(request.string())
+    const statements = await statementsOf(request.string())
     request.end()
     this.statements.delete('')
     for (const [i, text] of statements.entries()) {
@@ -140,7 +140,7 @@ export class Queries {
 
   private async parse(request: MessageReader): Promise<void> {
     const name = request.string()
-    const [text = '', second] = statementsOf(request.string())
+    const [text = '', second] = await statementsOf(request.string())
     const declared = request.list(() => request.int32())
     request.end()
     if (name === '') this.statements.delete(name)

@@ -6,7 +6,7 @@ import { hasSchema } from '../../../../wire/schemas.ts'
 import { cellJson, cellKindOf, type SqlCell } from '../../../../wire/sql.ts'
 import { membersOf } from '../../../../wire/text/json-text.ts'
 import { sqlError } from '../../errors.ts'
-import type { Change } from '../../messages.ts'
+import type { Change, ScanFilter } from '../../messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
@@ -91,7 +91,7 @@ export class ChangeEncoder {
       const members = fields.map(({ index, encode }) => encode(after[index] ?? null))
       value = `{${(value === null ? members : this.merge(value, key, fields, members)).join()}}`
     }
-    if (before === undefined && value !== null) this.checkNoSchema()
+    if (before === undefined && value !== null) this.checkNoSchema(key)
     if (isTable) {
       if (value !== null) return { key, value, expiresAt: stored?.expiresAt }
       throw sqlError('notNullViolation', `a row of ${name} needs a value`, 'set _value or a field')
@@ -135,11 +135,20 @@ export class ChangeEncoder {
   }
 
   /** Consumers that expect a schema could not read JSON. */
-  private checkNoSchema(): void {
-    if (this.isSchemaChecked || this.relation.definition !== undefined) return
+  private checkNoSchema(key: string | null): void {
+    const { relation } = this
+    if (this.isSchemaChecked || relation.definition !== undefined) return
     this.isSchemaChecked = true
-    for (const records of recordsOf(this.relation, { last: 1 }, { isSample: true, fields: [] }))
+    const read = (filter: ScanFilter, isSample: boolean) =>
+      recordsOf(relation, filter, { isSample, fields: [] })
+    let isEmpty = true
+    for (const records of read({ last: 1 }, true)) {
       if (records.some(record => hasSchema({ ...record, key: null }))) throw this.schemaError()
+      isEmpty = false
+    }
+    // A sample is also empty without the permission to read, which only a scan reports.
+    if (isEmpty && relation.recordsEstimate > 0)
+      read(relation.isTable ? { keys: [key ?? ''] } : { last: 1 }, false).next()
   }
 
   private schemaError(): Error {

@@ -1,7 +1,8 @@
 // Splits an INSERT, UPDATE, DELETE or MERGE around its target, so that it can run against a copy of that relation.
 
+import { runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { nameOf } from '../../lexer.ts'
-import { type NestedToken, nestedTokens, writeVerbOf } from '../../statement.ts'
+import { findWriteVerb, type NestedToken, nestedTokens } from '../../statement.ts'
 import { replaceParameters } from '../parameters.ts'
 import {
   type Assignment,
@@ -60,7 +61,7 @@ export function parseWrite(original: string): Write | undefined {
   // A part of the statement must keep the numbers of its parameters.
   const text = replaceParameters(original, index => `$${index + 1}`)
   const tokens = [...nestedTokens(text)]
-  const verb = writeVerbOf(tokens)
+  const verb = runUnsliced(findWriteVerb(tokens))
   if (verb === undefined) return undefined
   const word = (index: number): string => tokens[index]?.keyword ?? ''
   const startOf = (index: number): number => tokens[index]?.start ?? text.length
