@@ -73,8 +73,9 @@ export class CastGuard {
   /** `DEFAULT` is no expression, and a long `VALUES` list would be slow to bind with a guard for each number. */
   private isExact(expression: string): boolean {
     const [, parameter] = /^\(\$(\d+)\)\s*$/.exec(expression) ?? []
-    if (parameter === undefined) return /^(-?\d{1,7}\s*$|null\s*$|\(*default\b)/i.test(expression)
-    return /^(-?\d{1,7}|null)$/.test(String(this.job.values[Number(parameter) - 1]))
+    const value = parameter ? String(this.job.values[Number(parameter) - 1]) : expression
+    if (/^(null\s*$|\(*default\b)/i.test(value)) return true
+    return !this.readsFile && /^'?-?\d+'?\s*$/.test(value)
   }
 
   /** In terms of the value `v`. It is null if the cast fails, which the statement itself reports. */
