@@ -78,7 +78,8 @@ async function serializePlan(text: string, optimize: boolean): Promise<Operator[
     /("(?:value|upper|lower)":)(-?(?:\d[\d.eE+-]*|nan|inf(?:inity)?))/gi,
     '$1"$2"',
   )
-  const { plans } = JSON.parse(json) as { plans?: PlanNode[] }
+  // It is empty if a constant is not UTF-8, like a BIT or a BIGNUM.
+  const { plans } = JSON.parse(json || '{}') as { plans?: PlanNode[] }
   if (plans?.length !== 1) return undefined
   const operators: Operator[] = [{ node: plans[0] as PlanNode, parent: undefined }]
   for (const parent of operators)
