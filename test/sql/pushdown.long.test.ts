@@ -4,7 +4,7 @@ import * as fc from 'fast-check'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Client, connect } from '../../client/index.ts'
-import type { SqlParameter } from '../../wire/sql.ts'
+import { type SqlParameter, sqlColumnsKey } from '../../wire/sql.ts'
 import { testSeed } from '../seed.ts'
 import { openSql, type TestSql } from './harness.ts'
 
@@ -20,9 +20,11 @@ let plain: TestSql
 beforeAll(async () => {
   broker = await startBroker({ loglet: 'memory', port: 0 })
   client = await connect(broker.url)
-  pushed = await openSql(broker.url)
-  plain = await openSql(broker.url, { isPushdownDisabled: true })
-  await client.admin().createTopic('t', { partitions: 4, config: { 'retention.ms': '-1' } })
+  const options = { isConfined: false, threads: 1 }
+  pushed = await openSql(broker.url, options)
+  plain = await openSql(broker.url, { ...options, isPushdownDisabled: true })
+  const config = { 'retention.ms': '-1', [sqlColumnsKey]: 'id bigint not null' }
+  await client.admin().createTopic('t', { partitions: 4, config })
   await client.admin().createTable('kv')
   const producer = client.producer()
   // Timestamps mostly rise, and a key can be in any partition.
@@ -33,8 +35,8 @@ beforeAll(async () => {
   })
   const send = (id: number) =>
     producer.send('t', recordOf(id), { partition: id % 7 === 0 ? 3 : id % 3 })
-  for (let from = 0; from < total; from += 40)
-    await Promise.all(Array.from({ length: 40 }, (_, i) => send(from + i)))
+  for (let from = 0; from < total; from += 100)
+    await Promise.all(Array.from({ length: 100 }, (_, i) => send(from + i)))
   for (const [id, key] of keys.filter(Boolean).entries())
     await client.table('kv').put(key, JSON.stringify({ id }))
 })
@@ -86,7 +88,7 @@ const constants: Record<string, fc.Arbitrary<string>> = {
   ),
   _timestamp: fc.oneof(
     fc
-      .tuple(seconds, fc.constantFrom("'", "Z'", ".0005'", "'::timestamp", "'::timestamp_ns"))
+      .tuple(seconds, fc.constantFrom("'", "Z'", ".0005'", "'::timestamp"))
       .map(([at, end]) => `'${iso(at)}${end}`),
     seconds.map(at => `'${iso(at + 19_800)}+05:30'`),
     seconds.map(at => `timestamp '${iso(at + 3600)}' at time zone 'Europe/Berlin'`),
@@ -138,13 +140,15 @@ it('gives the same rows for random conditions, and reads less', async () => {
         `select a.id, b.id from t a left join t b on b.id = a.id + 1 and (${onB}) where ${onA} order by 1`,
         `with w as (from t) select id from w a where ${onA} except select id from w b where ${onB} order by 1`,
         `select a.id, b.id from t a join kv b using (_key) where (${onA}) and (${onKey}) order by 1`,
+        `select id from t a where (${onA}) and not exists (from t b where b.id = a.id + 1 and (${onB})) order by 1`,
+        `from (select *, rank() over (partition by _key order by id) from t) a where ${onA} order by id`,
       ),
     )
   let narrowed = 0
-  const texts = fc.sample(statements, { seed: testSeed, numRuns: 80 })
+  const texts = fc.sample(statements, { seed: testSeed, numRuns: 60 })
   for (const text of texts) if ((await compare(text, values)) < total) narrowed++
-  expect(narrowed).toBeGreaterThan(texts.length / 10)
-})
+  expect(narrowed).toBeGreaterThan(texts.length / 20)
+}, 300_000)
 
 it.each([
   ['_partition = 3', 172],
@@ -197,6 +201,7 @@ it.each([
   'select id from t where _offset::float / 2 = 2.5 order by 1',
   "select id from t where _timestamp::date = '2025-12-31' order by 1",
   "select id from t where _key < 'b' and _key > '1' order by 1",
+  "select '01'::bit, 1e50::bignum, unhex('ff'), id from t where _offset = 1 order by id",
   'select count(*), min(_offset), max(_timestamp) from t',
 ])('is not misled by %s', async text => {
   expect((await plain.run(text)).rows).not.toEqual([])

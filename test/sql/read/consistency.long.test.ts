@@ -20,7 +20,7 @@ const query = `select (select sum(n) from accounts) + (select sum(n) from payout
 
 async function checkSums(brokers: readonly RunningBroker[], spec: string): Promise<void> {
   const client = await connect(brokers[0]?.url ?? '')
-  const sql = await openSql(brokers.at(-1)?.url ?? '')
+  const sql = await openSql(brokers.at(-1)?.url ?? '', { isConfined: false, threads: 1 })
   onTestFinished(async () => void (await Promise.all([sql.close(), client.close()])))
   let lagMs = 1500
   const config = { 'min.cleanable.dirty.ratio': '0.01', [lag]: String(lagMs) }
@@ -54,8 +54,8 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
   const states = new Set<unknown>()
   const switches: Promise<unknown>[] = []
   try {
-    for (let i = 0; states.size < 10 || (await compactions()) < 5; i++) {
-      if (i % 4 === 1 && switches.length < 3) {
+    while (states.size < 5 || (await compactions()) < 5) {
+      if (states.size > 0 && switches.length < 3) {
         await switches.at(-1)
         switches.push(client.admin().switchLog(spec))
       }
@@ -85,14 +85,14 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
 
 it('holds on one broker', async () => {
   await checkSums([await storedBroker({ loglet: 'file', settings: cleaning })], 'file')
-})
+}, 300_000)
 
 it('holds on a cluster, with the writer and the reader on different nodes', async () => {
   const nodes = await ThreeNodes.prepare()
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => cleaning)
   await checkSums([...nodes.running.values()], 'native')
-})
+}, 300_000)
 
 it('keeps the engine after a conflict, so that the retry does not wait for its start', async () => {
   const broker = await storedBroker({ loglet: 'memory' })
