@@ -11,7 +11,7 @@ import { isUtf8 } from 'node:buffer'
 import { LogloomError } from '../../wire/errors.ts'
 import { optUint } from '../../wire/frames/fields.ts'
 import { parseTimestamp } from '../../wire/text/iso-time.ts'
-import { elementsOf, membersOf } from '../../wire/text/json-text.ts'
+import { elementsOf, entriesOf } from '../../wire/text/json-text.ts'
 
 export type JsonBytes = string | { readonly base64: string } | null
 
@@ -130,14 +130,6 @@ function* parseHeaders(
     yield
   }
   return [...headers.values()]
-}
-
-/** The names and value sources of an object's members, in order. */
-function* entriesOf(object: string): Generator<readonly [name: string, source: string]> {
-  for (const { nameFrom, nameTo, to } of membersOf(object)) {
-    const name = JSON.parse(object.slice(nameFrom, nameTo)) as string
-    yield [name, object.slice(object.indexOf(':', nameTo) + 1, to).trim()]
-  }
 }
 
 /** The names and value sources in a list of `[name, value]`. */

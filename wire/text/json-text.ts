@@ -24,6 +24,14 @@ export function* membersOf(text: string): Generator<Member, void, void> {
   }
 }
 
+/** Like {@link membersOf}, with each member's name and the source text of its value. */
+export function* entriesOf(object: string): Generator<readonly [name: string, source: string]> {
+  for (const { nameFrom, nameTo, to } of membersOf(object)) {
+    const name = JSON.parse(object.slice(nameFrom, nameTo)) as string
+    yield [name, object.slice(object.indexOf(':', nameTo) + 1, to).trim()]
+  }
+}
+
 /**
  * Yields the source text of each array element, including surrounding whitespace. If the input is bracketed but is not
  * valid JSON, at least one element is invalid too.

@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { utf8 } from '../../../wire/batches/batch-body.ts'
 import { type FieldTypes, schemaIdOf } from '../../../wire/schemas.ts'
-import { membersOf } from '../../../wire/text/json-text.ts'
+import { entriesOf } from '../../../wire/text/json-text.ts'
 import type { Relation } from '../messages.ts'
 import { decodeField, recordsOf, type ScannedRecord } from './records.ts'
 
@@ -64,7 +64,7 @@ export function columnsOfSample(values: Iterable<SampledValue>): InferredColumn[
   for (const { json, types = [] } of values) {
     for (const [field, type] of types) add(field, type === 'BIGINT' ? 'integer' : type)
     const declared = new Map(types)
-    for (const { name, value } of fieldsOf(json))
+    for (const [name, value] of fieldsOf(json))
       add(name, typeOfValue(value, declared.get(name) ?? null))
   }
   const used = new Set(metadataNames)
@@ -87,7 +87,7 @@ function valuesOf(relation: Relation, sample: readonly ScannedRecord[]): Sampled
   const shapes = decoded.map((json, i) => {
     const record = encoded[i] as ScannedRecord
     const id = schemaIdOf(record, 'value') as Uint8Array
-    const names = fieldsOf(json ?? '').map(({ name }) => name)
+    const names = fieldsOf(json ?? '').map(([name]) => name)
     return `${(id === record.value ? id.subarray(0, 5) : id).join()} ${names.join()}`
   })
   const examples = new Map(shapes.map((shape, i) => [shape, encoded[i] as ScannedRecord]))
@@ -105,17 +105,14 @@ function valuesOf(relation: Relation, sample: readonly ScannedRecord[]): Sampled
 }
 
 /** The members of an object, with the source text of their values, since `JSON.parse` rounds numbers. */
-function fieldsOf(json: string): { readonly name: string; readonly value: string }[] {
+function fieldsOf(json: string): (readonly [name: string, source: string])[] {
   const text = json.trim()
   try {
     JSON.parse(text)
   } catch {
     return []
   }
-  return [...(text[0] === '{' ? membersOf(text) : [])].map(({ nameFrom, nameTo, to }) => ({
-    name: JSON.parse(text.slice(nameFrom, nameTo)) as string,
-    value: text.slice(text.indexOf(':', nameTo) + 1, to).trim(),
-  }))
+  return text[0] === '{' ? [...entriesOf(text)] : []
 }
 
 /** What a value adds to the type that its schema declares. */

@@ -3,7 +3,7 @@
 
 import type { DuckDBType } from '@duckdb/node-api'
 import { cellKindOf } from '../../../wire/sql.ts'
-import { elementsOf, membersOf } from '../../../wire/text/json-text.ts'
+import { elementsOf, entriesOf } from '../../../wire/text/json-text.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 import { forms, skipDigits } from './json-fields.ts'
 import { floatText, typeName } from './results.ts'
@@ -204,17 +204,11 @@ function itemConversion(type: DuckDBType): Conversion {
 }
 
 function objectConversion(
-  entriesOf: (members: ReadonlyMap<string, string>) => (string | undefined)[][],
+  partsOf: (members: ReadonlyMap<string, string>) => (string | undefined)[][],
 ): Conversion {
   return json => {
     if (!json.startsWith('{')) return undefined
-    const members = new Map<string, string>()
-    for (const { nameFrom, nameTo, to } of membersOf(json))
-      members.set(
-        stringOf(json.slice(nameFrom, nameTo)) as string,
-        json.slice(json.indexOf(':', nameTo) + 1, to),
-      )
-    const entries = entriesOf(members)
+    const entries = partsOf(new Map(entriesOf(json)))
     return entries.flat().includes(undefined)
       ? undefined
       : `{${entries.map(parts => parts.join('')).join()}}`

@@ -12,7 +12,7 @@ import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
 import type { TypedRelation } from './relations.ts'
 
 export interface Plan {
-  /** False if DuckDB gave no plan for the statement as it is. All relations then count as read, and none as a target. */
+  /** False if DuckDB gave no plan for the unchanged statement. All relations are then read, and none is a target. */
   readonly isKnown: boolean
   /** The target of each of its writes. A `SELECT` can have some too, in its `WITH` clause. */
   readonly targets: readonly string[]

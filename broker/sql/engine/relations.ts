@@ -37,10 +37,6 @@ const tableMetadata: readonly Column[] = [
   { name: '_revision', type: 'BIGINT' },
 ]
 
-export function metadataColumns(isTable: boolean): readonly Column[] {
-  return isTable ? tableMetadata : topicMetadata
-}
-
 /** The errors of the current job's invalid definitions, by lower-case relation name. */
 export const invalidDefinitions = new Map<string, LogloomError>()
 
@@ -109,7 +105,9 @@ async function declare(relation: Relation, names: ReadonlySet<string>): Promise<
     (name === '_key' && isKeyedByText) ||
     (definition === undefined &&
       (name === '_value' ? inferred.length === 0 : name !== '_headers' && name !== '_revision'))
-  const metadata = metadataColumns(isTable).filter(({ name }) => names.has(name) || isDefault(name))
+  const metadata = (isTable ? tableMetadata : topicMetadata).filter(
+    ({ name }) => names.has(name) || isDefault(name),
+  )
   const leading = metadata.filter(({ name }) => isTable && name === '_key' && isDefault(name))
   const list = [...leading, ...inferred, ...metadata.slice(leading.length)].map(
     ({ name, type }) => `${quoteName(name)} ${type}`,
