@@ -251,15 +251,22 @@ describe('statements', () => {
     for (const text of [
       `update docs set _value = '{"n":5,"x":0}', n = n`,
       `insert or replace into docs (_key, _value, n) values ('a', '{"n":6,"x":0}', 1)`,
+      `insert or replace into docs by name select 'a' _key, '{"n":7,"x":0}' _value, 1 n`,
     ]) {
       await sql.run(text)
       expect(await valueOf('docs', 'a')).toBe('{"n":1,"x":0}')
     }
     const row = '{"_key":"a","n":2,"x":0}'
-    const result = await sql.run('update docs set n = 2 returning docs, to_json(docs) j, docs.n')
-    expect(result.rows).toEqual([[row, row, '2']])
-    expect(result.columns.map(({ name }) => name)).toEqual(['docs', 'j', 'n'])
+    const returning = 'update docs set n = 2 returning docs, to_json(docs), docs.n'
+    const { columns } = await sql.session.describe(returning)
+    expect(await sql.run(returning)).toMatchObject({ columns, rows: [[row, row, '2']] })
     expect(await rows('update docs d set n = 2 returning d')).toEqual([[row]])
+    for (const text of [
+      'n = 3 returning _value',
+      "_value = '{}' returning *",
+      'n = 3 returning _revision',
+    ])
+      expect((await errorOf(`update docs set ${text}`)).message).toContain('RETURNING cannot')
   })
 
   it('rejects an upsert that would drop one of two rows with the same key', async () => {

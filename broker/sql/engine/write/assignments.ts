@@ -17,7 +17,7 @@ export interface Assignment extends Range {
 type Tokens = readonly NestedToken[]
 
 /** The comma-separated items from this token to the end of its clause or brackets. */
-export function itemsAt(tokens: Tokens, start: number, depth: number): Range[] {
+function itemsAt(tokens: Tokens, start: number, depth: number): Range[] {
   const items: Range[] = []
   for (let from = start, to = start, cases = 0; ; to++) {
     const token = tokens[to]

@@ -24,6 +24,8 @@ export class ChangeEncoder {
   /** The index of each metadata column. */
   private readonly metadata = new Map<string, number>()
   private isSchemaChecked = false
+  /** Returned columns that would be out of date after any write, after one of a field, and after one of `_value`. */
+  private stale: Partial<Record<'always' | 'byField' | 'byValue', string | undefined>> = {}
   /** For each update that sets `_value`, the indexes of the fields that it also sets. */
   private readonly setWithValue: readonly number[][]
 
@@ -61,6 +63,17 @@ export class ChangeEncoder {
     })
   }
 
+  /** Takes the names in a `RETURNING` clause, which sees the row before it is encoded. */
+  setReturned(names: readonly string[]): void {
+    const lower = new Set(names.map(name => name.toLowerCase()))
+    const returned = this.relation.columns.filter(({ name }) => lower.has(name.toLowerCase()))
+    this.stale = {
+      always: returned.find(({ name }) => name === '_revision')?.name,
+      byField: returned.find(({ name }) => name === '_value')?.name,
+      byValue: returned.find(({ field }) => field !== undefined)?.name,
+    }
+  }
+
   /** `after` and `before` have the relation's columns. `before` and `stored` are absent for a new row. */
   encode(key: string | null, after: Cells, before?: Cells, stored?: ScannedRecord): Change {
     const { name, definition, isTable, partitions } = this.relation
@@ -86,6 +99,13 @@ export class ChangeEncoder {
       ({ index }) =>
         isComplete || set?.includes(index) === true || after[index] !== (before?.[index] ?? null),
     )
+    const { always, byField, byValue } = this.stale
+    const stale = always ?? ((fields.length > 0 && byField) || (whole !== undefined && byValue))
+    if (stale)
+      throw unsupported(
+        `RETURNING cannot show the new ${stale} of this write`,
+        'read it with SELECT afterwards',
+      )
     let value = whole !== undefined ? whole : stored === undefined ? null : this.textOf(stored, key)
     if (fields.length > 0 || (before === undefined && !this.metadata.has('_value'))) {
       const members = fields.map(({ index, encode }) => encode(after[index] ?? null))

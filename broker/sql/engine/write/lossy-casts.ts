@@ -19,6 +19,8 @@ const changes = (type: string, exact: string): string =>
 const hasFraction = String.raw`typeof(v) not like '%INT%' and (
   try_cast(${text} as double) <> trunc(try_cast(${text} as double)) or regexp_matches(${text}, '\.\d*[1-9]\d*\s*$'))`
 
+const wholeLiteral = /^('?-?\d+(\.0*)?'?|(cast\()?'?[-\d.]+'?(::|as)(\w*int\d?|integer)\)?)$/i
+
 export class CastGuard {
   readonly readsFile: boolean
   private readonly job: Job
@@ -61,21 +63,30 @@ export class CastGuard {
     )
   }
 
-  /** Runs the source once more, unless its types are safe. */
-  async check(source: Source): Promise<void> {
+  /** Runs the source once more, unless its types are safe. @returns its columns */
+  async check(source: Source): Promise<SqlColumn[]> {
     const run = (list: string, end = '') =>
       readAll(`select ${list} from (${source.query}) ${end}`, this.job.values)
     const { columns } = await run('*', 'limit 0')
     const guards = this.guardAll(source, columns).filter(each => !each.startsWith('"'))
     if (guards.length > 0) await run(guards.map(each => `count(${each})`).join())
+    return columns
   }
 
   /** `DEFAULT` is no expression, and a long `VALUES` list would be slow to bind with a guard for each number. */
   private isExact(expression: string): boolean {
-    const [, parameter] = /^\(\$(\d+)\)\s*$/.exec(expression) ?? []
-    const value = parameter ? String(this.job.values[Number(parameter) - 1]) : expression
-    if (/^(null\s*$|\(*default\b)/i.test(value)) return true
-    return !this.readsFile && /^'?-?\d+'?\s*$/.test(value)
+    const { job, readsFile, target } = this
+    const bare = expression
+      .replace(/\(\$(\d+)\)/g, (_, n) => {
+        const value = job.values[Number(n) - 1]
+        return typeof value === 'string' ? quoteString(value) : String(value)
+      })
+      .replace(/\s/g, '')
+    if (/^\(*(null|default)\)*$/i.test(bare) || /^default\b/i.test(expression)) return true
+    if (readsFile) return false
+    return (
+      wholeLiteral.test(bare) || (target.definition !== undefined && /^[-+*/%().\d]+$/.test(bare))
+    )
   }
 
   /** In terms of the value `v`. It is null if the cast fails, which the statement itself reports. */

@@ -1,18 +1,10 @@
 // Splits an INSERT, UPDATE, DELETE or MERGE around its target, so that it can run against a copy of that relation.
 
 import { runUnsliced } from '../../../../wire/async/time-slice.ts'
-import { nameOf } from '../../lexer.ts'
+import { nameOf, namesIn } from '../../lexer.ts'
 import { findWriteVerb, type NestedToken, nestedTokens } from '../../statement.ts'
 import { replaceParameters } from '../parameters.ts'
-import {
-  type Assignment,
-  itemsAt,
-  nameAt,
-  namesAt,
-  type Range,
-  rowsAt,
-  setListAt,
-} from './assignments.ts'
+import { type Assignment, nameAt, namesAt, type Range, rowsAt, setListAt } from './assignments.ts'
 
 export interface Write {
   /** As in a command tag. */
@@ -33,6 +25,8 @@ export interface Write {
   readonly sources: readonly Source[]
   /** The expressions of each `SET` list, or the columns that `OR REPLACE` lists, by lower-case column name. */
   readonly updates: readonly ReadonlyMap<string, string>[]
+  /** The lower-case names in its `RETURNING` clause. */
+  readonly returned: ReadonlySet<string>
   textFor(rewrite: Rewrite): string
 }
 
@@ -41,6 +35,8 @@ export interface Source {
   readonly query: string
   /** The target's columns, in lower case. Undefined for all. */
   readonly columns?: readonly string[] | 'byName' | undefined
+  /** Whether its columns replace those of existing rows. */
+  readonly isUpdate: boolean
 }
 
 export interface Rewrite {
@@ -73,6 +69,7 @@ export function parseWrite(original: string): Write | undefined {
     outer.find(i => i >= from && test(i)) ?? tokens.length
   const verbAt = tokens.indexOf(verb)
   const hasOr = word(verbAt + 1) === 'or'
+  const isReplace = hasOr && word(verbAt + 2) === 'replace'
   let targetAt = verbAt + (hasOr ? 3 : 1)
   if (/^(into|from|table)$/.test(word(targetAt))) targetAt++
   if (word(targetAt) === 'only') targetAt++
@@ -102,6 +99,7 @@ export function parseWrite(original: string): Write | undefined {
     sources.push({
       query: `${ctes} from (${slice(queryAt, tailAt)}\n)`,
       columns: find(targetAt, isByName) < queryAt ? 'byName' : columns,
+      isUpdate: isReplace,
     })
 
   const isMerge = verb.keyword === 'merge'
@@ -121,7 +119,11 @@ export function parseWrite(original: string): Write | undefined {
       const whenAt = find(targetAt, i => word(i) === 'when')
       const joins = findAll(targetAt, i => i < whenAt && /^(on|using)$/.test(word(i)))
       const query = `${ctes} from ${slice((joins[0] ?? 0) + 1, joins.at(-1) ?? 0)}\n`
-      sources.push({ query, columns: isByName(at + 1) ? 'byName' : undefined })
+      sources.push({
+        query,
+        columns: isByName(at + 1) ? 'byName' : undefined,
+        isUpdate: word(at) === 'update',
+      })
     }
   }
   const sets = (
@@ -132,7 +134,6 @@ export function parseWrite(original: string): Write | undefined {
   const updates = sets.map(
     set => new Map(set.map(({ column, from, to }) => [String(column), slice(from, to)])),
   )
-  const isReplace = hasOr && word(verbAt + 2) === 'replace'
   if (isReplace && columns) updates.push(new Map(columns.map(name => [name, `excluded.${name}`])))
   const readsOthers = (i: number): boolean =>
     word(i) === 'from'
@@ -160,18 +161,15 @@ export function parseWrite(original: string): Write | undefined {
     isRowWise: verbAt === 0 && !tokens.some((_, i) => i > targetAt && readsOthers(i)),
     sources,
     updates,
+    returned: namesIn(slice(returningAt, tokens.length)),
     textFor({ schema, source, assigned, row }) {
       const edits = [{ from: pathAt, to: targetAt, text: `${schema}.` }]
       if (source !== undefined)
         edits.push({ from: 0, to: verbAt, text: '' }, { from: queryAt, to: tailAt, text: source })
       for (const each of [...rows, ...sets].flat())
         edits.push({ ...each, text: assigned(withRows(each, row), each.column) })
-      if (returningAt < tokens.length)
-        for (const item of itemsAt(tokens, returningAt + 1, 0)) {
-          const [before, after] = [slice(item.from, item.to), withRows(item, row)]
-          const isWhole = after !== before && item.to === item.from + 1
-          edits.push({ ...item, text: isWhole ? `${after} as ${before}` : after })
-        }
+      const returning = { from: returningAt + 1, to: tokens.length }
+      if (returningAt < tokens.length) edits.push({ ...returning, text: withRows(returning, row) })
       let result = ''
       let copied = 0
       for (const edit of edits.sort((a, b) => a.from - b.from || a.to - b.to)) {

@@ -2,6 +2,7 @@
 // the target too, are already views of the log, so its subqueries see neither the copy nor its own writes.
 
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
+import type { SqlColumn } from '../../../../wire/sql.ts'
 import { sqlError } from '../../errors.ts'
 import { quoteName } from '../../lexer.ts'
 import type { Job, ScanFilter } from '../../messages.ts'
@@ -36,7 +37,7 @@ export async function runWrite(
   const casts = new CastGuard(job, target)
   // A bulk import checks the whole file before it commits any of it.
   if (!isInsert || (job.isBulk && casts.readsFile))
-    for (const source of write.sources) await casts.check(source)
+    for (const source of write.sources) write = withUpdate(write, source, await casts.check(source))
   const [source] = write.sources
   if (isInsert && source !== undefined) return insertQuery(job, write, source, target, casts)
   const text = textOf(write, target, casts)
@@ -47,6 +48,13 @@ export async function runWrite(
   for (const rows of parts)
     rowCount += await table.withSchemas(() => table.run(text, rows, write.valuesCount))
   return rowCount
+}
+
+/** Only the columns of a `BY NAME` source show what it updates. */
+function withUpdate(write: Write, source: Source, columns: readonly SqlColumn[]): Write {
+  if (!source.isUpdate || source.columns !== 'byName') return write
+  const update = new Map(columns.map(({ name }) => [name.toLowerCase(), name]))
+  return { ...write, updates: [...write.updates, update] }
 }
 
 function textOf(
@@ -110,7 +118,7 @@ function insertQuery(
       casts,
       `select ${guarded.join()} from ${source} where true`,
     )
-    const table = new WorkTable(job, write, target, sideConnection)
+    const table = new WorkTable(job, withUpdate(write, from, columns), target, sideConnection)
     let chunk: DuckDBDataChunk | undefined
     // Small parts come first, since the size of the rows is unknown.
     let rowsMax = 1

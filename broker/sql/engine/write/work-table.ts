@@ -102,9 +102,10 @@ export class WorkTable {
         relation.isTable && (write.isUpsert || !job.isBulk) ? await this.findAdded(stored) : []
       if (met !== undefined && !write.isUpsert) throw duplicateKey(relation.name, this.keyOf(met))
       if (met !== undefined) return await this.run(text, [...rows, met, ...others])
+      const names = hasRows ? result.columnNames() : []
+      this.encoder.setReturned([...write.returned, ...names])
       await this.sendChanges(stored)
       if (!hasRows) return result.rowsChanged
-      const names = result.columnNames()
       return await streamResult(result, event => this.emit(event, names))
     } finally {
       result.closeSync()
