@@ -219,10 +219,7 @@ describe('the caller', () => {
     expect(
       await metric('logloom_authorization_denied_total{operation="read",resource="topic"}'),
     ).toBe(1)
-    // Its values might have a schema.
-    expect((await run(`insert into closed (_value) values ('x')`)).error).toMatchObject({
-      operation: 'read',
-    })
+    expect((await run(`insert into closed (_value) values ('x')`)).status).toBe(200)
     expect((await run(`insert into open (_value) values ('x')`)).status).toBe(403)
     expect((await run('create table theirs (k text primary key)')).status).toBe(403)
     expect(await run('create table mine (k text primary key)')).toMatchObject({

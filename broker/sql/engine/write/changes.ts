@@ -6,7 +6,7 @@ import { hasSchema } from '../../../../wire/schemas.ts'
 import { cellJson, cellKindOf, type SqlCell } from '../../../../wire/sql.ts'
 import { membersOf } from '../../../../wire/text/json-text.ts'
 import { sqlError } from '../../errors.ts'
-import type { Change, ScanFilter } from '../../messages.ts'
+import type { Change } from '../../messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
@@ -111,7 +111,7 @@ export class ChangeEncoder {
       const members = fields.map(({ index, encode }) => encode(after[index] ?? null))
       value = `{${(value === null ? members : this.merge(value, key, fields, members)).join()}}`
     }
-    if (before === undefined && value !== null) this.checkNoSchema(key)
+    if (before === undefined && value !== null) this.checkNoSchema()
     if (isTable) {
       if (value !== null) return { key, value, expiresAt: stored?.expiresAt }
       throw sqlError('notNullViolation', `a row of ${name} needs a value`, 'set _value or a field')
@@ -155,20 +155,11 @@ export class ChangeEncoder {
   }
 
   /** Consumers that expect a schema could not read JSON. */
-  private checkNoSchema(key: string | null): void {
-    const { relation } = this
-    if (this.isSchemaChecked || relation.definition !== undefined) return
+  private checkNoSchema(): void {
+    if (this.isSchemaChecked || this.relation.definition !== undefined) return
     this.isSchemaChecked = true
-    const read = (filter: ScanFilter, isSample: boolean) =>
-      recordsOf(relation, filter, { isSample, fields: [] })
-    let isEmpty = true
-    for (const records of read({ last: 1 }, true)) {
+    for (const records of recordsOf(this.relation, { last: 1 }, { isSample: true, fields: [] }))
       if (records.some(record => hasSchema({ ...record, key: null }))) throw this.schemaError()
-      isEmpty = false
-    }
-    // A sample is also empty without the permission to read, which only a scan reports.
-    if (isEmpty && relation.recordsEstimate > 0)
-      read(relation.isTable ? { keys: [key ?? ''] } : { last: 1 }, false).next()
   }
 
   private schemaError(): Error {
