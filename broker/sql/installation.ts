@@ -2,7 +2,7 @@
 
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { basename, join } from 'node:path'
+import { basename, dirname, join } from 'node:path'
 import { LogloomError } from '../../wire/errors.ts'
 import { packageRoot } from '../host/package-version.ts'
 
@@ -29,14 +29,15 @@ export function requireDuckDb(root = packageRoot()): void {
 }
 
 function installCommand(root: string, spec: string): string {
+  const quote = (path: string): string => `'${path.replaceAll("'", "'\\''")}'`
   const inDirectory = (path: string): string =>
-    path === process.cwd() ? '' : `cd '${path.replaceAll("'", "'\\''")}' && `
+    path === process.cwd() ? '' : `cd ${quote(path)} && `
   const at = root.indexOf('/node_modules/')
   // In a clone, it is a development dependency.
   if (at < 0) return `${inDirectory(root)}npm ci --include=dev`
   const project = root.slice(0, at) || '/'
   return basename(project) === 'lib' && !existsSync(join(project, 'package.json'))
-    ? `npm install --global ${spec}`
+    ? `npm install --global --prefix ${quote(dirname(project))} ${spec}`
     : `${inDirectory(project)}npm install --save-exact ${spec}`
 }
 

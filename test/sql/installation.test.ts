@@ -19,7 +19,7 @@ function directoryWith(manifests: Readonly<Record<string, object>>): string {
 }
 
 it.each([
-  ['lib/node_modules/logloom', 'npm install --global @duckdb/node-api@9.0.0'],
+  ['lib/node_modules/logloom', "npm install --global --prefix 'DIR' @duckdb/node-api@9.0.0"],
   ['app/node_modules/logloom', "cd 'DIR/app' && npm install --save-exact @duckdb/node-api@9.0.0"],
   ['clone', "cd 'DIR/clone' && npm ci --include=dev"],
 ])('in %s: %s', (root, command) => {
