@@ -27,9 +27,10 @@ export async function withBroker<T>(url: string, work: (client: Client) => Promi
 export async function withConnection<T>(
   url: string,
   work: (connection: Connection) => Promise<T>,
+  timeouts: { readonly brokerTimeoutMs?: number } = {},
 ): Promise<T> {
   const { openConnection } = await import('../../../client/connection/open-connection.ts')
-  const connection = await openConnection(url, { ...options, ...identity() })
+  const connection = await openConnection(url, { ...options, ...timeouts, ...identity() })
   try {
     await untilConnected(connection.status.read(), url)
     return await work(connection)

@@ -16,7 +16,8 @@ import { profilesFile } from '../base/profiles.ts'
 import { canceled, type Runner } from './runner.ts'
 
 const historySize = 1000
-const completionTimeoutMs = 5000
+/** The first completion of a column starts an engine. */
+const completionTimeoutMs = 20_000
 const statusMarks = { idle: '', open: '*', failed: '!' } as const
 const help = String.raw`End a statement with a semicolon. Tab completes names, and Ctrl-C cancels.
   \dt      list topics and tables

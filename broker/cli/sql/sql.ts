@@ -1,6 +1,7 @@
 // Implements `logloom sql`: runs an argument, a script or a prompt, in a DuckDB process with the user's files.
 
 import { isatty } from 'node:tty'
+import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { mayWrite } from '../../../wire/sql.ts'
 import { decodeText } from '../../../wire/text/text-input.ts'
@@ -16,6 +17,7 @@ import { onInterrupt } from '../base/stop-signal.ts'
 import { readWhole } from '../produce/read-whole.ts'
 import { exportFormatOf } from './export.ts'
 import { expand, prompt } from './prompt.ts'
+import { brokerTimeoutMs } from './requester.ts'
 import { canceled, Runner } from './runner.ts'
 import type { SqlOptions } from './sql-options.ts'
 
@@ -35,25 +37,25 @@ export async function sql(
   const stop = new AbortController()
   let stoppedBy: NodeJS.Signals | undefined
   let release = (): void => {}
-  try {
-    await withConnection(o.url, async connection => {
-      const runner = new Runner(connection, engine, o, isInteractive || mayWrite(text))
-      release = onInterrupt(signal => {
-        stoppedBy = signal
-        stop.abort(canceled())
-      })
-      try {
-        if (isInteractive) return await prompt(runner, o.format, stop.signal)
-        if (argument === undefined) await runScript(runner, text, source, o.output, stop.signal)
-        else
-          await runner.run(await expand(text, runner.session, stop.signal), stop.signal, o.output)
-        if (runner.session.status === 'idle') return
-        const message = 'the last transaction has no COMMIT, so it was rolled back'
-        throw sqlError('activeTransaction', message, 'end it with COMMIT')
-      } finally {
-        runner.close()
-      }
+  const run = async (connection: Connection): Promise<void> => {
+    const runner = new Runner(connection, engine, o, isInteractive || mayWrite(text))
+    release = onInterrupt(signal => {
+      stoppedBy = signal
+      stop.abort(canceled())
     })
+    try {
+      if (isInteractive) return await prompt(runner, o.format, stop.signal)
+      if (argument === undefined) await runScript(runner, text, source, o.output, stop.signal)
+      else await runner.run(await expand(text, runner.session, stop.signal), stop.signal, o.output)
+      if (runner.session.status === 'idle') return
+      const message = 'the last transaction has no COMMIT, so it was rolled back'
+      throw sqlError('activeTransaction', message, 'end it with COMMIT')
+    } finally {
+      runner.close()
+    }
+  }
+  try {
+    await withConnection(o.url, run, { brokerTimeoutMs })
   } catch (error) {
     if (stoppedBy === undefined) throw error
     printStderr(formatFailure(error, o.format))
