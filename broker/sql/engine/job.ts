@@ -115,9 +115,15 @@ function requireQuery({ statementType }: DuckDBPreparedStatement): void {
 async function exportResult({ text, values }: Job, path: string): Promise<Outcome> {
   await withPrepared(text, requireQuery)
   // DuckDB would store a 128-bit integer, such as a sum, as a double.
-  const widened = (await readAll(`from (${text}\n) limit 0`, values)).columns
-    .filter(({ type }) => /^U?HUGEINT$/.test(type))
-    .map(({ name }) => `${quoteName(name)}::decimal(38) as ${quoteName(name)}`)
+  const widened = (await readAll(`from (${text}\n) limit 0`, values)).columns.flatMap(
+    ({ name, type }) => {
+      const exact = type.replace(
+        /("[^"]*"|'[^']*')|\bU?HUGEINT(?=$|[,)[])/g,
+        (_, quoted?: string) => quoted ?? 'DECIMAL(38)',
+      )
+      return exact === type ? [] : `${quoteName(name)}::${exact} as ${quoteName(name)}`
+    },
+  )
   const source =
     widened.length === 0 ? text : `select * replace (${widened.join()}) from (${text}\n)`
   const target = `${quoteString(path)} (format parquet, use_tmp_file false)`

@@ -5,8 +5,11 @@ import { once } from 'node:events'
 import { readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { UsageError } from '../../../../broker/cli/base/exit-codes.ts'
 import { shellCommand } from '../../../../broker/cli/base/shell-quote.ts'
+import { sql as sqlCommand } from '../../../../broker/cli/sql/sql.ts'
 import { startBroker } from '../../../../broker/index.ts'
+import { EngineProcess } from '../../../../broker/sql/engine-process.ts'
 import { connect } from '../../../../client/index.ts'
 import { until } from '../../../until.ts'
 import {
@@ -21,13 +24,16 @@ import {
 let broker: Awaited<ReturnType<typeof startBroker>>
 beforeAll(async () => {
   broker = await startBroker({ loglet: 'memory', port: 0 })
-  const client = await connect(broker.url)
-  const producer = client.producer()
-  for (const total of [5, 150, -7])
-    await producer.send('orders', { value: JSON.stringify({ total, note: `=${total}` }) })
-  await client.close()
+  await produce(...[5, 150, -7].map(total => ({ total, note: `=${total}` })))
 })
 afterAll(() => broker.close())
+
+async function produce(...orders: readonly object[]): Promise<void> {
+  const client = await connect(broker.url)
+  const producer = client.producer()
+  for (const order of orders) await producer.send('orders', { value: JSON.stringify(order) })
+  await client.close()
+}
 
 const argsOf = (args: readonly string[]) => ['sql', '--threads', '1', '--url', broker.url, ...args]
 const sql = (args: readonly string[], o?: CommandOptions) => run(argsOf(args), o)
@@ -39,21 +45,20 @@ it('prints rows to stdout and the summary to stderr, with parameters and at a po
   expect(first).toMatchObject({ code: 0, stdout: '{"total":150,"total_1":150}\n' })
   const summary = JSON.parse(first.stderr) as { position: number }
   expect(summary).toMatchObject({ command: 'SELECT', rowCount: 1, recordsRead: 3 })
-  await run(['produce', 'orders', '--url', broker.url], { input: '{"total":1}' })
+  await produce({ total: 1 })
   const count = ['select count(*) n from orders', '--as-of', String(summary.position)]
   expect((await sql(count)).stdout).toBe('n\n3\n')
 })
 
-it('rejects bad usage before it connects', async () => {
-  for (const args of [
-    ['select 1', '--file', 'x.sql'],
-    ['select 1', '--output', 'x.xlsx'],
-    ['drop table orders', '--output', 'x.csv'],
-    ['select 1', '--csv'],
-  ]) {
-    const { code, stderr } = await sql([...args, '--json'])
-    expect([code, JSON.parse(stderr).error.code]).toEqual([2, 'USAGE'])
-  }
+it.each([
+  ['select 1', { file: 'x.sql' }],
+  ['select 1', { output: 'x.xlsx' }],
+  ['drop table orders', { output: 'x.csv' }],
+  ['select 1', { csv: true }],
+])('rejects %s with %j as bad usage', async (text, options) => {
+  const o = { ...options, url: broker.url, format: 'json' } as const
+  const unstarted = new EngineProcess({ isConfined: false })
+  await expect(sqlCommand(text, unstarted, o)).rejects.toThrow(UsageError)
 })
 
 it('commits each statement of a script, but all or none of an argument', async () => {
@@ -87,10 +92,13 @@ it('exports exact values, and keeps the old file after a failure', async () => {
     `\ufeff"note","n"\r\n"'=-7",9007199254739993\r\n`,
   )
   expect(statSync(join(cwd, 'o.csv')).mode & 0o777).toBe(0o600)
-  const large = "pivot (values ('n', 9007199254740993)) _(k, x) on k using sum(x)"
+  const large =
+    "select *, [n] l from (pivot (values ('n', 9007199254740993)) _(k, x) on k using sum(x))"
   expect((await sql([large, '--output', 'o.parquet'], { cwd })).stderr).toMatch(/^SELECT 1 row /)
-  await sql(["select n::text n from 'o.parquet'", '--output', 'o.ndjson'], { cwd })
-  expect(readFileSync(join(cwd, 'o.ndjson'), 'utf8')).toBe('{"n":"9007199254740993"}\n')
+  await sql(["select n::text n, l[1]::text l from 'o.parquet'", '--output', 'o.ndjson'], { cwd })
+  expect(readFileSync(join(cwd, 'o.ndjson'), 'utf8')).toBe(
+    '{"n":"9007199254740993","l":"9007199254740993"}\n',
+  )
   expect(readdirSync(cwd).sort()).toEqual(['o.csv', 'o.ndjson', 'o.parquet'])
 })
 
