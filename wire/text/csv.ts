@@ -9,6 +9,10 @@ const cellStart = new RegExp(
   `((?:^|[;\\t\\r\\n])[\\s"]*)(?:(-\\d+(?:\\.\\d+)?(?=$|[;\\t\\r\\n]))|(${formulaStart}))?`,
   'g',
 )
+const apostropheBeforeFormula = new RegExp(
+  `((?:^|[;\\t\\r\\n])[\\s"]*)('(?=${formulaStart}))?`,
+  'g',
+)
 const semicolonBeforeFormula = new RegExp(`;(?=[\\s"]*${formulaStart})`, 'g')
 
 /** Quotes a field, with an apostrophe before each formula, and before a number that would lose digits. */
@@ -23,6 +27,13 @@ export function csvField(text: string): string {
   const digits = /^-?\d+(\.\d+)?$/.test(text) ? text.replace(/\D/g, '').length : 0
   const isRounded = digits > 15 || (digits > 0 && /^-?0\d/.test(text))
   return rawCsvField(isRounded || /^[\t\r]/.test(guarded) ? `'${guarded}` : guarded)
+}
+
+/** The text for which {@link csvField} writes a field with this content, or else the content itself. */
+export function withoutApostrophes(content: string): string {
+  if (!content.includes("'")) return content
+  const text = content.replace(/^'(?=[\d\t\r])/, '').replace(apostropheBeforeFormula, '$1')
+  return csvField(text) === rawCsvField(content) ? text : content
 }
 
 /** Quotes a field without changing it (RFC 4180). */

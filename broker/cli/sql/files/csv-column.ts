@@ -28,7 +28,7 @@ class Candidate {
   readonly notation: Notation
   private integerDigits = 0
   private scale = 0
-  private significantDigits = 0
+  private fitsDouble = true
   private hasExponent = false
   private exceedsBigint = false
   private readonly dateTypes = new Set<string>()
@@ -51,8 +51,7 @@ class Candidate {
     this.exceedsBigint ||= integer.length > 18 && BigInt(integer) >= 2n ** 63n
     this.integerDigits = Math.max(this.integerDigits, integer.length)
     this.scale = Math.max(this.scale, fraction.length)
-    const digits = (integer + fraction).replace(/^0+/, '').length
-    this.significantDigits = Math.max(this.significantDigits, digits)
+    this.fitsDouble &&= isDouble(Math.abs(Number(value)), (integer + fraction).replace(/^0+/, ''))
     return value
   }
 
@@ -62,8 +61,7 @@ class Candidate {
     if (this.notation.name === 'boolean') return 'BOOLEAN'
     if (dateTypes.has('TIMESTAMPTZ')) return dateTypes.size === 1 ? 'TIMESTAMPTZ' : undefined
     if (dateTypes.size > 0) return dateTypes.has('TIMESTAMP') ? 'TIMESTAMP' : 'DATE'
-    // Programs print a double with up to 17 digits.
-    if ((this.hasExponent || scale > 9) && this.significantDigits <= 17) return 'DOUBLE'
+    if ((this.hasExponent || scale > 9) && this.fitsDouble) return 'DOUBLE'
     const precision = this.integerDigits + scale
     if (this.hasExponent || precision > 38) return undefined
     if (scale === 0) return this.exceedsBigint ? undefined : 'BIGINT'
@@ -86,6 +84,10 @@ export class CsvColumn {
   hasShortYears = true
   private plainIntegerLength = 0
 
+  get isTyped(): boolean {
+    return this.first !== undefined && this.candidates.some(({ type }) => type !== undefined)
+  }
+
   add(field: string | null | undefined, line: number): void {
     const text = field?.trim()
     if (!text) return
@@ -105,6 +107,14 @@ export class CsvColumn {
     const [one, other = one] = values.filter(value => value !== undefined)
     if (one !== other) this.ambiguous ??= { text, line }
   }
+}
+
+/** Whether a program could have printed `value` with these significant digits, of which it needs at most 17. */
+function isDouble(value: number, digits: string): boolean {
+  if (digits.length <= 15) return value > 0 || digits === ''
+  if (digits.length > 17) return false
+  const printed = [value.toExponential(), value.toExponential(digits.length - 1)]
+  return printed.some(text => text.replace(/\.|e.*/g, '').padEnd(digits.length, '0') === digits)
 }
 
 /** Leading zeros, a plus sign and `12E3` mark codes and phone numbers, which stay text. */

@@ -10,6 +10,8 @@ export interface CsvRow {
 
 export interface CsvRows {
   readonly delimiter: string
+  /** Whether the file begins as those of `--output` do. Spreadsheets quote a name only if they must. */
+  readonly isExport: boolean
   readonly rows: readonly CsvRow[]
 }
 
@@ -17,23 +19,28 @@ const csvRowLengthMax = 16 * 2 ** 20
 const sampleLength = 64 * 1024
 /** In order of preference: the later ones are more common inside values. */
 const delimiters = ['\t', ';', '|', ',']
+const exportHeader = /^(?:"[^"]*")+(?:,(?:"[^"]*")+)*\r\n/
 const lineBreaks = /\r\n?|\n/g
 
-/** Yields the rows in chunks, and skips empty ones. @throws SQL_ERROR for a misplaced quote */
+/** Yields the rows in chunks, and skips empty ones, except in an export. @throws SQL_ERROR for a misplaced quote */
 export async function* csvRowsOf(file: TextFile): AsyncGenerator<CsvRows> {
   let delimiter: string | undefined
+  let isExport = false
   let text = ''
   let line = 1
   const parse = (isLast: boolean): CsvRows => {
     if (delimiter === undefined) {
       const declared = /^"?sep=(.)"?[,;\t]*(?:\r\n?|\n)/i.exec(text)
       if (declared !== null) [text, line] = [text.slice(declared[0].length), 2]
-      delimiter = declared?.[1] ?? delimiterOf(text.slice(0, sampleLength))
+      const sample = text.slice(0, sampleLength)
+      isExport = declared === null && file.hasUtf8Bom === true && exportHeader.test(sample)
+      delimiter = declared?.[1] ?? (isExport ? ',' : delimiterOf(sample))
     }
-    const parsed = parseRows(text, delimiter, line, isLast)
+    const parsed = parseRows(text, delimiter, line, isLast, isExport)
     text = text.slice(parsed.end)
     line = parsed.line
-    if (text.length <= (isLast ? 0 : csvRowLengthMax)) return { delimiter, rows: parsed.rows }
+    if (text.length <= (isLast ? 0 : csvRowLengthMax))
+      return { delimiter, isExport, rows: parsed.rows }
     const limit = isLast ? '' : `, or exceeds ${csvRowLengthMax} characters (csvRowLengthMax)`
     throw fileError(
       `line ${line} of ${file.path} has a misplaced or unclosed quote${limit}`,
@@ -67,6 +74,7 @@ function parseRows(
   delimiter: string,
   firstLine: number,
   isLast: boolean,
+  keepsEmpty = false,
 ): { rows: CsvRow[]; end: number; line: number } {
   const d = `\\u${delimiter.charCodeAt(0).toString(16).padStart(4, '0')}`
   const field = new RegExp(
@@ -83,7 +91,7 @@ function parseRows(
     fields.push(quoted?.replaceAll('""', '"') ?? (match[2] || null))
     innerLines += quoted?.match(lineBreaks)?.length ?? 0
     if (match[3] === delimiter) continue
-    if (fields.some(each => each?.trim())) rows.push({ line, fields })
+    if (keepsEmpty || fields.some(each => each?.trim())) rows.push({ line, fields })
     end = field.lastIndex
     line += 1 + innerLines
     innerLines = 0

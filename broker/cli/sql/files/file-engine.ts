@@ -8,12 +8,14 @@ import { basename, join } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlColumn } from '../../../../wire/sql.ts'
 import type { Engine } from '../../../sql/engine-process.ts'
-import { quoteName, quoteString } from '../../../sql/lexer.ts'
-import type { Job, JobResult, ParentCalls, ResultEvent } from '../../../sql/messages.ts'
+import { namesIn, quoteName, quoteString } from '../../../sql/lexer.ts'
+import type { Job, JobResult, ParentCalls, Relation, ResultEvent } from '../../../sql/messages.ts'
+import { classify } from '../../../sql/statement.ts'
 import { type CsvOptions, convertCsv } from './csv-file.ts'
-import { fileReferencesIn } from './file-references.ts'
+import { type FileReference, fileReferencesIn } from './file-references.ts'
+import { InsertTarget, type TargetTypes, wholeInsertOf } from './insert-target.ts'
 import { convertJson } from './json-file.ts'
-import { type FileContext, fileError, openTextFile } from './text-file.ts'
+import { type FileContext, type FileTable, fileError, openTextFile } from './text-file.ts'
 
 export type FileOptions = CsvOptions & Pick<FileContext, 'warn'>
 
@@ -21,12 +23,17 @@ const csvName = /\.(csv|tsv|txt)(\.gz)?$/i
 const jsonName = /\.(json|jsonl|ndjson)(\.gz)?$/i
 const unsupportedName = /\.(xlsx?|ods|numbers|(csv|tsv|json|jsonl|ndjson)\.zst)$/i
 
+type Describe = (query: string, relation?: Relation) => Promise<readonly SqlColumn[]>
+
 export class FileEngine implements Engine {
   private readonly engine: Engine
   private readonly options: FileOptions
   private directory: string | undefined
-  /** By the original's path. */
-  private readonly copies = new Map<string, { readonly copy: string; readonly table: string }>()
+  /** The original's path, by that of its copy. */
+  private readonly paths = new Map<string, string>()
+  /** By the original's path and the columns that it is inserted into. */
+  private readonly tables = new Map<string, FileTable>()
+  private readonly warned = new Set<string>()
 
   constructor(engine: Engine, options: FileOptions) {
     this.engine = engine
@@ -38,74 +45,105 @@ export class FileEngine implements Engine {
     calls: ParentCalls,
     signal?: AbortSignal,
   ): AsyncGenerator<ResultEvent, JobResult> {
-    const files = fileReferencesIn(job.text).filter(
-      ({ path }) => !job.relations.some(({ name }) => name.toLowerCase() === path.toLowerCase()),
-    )
+    const files = fileReferencesIn(job.text).filter(({ path }) => !relationOf(job, path))
+    const describe: Describe = async (text, relation) => {
+      const relations = relation === undefined ? [] : [relation]
+      const query = { type: 'describe', text, values: [], relations, isBulk: false } as const
+      let columns: readonly SqlColumn[] = []
+      for await (const event of this.engine.run(query, calls, signal))
+        if (event.type === 'columns') columns = event.columns
+      return columns
+    }
     let { text } = job
     try {
-      for (const { path, from, to, needsAlias } of files.reverse()) {
-        const table = await this.tableOf(path, calls, signal)
+      for (const file of files.reverse()) {
+        const { path, from, to, needsAlias } = file
+        const query = await this.queryOf(file, job, describe, signal)
         const alias = needsAlias ? ` as ${quoteName(/[^.]+/.exec(basename(path))?.[0] ?? '')}` : ''
-        if (table !== undefined) text = `${text.slice(0, from)}(${table})${alias}${text.slice(to)}`
+        if (query !== undefined) text = `${text.slice(0, from)}(${query})${alias}${text.slice(to)}`
       }
       return yield* this.engine.run({ ...job, text }, calls, signal)
     } catch (error) {
-      if (!(error instanceof LogloomError) || this.copies.size === 0) throw error
-      // DuckDB quotes the rewritten statement.
-      error.message = error.message.replace(/\s+LINE \d+:.*/s, '')
-      for (const [path, { copy }] of this.copies)
-        error.message = error.message.replaceAll(copy, path)
-      throw error
+      if (!(error instanceof LogloomError) || this.paths.size === 0) throw error
+      // DuckDB quotes the rewritten statement, and suggests options of read_json.
+      error.message = error.message.replace(/\s+(LINE \d+:|Try (increasing|setting) ').*/s, '')
+      const { message } = error
+      for (const [copy, path] of this.paths)
+        error.message = error.message.replaceAll(copy, () => path)
+      throw error.message === message ? error : fileError(error.message, 'correct the file')
     }
   }
 
-  /** Deletes the copies. Until then, all jobs see a file as it was at first. */
+  /** Deletes the copies. Until then, a job that is repeated sees a file as it was at first. */
   async reset(): Promise<void> {
     if (this.directory !== undefined) await rm(this.directory, { recursive: true, force: true })
     this.directory = undefined
-    this.copies.clear()
+    for (const each of [this.paths, this.tables, this.warned]) each.clear()
   }
 
   /** A query for the file's rows, or undefined to leave the name to DuckDB. */
-  private async tableOf(
-    path: string,
-    calls: ParentCalls,
-    signal?: AbortSignal,
+  private async queryOf(
+    { path, from, to }: FileReference,
+    job: Job,
+    describe: Describe,
+    signal: AbortSignal | undefined,
   ): Promise<string | undefined> {
     if (unsupportedName.test(path))
       throw fileError(`cannot read the format of ${path}`, 'save it as CSV, JSON or Parquet')
-    // Pushdown needs the call (engine/file-scans.ts).
-    if (/\.parquet$/i.test(path)) return `from read_parquet(${quoteString(path)})`
-    if (!csvName.test(path) && !jsonName.test(path)) return undefined
-    const known = this.copies.get(path)
-    if (known !== undefined) return known.table
-    const context = { ...this.options, signal }
-    const file = await openTextFile(path.replace(/^~(?=\/)/, homedir()), context)
-    this.directory ??= await mkdtemp(join(tmpdir(), 'logloom-sql-'))
-    const copy = join(this.directory, `${this.copies.size}.copy`)
-    const isCsv = csvName.test(path)
-    const entry = {
-      copy,
-      table: `from ${await (isCsv ? convertCsv(file, copy, context) : convertJson(file, copy))}`,
+    const isParquet = /\.parquet$/i.test(path)
+    if (!isParquet && !csvName.test(path) && !jsonName.test(path)) return undefined
+    const insert = wholeInsertOf(job.text.slice(0, from), job.text.slice(to))
+    const relation = insert && relationOf(job, insert.target)
+    const columns = relation ? await describe(`from ${quoteName(relation.name)}`, relation) : []
+    const target = insert && relation && new InsertTarget(insert, relation, columns)
+    if (isParquet) {
+      // Pushdown needs the call (engine/file-scans.ts).
+      const query = `from read_parquet(${quoteString(path)})`
+      target?.checkOrder(
+        path,
+        (await describe(query)).map(({ name }) => name),
+      )
+      return query
     }
-    this.copies.set(path, entry)
-    // A field of mixed types has the type JSON, whose strings would keep their quotes in a text column.
-    const mixed = (isCsv ? [] : await this.columnsOf(entry.table, calls, signal))
-      .filter(({ type }) => type === 'JSON')
-      .map(({ name }) => `${quoteName(name)} ->> '$' as ${quoteName(name)}`)
-    if (mixed.length > 0) entry.table = `select * replace (${mixed.join()}) ${entry.table}`
-    return entry.table
+    const key = JSON.stringify([path, insert, columns])
+    const file = this.tables.get(key) ?? (await this.convert(path, target, describe, signal))
+    this.tables.set(key, file)
+    target?.checkOrder(path, file.names)
+    const suspicions = [...file.suspicions, ...(target?.suspicionsOf(path, file) ?? [])]
+    for (const { message, hint, isCertain } of job.type === 'execute' ? suspicions : []) {
+      if (isCertain && classify(job.text).kind !== 'read' && !namesIn(job.text).has('where'))
+        throw fileError(message, hint)
+      this.warn(`${message}; ${hint}`)
+    }
+    const blobs = file.isExport ? (target?.blobsOf(file) ?? []).map(quoteName) : []
+    const decoded = blobs.map(name => `from_base64(${name}) as ${name}`).join()
+    return `${decoded && `select * replace (${decoded}) `}from ${file.table}`
   }
 
-  private async columnsOf(
-    text: string,
-    calls: ParentCalls,
-    signal?: AbortSignal,
-  ): Promise<readonly SqlColumn[]> {
-    const job = { type: 'describe', text, values: [], relations: [], isBulk: false } as const
-    let columns: readonly SqlColumn[] = []
-    for await (const event of this.engine.run(job, calls, signal))
-      if (event.type === 'columns') columns = event.columns
-    return columns
+  private async convert(
+    path: string,
+    target: InsertTarget | undefined,
+    describe: Describe,
+    signal: AbortSignal | undefined,
+  ): Promise<FileTable> {
+    const file = await openTextFile(path.replace(/^~(?=\/)/, homedir()), {
+      warn: this.warn,
+      signal,
+    })
+    this.directory ??= await mkdtemp(join(tmpdir(), 'logloom-sql-'))
+    const copy = join(this.directory, `${this.paths.size}.copy`)
+    this.paths.set(copy, path)
+    const types: TargetTypes = (name, position) => target?.typeOf(name, position)
+    return csvName.test(path)
+      ? convertCsv(file, copy, this.options, types)
+      : convertJson(file, copy, types, describe)
+  }
+
+  private readonly warn = (warning: string): void => {
+    if (!this.warned.has(warning)) this.options.warn(warning)
+    this.warned.add(warning)
   }
 }
+
+const relationOf = ({ relations }: Job, name: string): Relation | undefined =>
+  relations.find(each => each.name.toLowerCase() === name.toLowerCase())

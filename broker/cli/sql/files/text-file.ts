@@ -9,8 +9,29 @@ import { sqlError } from '../../../sql/errors.ts'
 
 export interface TextFile {
   readonly path: string
+  readonly hasUtf8Bom?: boolean
   /** Reads it from the start. */
   chunks(): AsyncGenerator<string>
+}
+
+/** A file's normalized copy. */
+export interface FileTable {
+  /** The table expression that reads it. */
+  readonly table: string
+  readonly names: readonly string[]
+  /** Whether `--output` wrote it. */
+  readonly isExport?: boolean
+  /** Whether nothing in the file tells its first line from the others. */
+  readonly mayLackHeader?: boolean
+  readonly suspicions: readonly Suspicion[]
+}
+
+/** A sign that a file is not read as its author meant it. */
+export interface Suspicion {
+  readonly message: string
+  readonly hint: string
+  /** Whether it fails a write that has no WHERE clause. Otherwise it is a warning. */
+  readonly isCertain?: boolean
 }
 
 export interface FileContext {
@@ -52,6 +73,7 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
   if (!isValid) warn(`${path} is not UTF-8, and was read as Windows-1252`)
   return {
     path,
+    hasUtf8Bom: marked === 'utf-8',
     async *chunks() {
       const text = new TextDecoder(isValid ? marked : 'windows-1252')
       for await (const bytes of bytesOf(path, signal)) yield text.decode(bytes, { stream: true })

@@ -6,6 +6,7 @@ import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { CsvOptions } from '../../../../broker/cli/sql/files/csv-file.ts'
 import { FileEngine } from '../../../../broker/cli/sql/files/file-engine.ts'
+import { csvFormat, jsonFormat } from '../../../../broker/cli/sql/result-formats.ts'
 import { startBroker } from '../../../../broker/index.ts'
 import { EngineProcess } from '../../../../broker/sql/engine-process.ts'
 import { SqlSession } from '../../../../broker/sql/session.ts'
@@ -93,6 +94,7 @@ describe('CSV', () => {
     ['a,b\n1,2\n3', /line 3 .* has 1 field/, 'footer'],
     ['Report;;\n\na;b;c\n', /line 3 .* has 3 fields/, 'title'],
     ['x,1\ny,2\n', /values instead of column names/, 'add a header'],
+    ['a,b\nx,1\na,b\ny,2\n', /line 3 .* repeats the header/, 'remove it'],
     ['a,A\n1,2\n', /two columns named/, 'header'],
     ['a,b\n1,"x\n2,y\n', /line 2 .* quote/, 'double each quote'],
     [Buffer.from('a\n\xcf\xf0\xe8\xe2\xe5\xf2\n', 'latin1'), /unknown encoding/, 'iconv'],
@@ -103,6 +105,18 @@ describe('CSV', () => {
       hint: expect.stringContaining(hint),
     })
   })
+})
+
+it.each([
+  ['k,n\na,1.5\nb,2\nTotal,3.5\n', /line 4 .* totals row/],
+  ['k,n\na,1.5\nb,2\n,3.5\n', /line 4 .* totals row/],
+  ['Ann,Rome\nBob,Oslo\nCy,Rome\n', /header, but "Rome" looks like a value/],
+  ['Ann,a.b@x.org\nBob,b@y.org\n', /header, but "a.b@x.org"/],
+  ['A-1,tea\nB-22,rice\n', /header, but "A-1"/],
+  ['id,k\n1,a\n2,b\n3,\n', /^$/],
+  ['name,line1\nTotal,1 Main St\n', /^$/],
+])('warns if the first or last line of %j is suspect', async (content, warning) => {
+  expect((await run('f.csv', content)).warnings.join()).toMatch(warning)
 })
 
 describe('JSON', () => {
@@ -126,8 +140,28 @@ describe('JSON', () => {
     expect(rows).toEqual([['9007199254740993'], ['0.5']])
   })
 
+  it('keeps strings that look like UUIDs or times', async () => {
+    const id = '550E8400E29B41D4A716446655440000'
+    const { rows } = await run(
+      'f.json',
+      JSON.stringify({ id, at: '10:30', o: { TIME: ['01:02'] } }),
+    )
+    expect(rows).toEqual([[id, '10:30', '{"TIME":["01:02"]}']])
+  })
+
+  it('reads fields that differ only in case, and values that are no objects', async () => {
+    expect((await run('f.json', '{"a_1":1,"A_1":2}\n{"a_1":"x"}')).rows).toEqual([
+      ['1', '2'],
+      ['x', null],
+    ])
+    expect((await run('f.json', '[1,"x"]')).rows).toEqual([['1'], ['x']])
+  })
+
   it("names the user's file in an error", async () => {
-    await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toThrow(/bad\.json/)
+    await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toMatchObject({
+      message: expect.stringContaining('bad.json'),
+      hint: 'correct the file',
+    })
   })
 })
 
@@ -145,6 +179,50 @@ describe('writes', () => {
     const create = 'create table kv (k int primary key); insert into kv from range(9)'
     const text = `${create}; commit; select k, name from kv, FILE where k = 3 and zip = '99999'`
     expect(await run('p.csv', plain, text)).toMatchObject({ rows: [['3', null]], recordsRead: 1 })
+  })
+
+  it('checks a whole file against the columns that it is inserted into', async () => {
+    await run('f.csv', '', 'create table "a.b" (k text, v text); create table c (k text, n int)')
+    const insert = (content: string, clause = '') =>
+      run('f.csv', content, `insert into "a.b" ${clause} select * from FILE returning *`)
+    await expect(insert('v,k\nx,y\n')).rejects.toThrow(/"v" .* written to column "k"/)
+    await expect(insert('x,1\ny,2\n')).rejects.toThrow(/values instead of column names/)
+    expect((await insert('Ann,Rome\nBob,Oslo\n')).warnings.join()).toMatch(/no column of a\.b/)
+    for (const clause of ['by name', '(v, "K")'])
+      expect(await insert('v;k\n1.10;10.11.12\n1,234;\n', clause)).toMatchObject({
+        rows: [
+          ['10.11.12', '1.10'],
+          [null, '1,234'],
+        ],
+        warnings: [],
+      })
+    const totals = 'k,n\na,1\nb,2\nTotal,3\n'
+    for (const text of ['insert into c from FILE', 'create table d as from FILE'])
+      await expect(run('f.csv', totals, text)).rejects.toThrow(/totals row/)
+    const filtered = "insert into c from FILE where k <> 'Total' returning n"
+    expect((await run('f.csv', totals, filtered)).rows).toEqual([['1'], ['2']])
+  })
+
+  it('imports what it has exported', async () => {
+    const definition =
+      '(t text, v text, f double, d decimal(20,4), ts timestamptz, j json, l int[])'
+    const values = `('=1', '1.10', '-Infinity', 1.5, now(), '{"a":1}', [1]),
+      ('007', '1.2', 0.1, 0, null, '{"b":2}', []), ('\t- a; @b', '', 1e300, null, null, '"5"', null),
+      ($$'q$$, ' 3', null, null, null, null, null), (null, null, null, null, null, null, null)`
+    const fill = `create table e ${definition}; insert into e values ${values}; from e order by t`
+    const { columns = [], rows = [] } = await run('f.csv', '', fill)
+    for (const [name, format] of [
+      ['csv', csvFormat(columns, { isRaw: false, isFile: true })],
+      ['ndjson', jsonFormat(columns)],
+    ] as const) {
+      const text = `create table ${name} ${definition}; insert into ${name} from FILE; from ${name} order by t`
+      expect((await run(`e.${name}`, format.format(rows, true), text)).rows).toEqual(rows)
+    }
+    const blobs = 'create table b (b blob); insert into b from FILE returning b'
+    expect((await run('b.csv', '\ufeff"b"\r\n"AP8="\r\n\r\n', blobs)).rows).toEqual([
+      ['AP8='],
+      [null],
+    ])
   })
 
   it('rejects a value that its column would change', async () => {

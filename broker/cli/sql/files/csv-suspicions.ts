@@ -1,0 +1,41 @@
+// Detects a CSV file that is well-formed, but whose first line is data, or whose last line is not.
+
+import type { CsvRow } from './csv-rows.ts'
+import type { Suspicion } from './text-file.ts'
+
+const totalLabel =
+  /^((grand |sub-?)?totals?|totale|totaal|sum|suma|summe|somme|gesamt(summe|ergebnis)?|итого|合計|合计)\s*:?$/i
+
+/** The value of a numeric column in the last row, and the sum of the rows above. */
+interface ColumnSum {
+  readonly last: number
+  readonly above: number
+}
+
+export function totalsRow(
+  path: string,
+  { line, fields }: CsvRow,
+  sums: readonly ColumnSum[],
+): Suspicion | undefined {
+  const hasLabel = totalLabel.test(fields.find(field => field?.trim())?.trim() ?? '')
+  // A spreadsheet adds the exact values, and saves the rounded ones.
+  const hasSum = sums.some(({ last, above }) => Math.abs(last - above) < Math.abs(last) / 1000)
+  if (hasLabel ? sums.length === 0 : !hasSum || fields[0]?.trim()) return undefined
+  return {
+    message: `line ${line} of ${path} looks like a totals row`,
+    hint: 'remove it, or choose the rows with WHERE',
+    isCertain: hasLabel && hasSum,
+  }
+}
+
+export const missingHeader = (path: string, reason: string): Suspicion => ({
+  message: `the first line of ${path} was read as its header, but ${reason}`,
+  hint: 'if it is data, add a header',
+})
+
+/** Whether `name` is a code or an email address of the same form as `value`. */
+export function looksLike(name: string, value = ''): boolean {
+  const formOf = (text: string): string =>
+    /^[^\s@]+@\S+$/.test(text) ? '@' : text.replace(/\p{L}+/gu, 'a').replace(/\d+/g, '0')
+  return /[\d@]/.test(name) && formOf(name) === formOf(value)
+}

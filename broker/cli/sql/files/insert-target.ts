@@ -1,0 +1,88 @@
+// An INSERT of all of a file's columns assigns them without naming them, so they are checked against its target.
+
+import type { SqlColumn } from '../../../../wire/sql.ts'
+import { nameOf, type Token, tokenize } from '../../../sql/lexer.ts'
+import type { Relation } from '../../../sql/messages.ts'
+import { missingHeader } from './csv-suspicions.ts'
+import { type FileTable, fileError, type Suspicion } from './text-file.ts'
+
+/** Its names are in lower case. */
+interface WholeInsert {
+  readonly target: string
+  /** Undefined for all, by position. */
+  readonly columns: readonly string[] | 'byName' | undefined
+}
+
+/** The declared type of the column that receives a file's column, if there is one. */
+export type TargetTypes = (name: string, position: number) => string | undefined
+
+const wholeInsert = new RegExp(
+  String.raw`^insert (?:or \w+ )?into (?:\S+ \. )*(\S+) (?:as \S+ )?(?:by (name|position) )?` +
+    String.raw`(?:\( ([^()]+) \) )?(?:\( )?(?:select \* )?from$`,
+)
+
+/** Parses the text around a file's name, as in `INSERT INTO t FROM 'f.csv'`. */
+export function wholeInsertOf(before: string, after: string): WholeInsert | undefined {
+  const tokens = [...tokenize(before)]
+  // A quoted name may contain spaces, so its index stands for it.
+  const words = tokens.map(({ kind, text }, i) => (kind === 'quotedName' ? `"${i}` : text))
+  const [, target, by, list] = wholeInsert.exec(words.join(' ').toLowerCase()) ?? []
+  if (target === undefined) return undefined
+  if ([...tokenize(after)].some(({ text }) => /^(select|(un)?pivot)$/i.test(text))) return undefined
+  const name = (word: string): string =>
+    word.startsWith('"') ? nameOf(tokens[Number(word.slice(1))] as Token).toLowerCase() : word
+  return { target: name(target), columns: by === 'name' ? 'byName' : list?.split(' , ').map(name) }
+}
+
+export class InsertTarget {
+  private readonly insert: WholeInsert
+  private readonly isDeclared: boolean
+  /** By lower-case name, in the order of the columns. */
+  private readonly types: ReadonlyMap<string, string>
+  private readonly names: readonly string[]
+
+  constructor(insert: WholeInsert, relation: Relation, columns: readonly SqlColumn[]) {
+    this.insert = insert
+    this.isDeclared = relation.definition !== undefined
+    this.types = new Map(columns.map(({ name, type }) => [name.toLowerCase(), type]))
+    this.names = [...this.types.keys()]
+  }
+
+  /** An inferred VARCHAR may hold dates or decimals, so only a declared type counts. */
+  typeOf(name: string, position: number): string | undefined {
+    const { columns = this.names } = this.insert
+    const target = columns === 'byName' ? name.toLowerCase() : columns[position]
+    return this.isDeclared ? this.types.get(target ?? '') : undefined
+  }
+
+  blobsOf({ names }: FileTable): string[] {
+    return names.filter((name, i) => this.typeOf(name, i) === 'BLOB')
+  }
+
+  /** @throws SQL_ERROR if the position of a file's column contradicts its name */
+  checkOrder(path: string, names: readonly string[]): void {
+    if (this.insert.columns !== undefined) return
+    for (const [i, name] of names.entries()) {
+      const target = this.names[i]
+      if (target !== undefined && target !== name.toLowerCase() && this.has(name))
+        throw fileError(
+          `column ${JSON.stringify(name)} of ${path} would be written to column ${JSON.stringify(target)}`,
+          'use INSERT INTO … BY NAME, or list the columns',
+        )
+    }
+  }
+
+  suspicionsOf(path: string, file: FileTable): Suspicion[] {
+    const suspicions: Suspicion[] = (file.isExport ? [] : this.blobsOf(file)).map(name => ({
+      message: `column ${JSON.stringify(name)} of ${path} is written to a BLOB without decoding`,
+      hint: 'if it is base64, select it with from_base64()',
+    }))
+    if (file.mayLackHeader && !file.names.some(name => this.has(name)))
+      suspicions.push(missingHeader(path, `names no column of ${this.insert.target}`))
+    return suspicions
+  }
+
+  private has(name: string): boolean {
+    return this.types.has(name.toLowerCase())
+  }
+}
