@@ -22,6 +22,9 @@ export type FileOptions = CsvOptions & Pick<FileContext, 'warn'>
 const csvName = /\.(csv|tsv|txt)(\.gz)?$/i
 const jsonName = /\.(json|jsonl|ndjson)(\.gz)?$/i
 const unsupportedName = /\.(xlsx?|ods|numbers|(csv|tsv|json|jsonl|ndjson)\.zst)$/i
+/** Parts of DuckDB's errors that concern the rewritten statement, the copy's lines, or its readers' options. */
+const copyDetails =
+  /^CSV Error on .*?\n(?=Error when)|\s+(LINE \d+:|Try (increasing|setting) '|Column [^\n]* is being converted).*/gs
 
 type Describe = (query: string, relation?: Relation) => Promise<readonly SqlColumn[]>
 
@@ -65,8 +68,7 @@ export class FileEngine implements Engine {
       return yield* this.engine.run({ ...job, text }, calls, signal)
     } catch (error) {
       if (!(error instanceof LogloomError) || this.paths.size === 0) throw error
-      // DuckDB quotes the rewritten statement, and suggests options of read_json.
-      error.message = error.message.replace(/\s+(LINE \d+:|Try (increasing|setting) ').*/s, '')
+      error.message = error.message.replace(copyDetails, '')
       const { message } = error
       for (const [copy, path] of this.paths)
         error.message = error.message.replaceAll(copy, () => path)

@@ -119,6 +119,12 @@ it.each([
   expect((await run('f.csv', content)).warnings.join()).toMatch(warning)
 })
 
+it("reports a failed cast without the copy's line number", async () => {
+  await expect(run('f.csv', 'a\nx\n', 'select a::int from FILE')).rejects.toThrow(
+    /^[^\n]*"x"[^\n]*$/,
+  )
+})
+
 describe('JSON', () => {
   const records = [
     '{"id":123456789012345678901234,"zip":"01234","day":"01-02-03","note":"\\"12345678901234567890"}',
