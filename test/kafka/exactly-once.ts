@@ -9,8 +9,9 @@ import { run } from './process.ts'
 
 const name = 'copy'
 const partitions = 4
-const recordsPerStep = 200
-const stepMs = 90_000
+const recordsPerStep = 100
+/** librdkafka's copier needs a transaction for each record, and can hang for 25 s after a failover. */
+const stepMs = 240_000
 
 /** A copier that is restarted whenever it exits, as by a supervisor. */
 class Copier {
