@@ -133,7 +133,7 @@ describe('POST /sql', () => {
   })
 
   it.each([
-    ['select 1', 'the body is not JSON'],
+    ['select 1', 'the body is not a JSON object'],
     [{}, 'field sql must be a string'],
     [{ sql, text: '' }, 'unknown field text'],
     [{ sql, values: [1, [2]] }, 'the value of $2 is an array'],

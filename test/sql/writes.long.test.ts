@@ -245,6 +245,28 @@ describe('statements', () => {
     expect(await rows("from rounded where n = '1.5'::int")).toEqual([['1', '2']])
   })
 
+  it('takes numbers in string parameters as PostgreSQL does', async () => {
+    await sql.run(`create table balances (id text primary key, n int, d decimal(12,2));
+      insert into balances values ('1', 1, 46), ('46.004', 1, 0)`)
+    const run = async (text: string, ...values: string[]) => (await sql.run(text, { values })).rows
+    expect(await run('select id from balances where d > $1', '45.999')).toEqual([['1']])
+    expect(await run('select id from balances where d in ($1, $2)', '46.004', '4e-3')).toEqual([])
+    const update = 'update balances set n = n + ?, d = d * ? where id = ? and d < ?'
+    await run(update, '-3', '1.005', '1', '46.001')
+    expect(await rows("select n, d from balances where id = '1'")).toEqual([['-2', '46.23']])
+    expect(await run('select $1 + 1, $1 || 1', '2')).toEqual([['3', '21']])
+    await run('update balances set d = $1 where id <> $2', '1.239', '1.239')
+    expect(await rows('select distinct d from balances')).toEqual([['1.24']])
+    const values = ['46.004', '46.004']
+    const error = await errorOf('from balances where id = $1 and d < $2', { values })
+    expect(error.message).toContain('would be rounded')
+  })
+
+  it('hints at text extraction when a nested JSON string is compared', async () => {
+    const error = await errorOf(`from (select '{"city":"Oslo"}'::json a) where a.city = 'Oslo'`)
+    expect(error.hint).toContain("->>'b'")
+  })
+
   it('writes an unchanged field over a new _value, and returns the row by its name', async () => {
     await client.admin().createTable('docs')
     await client.table('docs').put('a', '{"n":1,"m":2}')

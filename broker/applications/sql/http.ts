@@ -137,6 +137,13 @@ function checkOrigin({ context, message }: HttpRequest): void {
 
 function parseBody(body: Uint8Array): Query {
   const text = decodeText(body, 'the body')
+  if (!text.trimStart().startsWith('{'))
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      'the body is not a JSON object',
+      {},
+      { hint: 'send {"sql": "select …"}' },
+    )
   const { sql, values, asOf, bulk, ...others } = parseJsonObject(text)
   rejectUnknownFields(others)
   const query = parseQuery({ op: 'sql', sql, values, asOf, bulk }, 'sql')

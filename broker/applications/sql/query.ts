@@ -64,7 +64,7 @@ export async function statementsOf(text: string): Promise<string[]> {
   if (texts.length > sqlStatementsMax)
     throw sqlError(
       'programLimitExceeded',
-      `the text has ${texts.length} statements, the limit is ${sqlStatementsMax} (sqlStatementsMax)`,
+      `the query has ${texts.length} statements, the limit is ${sqlStatementsMax} (sqlStatementsMax)`,
       'insert many rows with one statement, or run the script with `logloom sql`',
     )
   return texts.map(statement => statement.text)
@@ -73,13 +73,13 @@ export async function statementsOf(text: string): Promise<string[]> {
 /** @throws SQL_ERROR if there are no statements or too many, or a transaction would stay open */
 async function resultIndexOf(text: string): Promise<number> {
   const statements = await classifyAll(await statementsOf(text))
-  if (statements.length === 0) throw sqlError('syntaxError', 'the text has no statement')
+  if (statements.length === 0) throw sqlError('syntaxError', 'the query has no statement')
   const commands = statements.map(each => each.kind === 'control' && each.control.command)
   if (commands.lastIndexOf('BEGIN') > statements.findLastIndex(endsTransaction))
     throw sqlError(
       'activeTransaction',
-      'the text begins a transaction and does not end it',
-      'send the whole transaction, with its COMMIT, in one text',
+      'the query begins a transaction and does not end it',
+      'send the whole transaction, with its COMMIT, in one query',
     )
   return Math.max(
     0,

@@ -32,6 +32,14 @@ const states: readonly (readonly [RegExp, keyof typeof sqlStates])[] = [
   [/^(IO|HTTP) /, 'ioError'],
 ]
 
+const clauseHints = [
+  [/\bemit\s+changes\b/i, 'there are no continuous queries: use a consumer to follow a topic'],
+  [
+    /\bfor\s+(update|share)\b/i,
+    'remove the FOR clause: transactions are serializable without locks',
+  ],
+] as const
+
 export function toSqlError(error: unknown, job: Job): LogloomError {
   if (error instanceof LogloomError) return error
   const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
@@ -76,9 +84,15 @@ export function toSqlError(error: unknown, job: Job): LogloomError {
 }
 
 function hintOf(state: string, summary: string, statement: string): string | undefined {
-  if (state === 'syntaxError') return unquotedNameHint(statement)
+  if (state === 'syntaxError')
+    return (
+      clauseHints.find(([clause]) => clause.test(statement))?.[1] ?? unquotedNameHint(statement)
+    )
   if (summary.startsWith('Malformed JSON'))
-    return 'skip such records with json_valid(_value), or use try(…)'
+    return state === 'invalidTextRepresentation'
+      ? "a.b and a->'b' are JSON, in which a string has quotes: read it as text with (a->>'b')"
+      : 'skip such records with json_valid(_value), or use try(…)'
+  if (summary.includes('best candidate')) return 'cast the string or parameter, as in $1::int'
   const column = /(?:column|named) "([^"]+)"/.exec(summary)?.[1]
   if (state !== 'undefinedColumn' || column === undefined) return undefined
   return `DESCRIBE lists the columns; read any other JSON field with _value->>${quoteString(column)}`

@@ -8,12 +8,12 @@ import type { Job, JobResult } from '../messages.ts'
 import { describeStatement } from './describe.ts'
 import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
+import { withNumericOperands, withoutRoundedStrings } from './numeric-strings.ts'
 import { withBound } from './parameters.ts'
 import { planOf } from './plan.ts'
 import { readAll } from './read-all.ts'
-import { declareRelations } from './relations.ts'
+import { declareRelations, type TypedRelation } from './relations.ts'
 import { streamResult } from './results.ts'
-import { rejectRoundedLiterals } from './rounded-literals.ts'
 import { selectRecords } from './scan.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
@@ -24,20 +24,34 @@ const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
 const writeStart = /^(insert|update|delete|merge|truncate)$/
 const otherCommands =
-  'alter analyze attach call checkpoint comment connect copy create deallocate detach drop execute export force ' +
+  'alter analyze attach call checkpoint comment connect copy deallocate detach drop execute export force ' +
   'import install load pragma prepare reset set use vacuum'
 
-export async function runJob(job: Job): Promise<Outcome> {
-  const { statement, isExplained } = withoutExplain(job.text)
-  rejectStatefulCalls(job.text)
-  const relations = await declareRelations(job)
-  if (job.type === 'describe')
-    return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
+export async function runJob(original: Job): Promise<Outcome> {
+  const { statement } = withoutExplain(original.text)
+  rejectStatefulCalls(original.text)
+  const relations = await declareRelations(original)
+  const job = withStatement(
+    original,
+    statement,
+    await withNumericOperands({ ...original, text: statement }),
+  )
+  if (job.type === 'execute') return execute(job, relations)
+  return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
+}
 
+/** Keeps an `EXPLAIN` before the statement. */
+function withStatement(job: Job, statement: string, replacement: string): Job {
+  return { ...job, text: job.text.slice(0, -statement.length) + replacement }
+}
+
+async function execute(job: Job, relations: readonly TypedRelation[]): Promise<Outcome> {
+  const { statement, isExplained } = withoutExplain(job.text)
   const plan = await planOf(statement, job.values, relations)
   // Reports an invalid statement in terms of tables, not of the views below.
   if (!plan.isKnown) await withPrepared(job.text, () => {})
-  rejectRoundedLiterals(plan.root)
+  const exact = withoutRoundedStrings({ ...job, text: statement }, plan.root)
+  if (exact !== statement) return execute(withStatement(job, statement, exact), relations)
   const write = isExplained ? undefined : parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))
@@ -93,6 +107,12 @@ function rejectStatefulCalls(text: string): void {
 }
 
 function unsupported(word: string): Error {
+  if (word.toLowerCase() === 'create')
+    return sqlError(
+      'featureNotSupported',
+      'only CREATE TABLE [IF NOT EXISTS] is supported',
+      'there are no views, indexes, streams or temporary tables: use WITH, or CREATE TABLE … AS',
+    )
   return otherCommands.split(' ').includes(word.toLowerCase())
     ? sqlError('featureNotSupported', `${word.toUpperCase()} is not supported`)
     : sqlError('syntaxError', `syntax error at or near "${word.slice(0, 100)}"`)

@@ -106,6 +106,11 @@ export function literalOf(value: SqlParameter): string {
   return `'${Object.is(value, -0) ? '-0' : value}'::${numberTypeOf(value)}`
 }
 
+/** Replaces each parameter that has a value. */
+export function withLiterals(text: string, values: readonly SqlParameter[]): string {
+  return replaceParameters(text, i => (values[i] === undefined ? undefined : literalOf(values[i])))
+}
+
 /** Replaces each parameter by an expression, unless that is undefined. `index` is 0 for `$1`. */
 export function replaceParameters(
   text: string,

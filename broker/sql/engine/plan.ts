@@ -7,7 +7,7 @@ import type { SqlParameter } from '../../../wire/sql.ts'
 import type { ScanFilter } from '../messages.ts'
 import { options, query } from './duckdb.ts'
 import { withoutFileScans } from './file-scans.ts'
-import { literalOf, replaceParameters } from './parameters.ts'
+import { withLiterals } from './parameters.ts'
 import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
 import type { TypedRelation } from './relations.ts'
 
@@ -45,9 +45,7 @@ export async function planOf(
 ): Promise<Plan> {
   const scans = new Map<string, ScanFilter>()
   if (relations.length === 0) return { isKnown: true, targets: [], scans }
-  const text = replaceParameters(statement, i =>
-    values[i] === undefined ? undefined : literalOf(values[i]),
-  )
+  const text = withLiterals(statement, values)
   const withoutFiles = await withoutFileScans(text)
   const bound = withoutFiles === text ? await serializePlan(text, false) : undefined
   const optimized = options.isPushdownDisabled ? undefined : await optimizedPlan(withoutFiles)

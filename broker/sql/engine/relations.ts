@@ -62,13 +62,20 @@ export async function declareRelations(job: Job): Promise<TypedRelation[]> {
       const message = `the columns of ${quoteName(relation.name)} are invalid: ${reason}`
       invalidDefinitions.set(
         relation.name.toLowerCase(),
-        sqlError('invalidTableDefinition', message),
+        sqlError('invalidTableDefinition', message, typeHint(message)),
       )
       // DuckDB has aborted the transaction.
       await query('rollback; begin')
       return declareRelations(job)
     }
   return relations
+}
+
+function typeHint(message: string): string | undefined {
+  if (/name jsonb /i.test(message)) return 'use JSON'
+  return /name \w*serial\d? /i.test(message)
+    ? 'there are no sequences: use UUID DEFAULT uuid()'
+    : undefined
 }
 
 /**

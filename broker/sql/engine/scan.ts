@@ -6,7 +6,7 @@
 import { isUtf8 } from 'node:buffer'
 import type { DataChunk } from '@duckdb/node-bindings'
 import { type RecordField, recordFields } from '../../../wire/schemas.ts'
-import { cellKindOf } from '../../../wire/sql.ts'
+import { cellKindOf, sqlColumnsKey } from '../../../wire/sql.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { jsonHeaders } from '../../batches/json-record.ts'
 import { sqlError } from '../errors.ts'
@@ -280,7 +280,7 @@ class Scan {
     return sqlError(
       'dataException',
       `${column} is ${type}, but has the value ${value} at ${this.location()}`,
-      `read it as text with ${alternative}`,
+      `read it as text with ${alternative}, or declare a type that fits in the topic setting ${sqlColumnsKey}`,
     )
   }
 

@@ -64,9 +64,16 @@ export class BulkWriter {
     if (!(cause instanceof LogloomError)) return cause
     const { code, message, details, hint } = cause
     const { rowsWritten } = this
-    const progress = `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error: `
-    const wire = { ...details, code, hint, retriable: false, rowsWritten }
-    return LogloomError.fromWire({ ...wire, message: (rowsWritten > 0 ? progress : '') + message })
+    const wire = { ...details, code, message, hint, retriable: false, rowsWritten }
+    if (rowsWritten === 0) return LogloomError.fromWire(wire)
+    // The cause speaks only of its own request.
+    const amend = (text: string): string =>
+      text.replace('nothing was written', 'nothing more was written')
+    return LogloomError.fromWire({
+      ...wire,
+      message: `bulk mode had written ${pluralize(rowsWritten, 'row')} before this error: ${amend(message)}`,
+      hint: hint && amend(hint),
+    })
   }
 
   private async startCommit(): Promise<void> {

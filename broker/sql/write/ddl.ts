@@ -22,7 +22,7 @@ export async function* createTable(
   const exists = sqlError(
     'duplicateTable',
     `${name} already exists`,
-    'use IF NOT EXISTS, or DROP it',
+    `use another name or IF NOT EXISTS; to declare its columns, change its topic setting ${sqlColumnsKey}`,
   )
   let summary = summaryOf('CREATE TABLE')
   try {

@@ -104,7 +104,7 @@ export class Transaction {
         `the transaction writes more than ${limit} ${description}, so nothing was written: ` +
         'bulk mode commits a large write in several transactions'
       const hint =
-        'outside BEGIN, use --bulk, { bulk: true }, "bulk": true or SET logloom.bulk = on'
+        'outside BEGIN, use --bulk (CLI), bulk: true (SDK, HTTP) or SET logloom.bulk = on (PostgreSQL clients)'
       throw new LogloomError('LIMIT_EXCEEDED', message, { limit }, { hint })
     }
   }

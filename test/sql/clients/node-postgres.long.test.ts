@@ -46,6 +46,16 @@ describe('node-postgres', { timeout: 600_000 }, () => {
     }
   })
 
+  it('computes with numbers, which it sends as untyped strings', async () => {
+    await db.query('create table prices (id int primary key, n smallint, price decimal(12,2))')
+    await db.query('insert into prices values (1, 1, 46)')
+    const text = 'update prices set n = n + $1 where price > $2 returning n, n * $1 m, price * $3 p'
+    for (const n of [3, 5]) {
+      const { rows } = await db.query({ name: 'add', text, values: [2, 45.999, 0.5] })
+      expect(rows).toEqual([{ n, m: 2 * n, p: '23.000' }])
+    }
+  })
+
   it('writes from a pool, and reports constraints', async () => {
     const pool = new Pool({ ...server.config, max: 2 })
     const insert = (sku: string, n: number) =>
