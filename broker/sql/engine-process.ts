@@ -7,18 +7,17 @@ import { type ChildProcess, type StdioOptions, spawn } from 'node:child_process'
 import type { Socket } from 'node:net'
 import { join } from 'node:path'
 import type { Duplex } from 'node:stream'
-import { deserialize } from 'node:v8'
 import { abortable } from '../../wire/async/abortable.ts'
 import { onAbort } from '../../wire/async/on-abort.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { packageRoot } from '../host/package-version.ts'
 import { isOutOfMemory, outOfMemory, spawnConfined, sqlFrameBytesMax } from './confinement.ts'
 import { sqlError, sqlStates } from './errors.ts'
+import { frameOf, messageOf } from './frames.ts'
 import { requireDuckDb } from './installation.ts'
 import {
   type EngineMessage,
   engineFd,
-  frameOf,
   type Job,
   type JobResult,
   type ParentCalls,
@@ -47,6 +46,8 @@ interface Running {
 }
 
 const stderrLengthMax = 1000
+/** Batches count as external memory, which would trigger frequent major GCs of a small heap. */
+const nodeFlags = ['--initial-old-space-size=128', '--no-parallel-scavenge']
 
 /** Runs one job at a time, or throws SQL_UNAVAILABLE. While idle, it does not keep the parent alive. */
 export class EngineProcess implements Engine {
@@ -65,7 +66,9 @@ export class EngineProcess implements Engine {
     signal?.throwIfAborted()
     const running = this.running ?? this.start()
     const send = (message: unknown): void => {
+      running.pipe.cork()
       for (const bytes of frameOf(message)) running.pipe.write(bytes)
+      running.pipe.uncork()
     }
     const stop = (): void => this.stop(running)
     // Also while the consumer is not reading.
@@ -126,7 +129,7 @@ export class EngineProcess implements Engine {
   private start(): Running {
     requireDuckDb()
     const main = join(packageRoot(), 'dist/broker/sql/engine/main.js')
-    const args = [main, JSON.stringify(this.options)]
+    const args = [...nodeFlags, main, JSON.stringify(this.options)]
     const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
     // With this variable, Node parses all root certificates when it starts. The engine makes no TLS connections.
     const env = { ...process.env, NODE_EXTRA_CA_CERTS: undefined }
@@ -186,7 +189,7 @@ function messagesOf(
           needed = 4 + bytes.readUInt32BE()
           chunks = [bytes]
           if (buffered < needed) break
-          yield deserialize(bytes.subarray(4, needed)) as EngineMessage
+          yield messageOf(bytes.subarray(4, needed)) as EngineMessage
           chunks = [bytes.subarray(needed)]
           buffered -= needed
           needed = 4

@@ -1,11 +1,8 @@
-// What the engine process and its parent send each other.
+// What the engine process and its parent send each other, in the frames of frames.ts.
 //
 // The parent sends a job. The engine then makes calls, one at a time, and blocks until each has its response, because a
 // DuckDB table function cannot await. It holds no credential, and keeps nothing from one job to the next.
-//
-//   frame:  length (u32, big-endian) · a message in V8's serialization format
 
-import { serialize } from 'node:v8'
 import type { WireError } from '../../wire/errors.ts'
 import type { DecodeOutput, RecordField } from '../../wire/schemas.ts'
 import type { SqlCell, SqlColumn, SqlParameter } from '../../wire/sql.ts'
@@ -144,10 +141,3 @@ export type EngineMessage =
   | ResultEvent
   | { readonly type: 'done'; readonly result: JobResult }
   | { readonly type: 'failed'; readonly error: WireError }
-
-export function frameOf(message: unknown): readonly [Buffer, Buffer] {
-  const body = serialize(message)
-  const header = Buffer.allocUnsafe(4)
-  header.writeUInt32BE(body.length)
-  return [header, body]
-}

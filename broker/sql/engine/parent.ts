@@ -1,11 +1,10 @@
 // The engine's end of the pipe (../messages.ts). Its reads and writes block.
 
 import { readSync, writeSync } from 'node:fs'
-import { deserialize } from 'node:v8'
+import { frameOf, messageOf } from '../frames.ts'
 import {
   type EngineMessage,
   engineFd,
-  frameOf,
   type Job,
   type ParentCalls,
   type ResultEvent,
@@ -70,7 +69,7 @@ export function terminate(): void {
 }
 
 function receive(): unknown {
-  return deserialize(read(read(4).readUInt32BE()))
+  return messageOf(read(read(4).readUInt32BE()))
 }
 
 function read(length: number): Buffer {
