@@ -2,11 +2,12 @@ import { devNull } from 'node:os'
 import { fileURLToPath } from 'node:url'
 import { configDefaults, defineConfig } from 'vitest/config'
 
-// Tests run on the TypeScript sources. The `#platform` alias mirrors the Node condition in package.json.
+// Tests run on the TypeScript sources. The aliases mirror the Node conditions in package.json.
 export default defineConfig({
   resolve: {
     alias: {
       '#platform': fileURLToPath(new URL('./wire/transport/platform.node.ts', import.meta.url)),
+      '#socket': fileURLToPath(new URL('./wire/transport/socket.node.ts', import.meta.url)),
     },
   },
   test: {

@@ -1,6 +1,7 @@
 // Exports of wire/. The broker uses ws through wire/transport/server.ts, which browsers never load.
 
-export { callHandler, heapBytes, isInHandler, openSocket, probeHealth, warn } from '#platform'
+export { callHandler, heapBytes, isInHandler, warn } from '#platform'
+export { openSocket, probeHealth } from '#socket'
 export { onAbort } from './async/on-abort.ts'
 export {
   type BatchRecord,

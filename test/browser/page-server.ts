@@ -25,7 +25,10 @@ export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
     platform: 'browser',
     conditions: ['browser'],
     // package.json points at the build, but these tests use the sources.
-    alias: { '#platform': path('wire/transport/platform.browser.ts') },
+    alias: {
+      '#platform': path('wire/transport/platform.browser.ts'),
+      '#socket': path('wire/transport/socket.browser.ts'),
+    },
     write: false,
   })
   return new Map(outputFiles.map(file => [`/${basename(file.path)}`, file.contents]))

@@ -48,7 +48,10 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
     format: 'esm',
     target: 'node20',
     packages: 'external',
-    alias: { '#platform': join(root, 'wire/transport/platform.node.ts') },
+    alias: {
+      '#platform': join(root, 'wire/transport/platform.node.ts'),
+      '#socket': join(root, 'wire/transport/socket.node.ts'),
+    },
     logLevel: 'error',
     plugins: [
       {

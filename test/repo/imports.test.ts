@@ -7,7 +7,7 @@ import { describe, expect, it } from 'vitest'
 import { codeOf, type Import, importsOf, packageOf, rootDirectory, sourceFiles } from './sources.ts'
 
 const importers: Readonly<Record<string, RegExp>> = {
-  ws: /^wire\/transport\/(platform\.node|server|peer-socket)\.ts$/,
+  ws: /^wire\/transport\/(socket\.node|server|peer-socket)\.ts$/,
   msgpackr: /^wire\//,
   lmdb: /^broker\/state\/lmdb-store\.ts$/,
   'prom-client': /^broker\/metrics\//,
@@ -204,7 +204,7 @@ describe('folders', () => {
 
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
-      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|transport\/(platform\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
+      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
     const shared = imports.filter(({ file }) => file.startsWith('client/') || wire.test(file))
     expect(shared.filter(({ target }) => target.startsWith('node:'))).toEqual([])
     const offenders = [

@@ -5,6 +5,8 @@ import { build } from 'esbuild'
 import { describe, expect, it } from 'vitest'
 import * as browser from '../../wire/transport/platform.browser.ts'
 import * as node from '../../wire/transport/platform.node.ts'
+import * as browserSocket from '../../wire/transport/socket.browser.ts'
+import * as nodeSocket from '../../wire/transport/socket.node.ts'
 
 const wire = (file: string): string => fileURLToPath(new URL(`../../wire/${file}`, import.meta.url))
 
@@ -17,7 +19,10 @@ describe('wire/ in a browser', () => {
       format: 'esm',
       platform: 'browser',
       conditions: ['browser'],
-      alias: { '#platform': wire('transport/platform.browser.ts') },
+      alias: {
+        '#platform': wire('transport/platform.browser.ts'),
+        '#socket': wire('transport/socket.browser.ts'),
+      },
       write: false,
       metafile: true,
     })
@@ -34,6 +39,7 @@ describe('wire/ in a browser', () => {
 
   it('has the exports of the Node platform', () => {
     expect(Object.keys(browser).sort()).toEqual(Object.keys(node).sort())
+    expect(Object.keys(browserSocket).sort()).toEqual(Object.keys(nodeSocket).sort())
   })
 
   it('computes the same CRC', () => {

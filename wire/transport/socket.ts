@@ -1,4 +1,4 @@
-// A message-oriented binary socket. Node and browsers implement it in `#platform`, the broker in server.ts.
+// A message-oriented binary socket. Node and browsers implement it in `#socket`, the broker in server.ts.
 //
 // Guarantees: messages arrive whole and in order, and `onClose` is called once, after the last message.
 

@@ -45,6 +45,9 @@ interface Fetched {
   readonly compacted?: boolean
 }
 
+/** Fetches start small and double, so that the first records arrive soon. */
+const firstFetchBytes = 128 << 10
+
 export class PartitionReader {
   private readonly source: Source
   private readonly partition: number
@@ -58,8 +61,8 @@ export class PartitionReader {
 
   /** Reads the offsets `[from, to)`, or at least their first `limit` records. */
   async *forward(from: number, to: number, limit = Infinity): AsyncGenerator<Page, void> {
-    for (let at = from, left = limit; at < to && left > 0; ) {
-      const fetched = await this.fetch(at)
+    for (let at = from, left = limit, bytes = firstFetchBytes; at < to && left > 0; bytes *= 2) {
+      const fetched = await this.fetch(at, Math.min(bytes, this.maxBytes))
       const page = this.pageOf(fetched, at, Math.min(to, fetched.next), left, false)
       at = fetched.next
       left -= page.records
@@ -119,8 +122,8 @@ export class PartitionReader {
       : new LogloomError('CONFLICT', message, details, { hint })
   }
 
-  private async fetch(from: number): Promise<Fetched> {
-    const { maxBytes, partition } = this
+  private async fetch(from: number, maxBytes = this.maxBytes): Promise<Fetched> {
+    const { partition } = this
     const { position: asOf, request, signal, topic } = this.source
     try {
       const fields = { topic, partition, from, asOf, maxBytes, stored: true }

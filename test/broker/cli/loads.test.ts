@@ -7,14 +7,14 @@ import { packageOf, rootDirectory } from '../../repo/sources.ts'
 
 const builtCli = join(rootDirectory, 'dist/broker/cli')
 const staticImport = /^\s*(?:import|export)\s+(?:[\w*$\s{},]+\sfrom\s+)?'([^']+)'/gm
-const platform = './dist/wire/transport/platform.node.js'
 
 /** The files and packages that a built module imports, transitively. */
 function loadedBy(entry: string, seen = new Set<string>()): ReadonlySet<string> {
   if (seen.has(entry)) return seen
   seen.add(entry)
   for (const [, target = ''] of readFileSync(entry, 'utf8').matchAll(staticImport)) {
-    if (target === '#platform') loadedBy(resolve(rootDirectory, platform), seen)
+    if (target.startsWith('#'))
+      loadedBy(join(rootDirectory, `dist/wire/transport/${target.slice(1)}.node.js`), seen)
     else if (target.startsWith('.')) loadedBy(resolve(dirname(entry), target), seen)
     else seen.add(target)
   }
@@ -44,6 +44,10 @@ describe('loading', () => {
       expect(foreign).toEqual([])
     },
   )
+
+  it('the SQL engine needs no WebSocket library', () => {
+    expect(packagesOf(loadedBy(join(builtCli, '../sql/engine/main.js')))).toEqual(['fzstd'])
+  })
 
   it('detects the packages that the broker imports', () => {
     const loaded = loadedBy(join(builtCli, 'start/start.js'))

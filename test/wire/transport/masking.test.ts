@@ -6,7 +6,7 @@ import { type Frame, unpackFrame } from '../../../wire/index.ts'
 import { binaryFrameHeader } from '../../../wire/transport/binary-frame.ts'
 import { RequestChannel } from '../../../wire/transport/channel.ts'
 import { canSkipMasking } from '../../../wire/transport/masking.ts'
-import { openSocket } from '../../../wire/transport/platform.node.ts'
+import { openSocket } from '../../../wire/transport/socket.node.ts'
 import { openLoopback } from './loopback.ts'
 
 const socketTo = (remoteAddress: string, o: object = {}): Socket =>
