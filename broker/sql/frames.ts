@@ -1,5 +1,5 @@
-// The frames of the pipe between the engine and its parent (messages.ts). Large byte arrays, such as batches, follow the
-// message instead of being copied into it.
+// The frames of the pipe between the engine and its parent (messages.ts). Large byte arrays, such as batches, follow
+// the message instead of being copied into it.
 //
 //   length of the rest (u32) · length of the message (u32) · message in V8's serialization format · byte arrays
 

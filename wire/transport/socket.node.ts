@@ -1,5 +1,5 @@
-// Node's implementation of `#socket`, on ws. socket.browser.ts exports the same names; `#socket` in package.json selects
-// one of the two.
+// Node's implementation of `#socket`, on ws. socket.browser.ts exports the same names; `#socket` in package.json
+// selects one of the two.
 
 import type { Socket } from 'node:net'
 import { type ClientOptions, WebSocket } from 'ws'
