@@ -78,7 +78,8 @@ export function section({ sizes, producers }: Result): Section {
       `\`${groupBy('orders')}\` over keyed JSON records of ${bytesText(largest.bytes / largest.records)} in
       ${partitions} partitions, written with the SDK's defaults. The same records are in an NDJSON file. All data is in
       the page cache, DuckDB has one thread, and each answer is checked. Times include the start of the processes, except
-      for \`client.sql\`, which is compared with DuckDB's time for the query alone. CPU time is the whole machine's, and
+      for \`client.sql\`, which is compared with DuckDB's time for the query alone. Both sides load DuckDB with
+      \`require\`, which is faster than \`import\`. CPU time is the whole machine's, and
       memory is the peak of all processes together, always including the broker and its engine. \`kcat\` and \`jq\` ran
       once.`,
       table(['records', 'reader', 'seconds', '× file', 'CPU seconds', 'MB'], rows),

@@ -85,10 +85,10 @@ it('indexes batches of both formats as the decoders read them', async () => {
     headers: fc.array(fc.tuple(fc.constantFrom('h', 'h'.repeat(40)), bytes), { maxLength: 9 }),
   })
   const index = new BatchIndex()
-  const slice = (at: number): Uint8Array | null =>
-    index.ranges[at] === -1
-      ? null
-      : new Uint8Array(index.body.subarray(index.ranges[at], index.ranges[at + 1]))
+  const slice = (at: number): Uint8Array | null => {
+    const bytes = index.slice(at)
+    return bytes && new Uint8Array(bytes)
+  }
   const records = fc.array(record, { minLength: 1, maxLength: 20 })
   const property = fc.asyncProperty(records, fc.boolean(), async (input, isSparse) => {
     const sparse = isSparse ? { offsetDeltas: input.map((_, i) => 200 * i) } : {}

@@ -237,3 +237,17 @@ it('stops reading at a LIMIT', async () => {
   await Promise.all(Array.from({ length: 200 }, () => producer.send('wide', { value })))
   expect((await pushed.run('select length(text) from wide limit 1')).recordsRead).toBeLessThan(100)
 })
+
+it('reads ahead in a long scan without losing rows or errors', async () => {
+  await client.admin().createTopic('long', { config: { [sqlColumnsKey]: 'n int, text text' } })
+  const producer = client.producer()
+  const text = 'x'.repeat(200)
+  for (let n = 0; n <= 30_000; n++)
+    producer.enqueue('long', { value: { n: n < 30_000 ? n : 0.5, text } })
+  await producer.flush()
+  const side = '(select n from long where _offset < 30000)'
+  const { rows } = await pushed.run(`select count(*), sum(n) from ${side} join ${side} using (n)`)
+  expect(rows).toEqual([['30000', String((30_000 * 29_999) / 2)]])
+  await expect(pushed.run('select sum(n) from long')).rejects.toThrow('offset 30000')
+  expect((await pushed.run('select n from long limit 1 offset 20000')).rows).toEqual([['20000']])
+})

@@ -53,6 +53,12 @@ export class BatchIndex {
     }
   }
 
+  /** The key or value at this index of `ranges`. */
+  slice(range: number): Buffer | null {
+    const from = this.ranges[range] as number
+    return from < 0 ? null : this.body.subarray(from, this.ranges[range + 1])
+  }
+
   private reset(body: Buffer, count: number): void {
     this.body = body
     this.count = count

@@ -50,6 +50,8 @@ export class RecordCursor {
   partition = -1
   offset = -1
   timestamp = -1
+  /** Whether it is worth reading ahead. */
+  isLong = false
   private readonly relation: Relation
   private readonly filter: ScanFilter
   private readonly fields: readonly RecordField[]
@@ -93,8 +95,8 @@ export class RecordCursor {
     this.scan ??= call('openScan', { relation: this.relation.name, filter: this.filter })
     const request = { scan: this.scan }
     const chunk = (this.nextChunk ?? startCall('readScan', request))()
-    const isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
-    this.nextChunk = isLong ? startCall('readScan', request) : undefined
+    this.isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
+    this.nextChunk = this.isLong ? startCall('readScan', request) : undefined
     if (chunk !== undefined) this.parts = this.partsOf(chunk)
     return chunk !== undefined
   }

@@ -11,6 +11,7 @@ import {
 } from '../../../wire/schemas.ts'
 import { decodeBlocking } from '../../batches/decode-blocking.ts'
 import type { Relation, ScanChunk, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
+import { BatchIndex } from './batch-index.ts'
 import { call } from './parent.ts'
 
 /** A record, or a row. */
@@ -40,6 +41,7 @@ export interface RecordOptions {
 /** Compressed batches can expand a thousandfold, so a chunk of the parent may become many. */
 const chunkBytes = 1 << 20
 const recordOverheadBytes = 64
+const index = new BatchIndex()
 
 /** Yields the records in chunks that are not empty. @throws BATCH_CORRUPT */
 export function* recordsOf(
@@ -119,7 +121,8 @@ function* recordsIn(
   let bytes = 0
   for (const scanned of batches) {
     const { from, offset: base, partition, to } = scanned
-    for (const record of decodeBatch(relation, scanned, isSample)) {
+    for (const record of (isSample && sampleOf(scanned)) ||
+      decodeBatch(relation, scanned, isSample)) {
       const { headers, key, timestamp, value } = record
       const offset = base + record.offsetDelta
       if (offset < from || offset >= to) continue
@@ -133,6 +136,25 @@ function* recordsIn(
     }
   }
   yield records
+}
+
+/** Saves decoding a whole batch for a few of its records. They get no headers. */
+function sampleOf({ batch, from, offset, to }: ScannedBatch): BatchRecord[] | undefined {
+  if (!index.build(batch) || index.hasSchemaHeaders) return undefined
+  const records: BatchRecord[] = []
+  for (let i = 0; i < index.count; i++) {
+    const offsetDelta = index.offsetDeltas[i] as number
+    if (offset + offsetDelta < from || offset + offsetDelta >= to) continue
+    const [key, value] = [index.slice(4 * i), index.slice(4 * i + 2)]
+    records.push({
+      offsetDelta,
+      timestamp: index.timestamps[i] as number,
+      key,
+      value,
+      headers: noHeaders,
+    })
+  }
+  return records
 }
 
 function decodeBatch(

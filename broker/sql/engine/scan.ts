@@ -70,6 +70,7 @@ export function selectRecords(
 export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & {
   failure: unknown
 } {
+  for (const scan of scans) scan.stop()
   // A self-join sees the same records twice.
   const worst = new Map<string, Scan>()
   for (const scan of scans)
@@ -144,6 +145,9 @@ class Scan {
   private readonly fields: JsonFields
   /** Why the current record is unreadable. */
   private problem: string | undefined
+  /** The number of rows that were read before DuckDB asked for them, or the error that it gets if it does. */
+  private prefetched: number | Error | undefined
+  private immediate: NodeJS.Immediate | undefined
 
   constructor({ relation, filter, chunks }: Source, columns: readonly (Column | undefined)[]) {
     this.relation = relation
@@ -177,6 +181,31 @@ class Scan {
 
   /** @returns the number of rows, which is 0 only at the end */
   fill(chunk: DataChunk): number {
+    this.stop()
+    const count = this.prefetched ?? this.readRows()
+    this.prefetched = undefined
+    if (count instanceof Error) throw count
+    for (const [i, builder] of this.builders.entries())
+      builder.flush(bindings.data_chunk_get_vector(chunk, i), count)
+    // DuckDB processes the chunk on another thread.
+    if (count > 0 && this.cursor.isLong) this.immediate = setImmediate(() => this.prefetch())
+    return count
+  }
+
+  stop(): void {
+    clearImmediate(this.immediate)
+  }
+
+  private prefetch(): void {
+    try {
+      this.prefetched = this.readRows()
+    } catch (error) {
+      this.prefetched = error as Error
+    }
+  }
+
+  /** Into the builders. @returns their number */
+  private readRows(): number {
     const { cursor, writers, fieldWriters } = this
     let count = 0
     while (count < rowsMax && (count % 16 !== 0 || !this.isFull())) {
@@ -192,8 +221,6 @@ class Scan {
       this.problem = undefined
       count++
     }
-    for (const [i, builder] of this.builders.entries())
-      builder.flush(bindings.data_chunk_get_vector(chunk, i), count)
     return count
   }
 

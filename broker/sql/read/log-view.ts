@@ -29,7 +29,7 @@ type Chunks = AsyncGenerator<ScanChunk, void>
 const readAheadBytes = 8 << 20
 const fetchesInFlightMax = 64
 const fetchBytesMax = 1 << 20
-/** For the first or last records, a fetch is sized for records of this size. */
+/** Fetches are sized for records of this size. */
 const recordBytesEstimate = 256
 const sampleFetchesInFlightMax = 8
 
@@ -149,9 +149,13 @@ export class LogView {
       })
       .filter(({ partition, from, to }) => from < to && wanted?.has(partition) !== false)
     const limit = last ?? first ?? Infinity
-    for (const { from, to } of ranges) progress.recordsTotal += Math.min(to - from, limit)
+    const total = ranges.reduce((sum, { from, to }) => sum + Math.min(to - from, limit), 0)
+    progress.recordsTotal += total
+    // Large fetches cost less CPU time, while many short partitions need many fetches in flight.
+    const fetchBytes = Math.min((total / ranges.length) * recordBytesEstimate || 1, fetchBytesMax)
     const concurrency = Math.min(
       ranges.length,
+      Math.floor(readAheadBytes / fetchBytes),
       isSample === true ? sampleFetchesInFlightMax : fetchesInFlightMax,
     )
     const share = Math.min(Math.floor(readAheadBytes / concurrency), fetchBytesMax)
