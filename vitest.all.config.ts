@@ -4,10 +4,10 @@ import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
 const slowest = [
-  'simulation/determinism',
+  'bench/scenarios',
   'acceptance/acceptance',
   'compatibility/compatibility',
-  'bench/scenarios',
+  'simulation/determinism',
   'reliability/hostile-frames',
   'upgrade/rolling-upgrade',
   'reliability/load',

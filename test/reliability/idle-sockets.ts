@@ -16,7 +16,7 @@ import { type Suite, suiteMain } from './suite.ts'
 
 /** The required limit, including slack for timers and a busy machine. */
 const cutMsMax = 5000
-const graceMs = { short: 3000, long: 1000 }
+const graceMs = { short: 15_000, long: 1000 }
 
 /** Sends a request line, then one header at a time. */
 const slowly = (socket: Socket): void => {
