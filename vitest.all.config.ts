@@ -39,6 +39,7 @@ export default defineConfig({
           name: 'long',
           include: ['test/**/*.long.test.ts'],
           exclude: configDefaults.exclude,
+          isolate: true,
           globalSetup: ['test/broker/cli/one-file.ts'],
         },
       },
