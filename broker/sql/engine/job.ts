@@ -31,18 +31,11 @@ export async function runJob(original: Job): Promise<Outcome> {
   const { statement } = withoutExplain(original.text)
   rejectStatefulCalls(original.text)
   const relations = await declareRelations(original)
-  const job = withStatement(
-    original,
-    statement,
-    await withNumericOperands({ ...original, text: statement }),
-  )
+  const explain = original.text.slice(0, -statement.length)
+  const text = explain + (await withNumericOperands({ ...original, text: statement }))
+  const job = { ...original, text }
   if (job.type === 'execute') return execute(job, relations)
   return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
-}
-
-/** Keeps an `EXPLAIN` before the statement. */
-function withStatement(job: Job, statement: string, replacement: string): Job {
-  return { ...job, text: job.text.slice(0, -statement.length) + replacement }
 }
 
 async function execute(job: Job, relations: readonly TypedRelation[]): Promise<Outcome> {
@@ -50,8 +43,8 @@ async function execute(job: Job, relations: readonly TypedRelation[]): Promise<O
   const plan = await planOf(statement, job.values, relations)
   // Reports an invalid statement in terms of tables, not of the views below.
   if (!plan.isKnown) await withPrepared(job.text, () => {})
-  const exact = withoutRoundedStrings({ ...job, text: statement }, plan.root)
-  if (exact !== statement) return execute(withStatement(job, statement, exact), relations)
+  const exact = withoutRoundedStrings(job, plan.root)
+  if (exact !== job.text) return execute({ ...job, text: exact }, relations)
   const write = isExplained ? undefined : parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))

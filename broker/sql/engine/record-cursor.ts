@@ -50,8 +50,6 @@ export class RecordCursor {
   partition = -1
   offset = -1
   timestamp = -1
-  /** Whether it is worth reading ahead. */
-  isLong = false
   private readonly relation: Relation
   private readonly filter: ScanFilter
   private readonly fields: readonly RecordField[]
@@ -89,14 +87,19 @@ export class RecordCursor {
     }
   }
 
+  /** Whether it has requested the next chunk ahead of need. */
+  get isPrefetching(): boolean {
+    return this.nextChunk !== undefined
+  }
+
   /** Waits for more records. @returns false at the end of the scan */
   load(): boolean {
     if (this.isPreloaded) return false
     this.scan ??= call('openScan', { relation: this.relation.name, filter: this.filter })
     const request = { scan: this.scan }
     const chunk = (this.nextChunk ?? startCall('readScan', request))()
-    this.isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
-    this.nextChunk = this.isLong ? startCall('readScan', request) : undefined
+    const isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
+    this.nextChunk = isLong ? startCall('readScan', request) : undefined
     if (chunk !== undefined) this.parts = this.partsOf(chunk)
     return chunk !== undefined
   }

@@ -188,7 +188,7 @@ class Scan {
     for (const [i, builder] of this.builders.entries())
       builder.flush(bindings.data_chunk_get_vector(chunk, i), count)
     // DuckDB processes the chunk on another thread.
-    if (count > 0 && this.cursor.isLong) this.immediate = setImmediate(() => this.prefetch())
+    if (count > 0 && this.cursor.isPrefetching) this.immediate = setImmediate(() => this.prefetch())
     return count
   }
 
