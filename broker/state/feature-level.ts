@@ -68,6 +68,10 @@ export const applicationsLevel = 17
 export const kafka4Level = 18
 /** Topics and tables with declared SQL columns. */
 export const sqlLevel = 19
+/** ZooKeeper's nodes and sessions. */
+export const zookeeperLevel = 20
+/** Verifiable topics. */
+export const verifiableLevel = zookeeperLevel
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {

@@ -15,9 +15,10 @@ const commits = {
   '0.6.0': 'ad6654d7d4c86be7cae190a3f2980b4bfc211264',
   '0.7.0': '3600e26331d4110d1069ed6b3a3a25b04277a51b',
   '0.8.0': 'b51fb0d746c1a52895823ee5f8ba988f4d18dc21',
+  '0.8.1': '46418e04d06d3923adcdd6637b0378fdd3c1c175',
 } as const
 
-export const lastRelease = '0.8.0'
+export const lastRelease = '0.8.1'
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')
@@ -35,7 +36,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.7.0', work)
+  return withRelease('0.8.1', work)
 }
 
 function build(commit: string, folder: string): void {
