@@ -12,6 +12,7 @@ export const groups = [
   'peers',
   'tables',
   'sql',
+  'zookeeper',
   'scale',
   'backends',
   'limits',

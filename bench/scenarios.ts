@@ -35,6 +35,7 @@ import { tableCalls } from './tables/calls.ts'
 import { tableRows } from './tables/rows.ts'
 import { tableWatchers } from './tables/watchers.ts'
 import { workloads } from './workloads/scenario.ts'
+import { zookeeper } from './zookeeper/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
   workloads,
@@ -59,6 +60,7 @@ export const scenarios: readonly Scenario[] = [
   tableRows,
   tableWatchers,
   sql,
+  zookeeper,
   nodeScaling,
   topics,
   consumers,

@@ -1,26 +1,42 @@
-// Runs a three-server ZooKeeper ensemble from its jars, with production durability.
+// Runs a ZooKeeper server or ensemble from its jars, with production durability.
 
-import { mkdirSync, writeFileSync } from 'node:fs'
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { BenchContext } from '../context.ts'
 import { freePorts } from '../free-port.ts'
+import { jarsOf } from '../kafka/kafka-server.ts'
 import { startProgram } from '../processes.ts'
+import { NotRunError } from '../scenario.ts'
 
-const servers = 3
 const startTimeoutMs = 60_000
 
-/** `jars` is a Java classpath. @returns each server's `HOST:PORT`, once all of them serve clients */
+export interface Ensemble {
+  /** The client port of each server, on the loopback address. */
+  readonly ports: readonly number[]
+  readonly pids: readonly number[]
+}
+
+/** The Java classpath for ZOOKEEPER_HOME. @throws {NotRunError} if that directory does not exist */
+export function installedZooKeeper(): string {
+  const { ZOOKEEPER_HOME = '' } = process.env
+  if (existsSync(ZOOKEEPER_HOME)) return jarsOf(ZOOKEEPER_HOME)
+  throw new NotRunError('ZOOKEEPER_HOME does not point to a directory with the ZooKeeper jars')
+}
+
+/** `jars` is a Java classpath. One server runs in standalone mode. Resolves once all servers serve clients. */
 export async function startEnsemble(
   context: BenchContext,
   jars: string,
-): Promise<readonly string[]> {
+  { servers = 3, javaFlags = ['-Xmx512M'] } = {},
+): Promise<Ensemble> {
   const ports = await freePorts(servers * 3)
   const members = Array.from({ length: servers }, (_, i) => {
-    const [client, quorum, election] = ports.slice(i * 3, i * 3 + 3)
+    const [client = 0, quorum, election] = ports.slice(i * 3, i * 3 + 3)
     return { client, line: `server.${i + 1}=127.0.0.1:${quorum}:${election}` }
   })
+  const pids: number[] = []
   for (const [i, { client }] of members.entries()) {
     const data = context.directory(`zookeeper${i + 1}`)
     mkdirSync(data, { recursive: true })
@@ -34,26 +50,27 @@ export async function startEnsemble(
       'initLimit=10',
       'syncLimit=5',
       'admin.enableServer=false',
-      ...members.map(({ line }) => line),
+      ...(servers === 1 ? [] : members.map(({ line }) => line)),
     ]
     writeFileSync(file, `${lines.join('\n')}\n`)
     const main = 'org.apache.zookeeper.server.quorum.QuorumPeerMain'
-    const server = startProgram('java', ['-Xmx512M', '-cp', jars, main, file])
+    const server = startProgram('java', [...javaFlags, '-cp', jars, main, file])
     // Its output is not read, and a full pipe would block it.
     server.child.stdout?.resume()
     context.defer(() => server.stop('SIGKILL'))
+    pids.push(server.pid)
   }
   const deadline = performance.now() + startTimeoutMs
-  for (const { client = 0 } of members)
+  for (const { client } of members)
     while (!(await isServing(client))) {
       if (performance.now() > deadline)
         throw new Error(`ZooKeeper did not start within ${startTimeoutMs} ms`)
       await sleep(100)
     }
-  return members.map(({ client }) => `127.0.0.1:${client}`)
+  return { ports: members.map(({ client }) => client), pids }
 }
 
-/** Whether the server is part of an ensemble that has a leader. */
+/** Whether the server is standalone, or part of an ensemble that has a leader. */
 function isServing(port: number): Promise<boolean> {
   return new Promise(resolve => {
     const socket = connect(port, '127.0.0.1', () => socket.write('srvr'))

@@ -1,15 +1,13 @@
 // The Delos migration (OSDI 2020, sections 1 and 6): a running service moves from ZooKeeper to its native protocol.
 // Here it also starts on a single disk and grows from one broker to three.
 
-import { existsSync } from 'node:fs'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { startEnsemble } from '../backends/zookeeper.ts'
+import { installedZooKeeper, startEnsemble } from '../backends/zookeeper.ts'
 import type { BenchContext } from '../context.ts'
 import { freePorts } from '../free-port.ts'
-import { jarsOf } from '../kafka/kafka-server.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
 import { timelineSvg } from '../report/timeline.ts'
-import { NotRunError, type Section, scenario } from '../scenario.ts'
+import { type Section, scenario } from '../scenario.ts'
 import { warmClients } from '../switch/warm-clients.ts'
 import { type SteadyState, steadyStateBetween, type Window, windowsOf } from '../switch/windows.ts'
 import { GrowingCluster } from './growing-cluster.ts'
@@ -44,7 +42,6 @@ interface Result {
 
 const connections = 4
 const windowMs = 250
-const { ZOOKEEPER_HOME = '' } = process.env
 
 export const move = scenario<Params, Result>({
   name: 'paper-move',
@@ -57,9 +54,8 @@ export const move = scenario<Params, Result>({
   },
   seconds: p => 25 + p.warm + 7 * p.hold,
   run: async (p, context) => {
-    if (ZOOKEEPER_HOME === '' || !existsSync(ZOOKEEPER_HOME))
-      throw new NotRunError('ZOOKEEPER_HOME does not point to a directory with the ZooKeeper jars')
-    const hosts = await startEnsemble(context, jarsOf(ZOOKEEPER_HOME))
+    const { ports } = await startEnsemble(context, installedZooKeeper())
+    const hosts = ports.map(port => `127.0.0.1:${port}`)
     return measure(`zookeeper://${hosts.join(',')}/logloom`, p, context)
   },
   section,

@@ -18,6 +18,7 @@ const headings: Readonly<Record<Group, string>> = {
   peers: '## Other brokers',
   tables: '## Tables',
   sql: '## SQL',
+  zookeeper: '## ZooKeeper protocol',
   scale: '## Scaling',
   backends: '## Storage backends',
   limits: blocks(

@@ -236,12 +236,13 @@ describe('scenarios', () => {
       'storage',
       'storage-start',
       'tables-calls',
+      'zookeeper',
     ]
     const secondsOf = (some: typeof scenarios): number =>
       some.reduce((sum, s) => sum + s.seconds(s.params.short), 0)
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(30 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(75 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(80 * 60)
   })
 })

@@ -56,7 +56,7 @@ describe('npm run bench', () => {
   // `node dist/test/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
   const needKafka = ['workloads', 'kafka']
   const isMissing = (name: string): boolean =>
-    (name === 'paper-move' && 'skip' in zookeeper) ||
+    (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     (name.startsWith('storage') && 'skip' in minio)
