@@ -431,7 +431,8 @@ export class Broker {
           'cannot write to the state store: the data disk is full or failing',
         ),
       )
-    if (this.persister.isBehind && batchCommands.has(command.type))
+    const isBulk = command.type === 'application' ? command.isBulk : batchCommands.has(command.type)
+    if (isBulk && this.persister.isBehind)
       return Promise.reject(
         new LogloomError(
           'THROTTLED',

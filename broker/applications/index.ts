@@ -4,5 +4,6 @@ import type { Application } from '../gateway/application.ts'
 import { leases } from './leases/index.ts'
 import { sql } from './sql/index.ts'
 import { tables } from './tables/index.ts'
+import { zookeeper } from './zookeeper/index.ts'
 
-export const applications: readonly Application[] = [leases, tables, sql]
+export const applications: readonly Application[] = [leases, tables, sql, zookeeper]

@@ -349,6 +349,23 @@ const sql = {
   }),
 } as const satisfies Record<string, Setting>
 
+const zookeeper = {
+  zookeeperPort: count(
+    -1,
+    'port for ZooKeeper clients, such as 2181; 0 picks a free one; -1: none',
+    {
+      min: -1,
+      max: 65_535,
+    },
+  ),
+  zookeeperPrincipals: list('principals besides administrators that may use the ZooKeeper port'),
+  zookeeperBytesMax: bytes(256 * mib, 'size of all nodes: paths, ACLs, data and 100 bytes each', {
+    max: 1024 * mib,
+    limit: '`QuotaExceeded`',
+  }),
+  zookeeperContainerCheckMs: ms(60_000, 'how often emptied container nodes are deleted'),
+} as const satisfies Record<string, Setting>
+
 const operations = {
   logLevel: text('info', '`fatal`, `error`, `warn`, `info`, `debug`, `trace` or `silent`'),
   drainMs: ms(10_000, 'how long a graceful shutdown waits for in-flight requests', { min: 0 }),
@@ -384,6 +401,7 @@ export const settingsByCategory = {
   Quotas: quotas,
   Schemas: schemas,
   SQL: sql,
+  'ZooKeeper port': zookeeper,
   'Logging, metrics and shutdown': operations,
 } as const satisfies Record<string, Record<string, Setting>>
 
@@ -403,6 +421,7 @@ export const settingsTable = {
   ...quotas,
   ...schemas,
   ...sql,
+  ...zookeeper,
   ...operations,
 } as const satisfies Record<string, Setting>
 

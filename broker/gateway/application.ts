@@ -1,6 +1,7 @@
 // The service side of an application (architecture.md 5.6): what it adds to the gateway. Its operations pass through
 // the same request pipeline as the built-in ones, so they are authorized, admitted, audited and measured alike.
 
+import type { Frame } from '../../wire/frames/frame.ts'
 import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
@@ -33,6 +34,10 @@ export interface ApplicationService {
   readonly schemas?: Readonly<Record<string, object>>
   /** Wire protocols that share the main port. */
   readonly protocols?: readonly SocketProtocol[]
+  /** Wire protocols with a port of their own. */
+  readonly listeners?: readonly ProtocolListener[]
+  /** Validates a page of its state's snapshot, and proposes it. It must be idempotent. */
+  restorePage?(restore: string, page: Frame): Promise<void>
   /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
   readonly jobs?: readonly Job[]
   /** For `health`. */
@@ -43,13 +48,21 @@ export interface ApplicationService {
   close?(): void
 }
 
+/** The gateway binds the port on `host`, and does TLS and connection limits as on the main port. */
+export interface ProtocolListener extends Pick<SocketProtocol, 'accept'> {
+  /** The setting that gives the port. */
+  readonly setting: 'zookeeperPort'
+}
+
 /** A {@link FrameOperation} with any request type. */
 export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse'> {
   readonly parse: FrameOperation<unknown>['parse']
 }
 
 /** The services of all applications together. `operations` includes the built-in ones. */
-export interface Services extends Required<Omit<ApplicationService, 'topics'>> {
+export interface Services extends Required<Omit<ApplicationService, 'topics' | 'restorePage'>> {
+  /** By the name of the state. */
+  readonly restorers: ReadonlyMap<string | undefined, Pick<ApplicationService, 'restorePage'>>
   readonly topics: readonly TopicServiceHooks[]
   readonly operations: Readonly<Record<string, SessionOperation>>
 }
@@ -71,6 +84,8 @@ export function startApplications(
     routes: services.flatMap(({ routes = [] }) => routes),
     schemas: Object.fromEntries(services.flatMap(({ schemas = {} }) => Object.entries(schemas))),
     protocols: services.flatMap(({ protocols = [] }) => protocols),
+    listeners: services.flatMap(({ listeners = [] }) => listeners),
+    restorers: new Map(services.map((service, i) => [applications[i]?.state?.name, service])),
     jobs: services.flatMap(({ jobs = [] }) => jobs),
     findings: () => services.flatMap(service => service.findings?.() ?? []),
     metrics: registry => {

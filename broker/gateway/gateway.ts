@@ -2,7 +2,7 @@
 // (protocol.md 1.3). It also owns the state that all connections share.
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
-import type { Socket } from 'node:net'
+import type { Server as NetServer, Socket } from 'node:net'
 import { wireLimits } from '../../wire/limits.ts'
 import {
   createSocketServer,
@@ -36,7 +36,12 @@ import { JoinBatcher } from '../service/join-batcher.ts'
 import { SharedReads } from '../service/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
-import { type Application, type Services, startApplications } from './application.ts'
+import {
+  type Application,
+  type ProtocolListener,
+  type Services,
+  startApplications,
+} from './application.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { eventSubprotocol, isEventPath, parseEventRequest } from './cloud-events/event-request.ts'
 import { EventSocket } from './cloud-events/event-socket.ts'
@@ -47,10 +52,10 @@ import { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf } from './http/request.ts'
 import { createHttpServer, headersTimeoutMsMax } from './http-server.ts'
 import { KafkaListener, type ProtocolAdapter } from './kafka-listener.ts'
-import { listenOn } from './listen-on.ts'
+import { createProtocolServer, listenOn } from './listen-on.ts'
 import type { SessionOperation } from './operations.ts'
 import { Pipelining } from './pipelining.ts'
-import { routeByProtocol } from './protocol-detection.ts'
+import { routeByProtocol, type SharedPort } from './protocol-detection.ts'
 import { checkRequest, checkUpgrade, type Rejection, rejectMalformed } from './request-checks.ts'
 import { type RenderMetrics, respondError, StatusRoutes } from './status-routes.ts'
 
@@ -89,6 +94,8 @@ const reauthorizeDelayMs = 50
 
 export class Gateway {
   readonly services: Services
+  /** The bound ports of the applications' listeners, by setting. */
+  readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly options: GatewayOptions
   private readonly context: GatewayContext
@@ -105,6 +112,12 @@ export class Gateway {
   private readonly httpApi: HttpApi
   private readonly status: StatusRoutes
   private readonly kafka: KafkaListener | undefined
+  private readonly listeners: NetServer[] = []
+  private readonly registry: Omit<SharedPort, 'startTls'> = {
+    checkCapacity: () => this.checkCapacity(),
+    register: connection => this.register(connection),
+    unregister: connection => this.unregister(connection),
+  }
   private readonly requests = new InFlightRequests()
   private unwatch: () => void = () => {}
   /** The ACL version for which reauthorization was last scheduled. */
@@ -135,6 +148,7 @@ export class Gateway {
         return services()
       },
       broker,
+      logger,
       settings,
       version,
       serverId,
@@ -227,9 +241,7 @@ export class Gateway {
       timeoutMs: headersTimeoutMsMax,
       messageTimeoutMs: settings.messageTimeoutMs,
       toKafka: socket => (this.kafka === undefined ? socket.destroy() : this.kafka.accept(socket)),
-      checkCapacity: () => this.checkCapacity(),
-      register: connection => this.register(connection),
-      unregister: this.unregister,
+      ...this.registry,
       onInternalError: error => this.context.onInternalError(error, 'accept'),
     })
     this.http.maxConnections = settings.connectionsMax + settings.strangersMax
@@ -248,7 +260,13 @@ export class Gateway {
   async listen(): Promise<number> {
     const { host, port } = this.options.settings
     const bound = await listenOn(this.http, port, host)
-    await this.kafka?.listen()
+    try {
+      await this.kafka?.listen()
+      for (const listener of this.services.listeners) await this.listenFor(listener)
+    } catch (error) {
+      await this.drain(0)
+      throw error
+    }
     for (const job of this.services.jobs) this.options.broker.startJob(job)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     this.forEachPeriodically(connectionCheckMs, connection =>
@@ -258,6 +276,20 @@ export class Gateway {
     this.options.stats.bufferedBytes = () =>
       [...this.connections].reduce((sum, connection) => sum + connection.output.bytes, 0)
     return bound
+  }
+
+  private async listenFor({ setting, accept }: ProtocolListener): Promise<void> {
+    const { certificate, settings } = this.options
+    const server = createProtocolServer(certificate, this.load.connectionLimiter, socket => {
+      // Each error is followed by a close event.
+      socket.on('error', () => {})
+      accept(socket, { ...this.registry, startTls: undefined }).catch(error => {
+        this.context.onInternalError(error, 'accept')
+        socket.destroy()
+      })
+    })
+    this.listeners.push(server)
+    this.ports[setting] = await listenOn(server, settings[setting], settings.host)
   }
 
   /** Revocation takes effect immediately; expiry is detected by polling. */
@@ -273,6 +305,7 @@ export class Gateway {
     const httpDrained = this.requests.drain(ms)
     this.http.close()
     this.kafka?.stop()
+    for (const server of this.listeners) server.close()
     await new Drain(this.connections, this.options.settings.drainSpreadMs).run(ms)
     await httpDrained
     for (const interval of this.intervals) clearInterval(interval)

@@ -1,14 +1,13 @@
 // Accepts Kafka connections, on the shared port and on `kafkaPort` if set. The Kafka adapter is loaded lazily: for the
 // first client, or when this broker coordinates a group whose sessions must be timed out.
 
-import { createServer, type Server, type Socket } from 'node:net'
-import { createServer as createTlsServer } from 'node:tls'
+import type { Server, Socket } from 'node:net'
 import { count } from '../load/count.ts'
 import { deferRequest } from '../load/request-scheduler.ts'
 import { type Certificate } from '../security/certificate.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { ClientConnection } from './client-connection.ts'
-import { listenOn, withTls } from './listen-on.ts'
+import { createProtocolServer, listenOn } from './listen-on.ts'
 
 /** Serves a protocol over raw sockets. */
 export interface ProtocolAdapter {
@@ -44,10 +43,8 @@ export class KafkaListener {
     const { host, kafkaPort } = context.settings
     this.watchGroups()
     if (kafkaPort === 0) return
-    const accept = (socket: Socket): void => this.accept(socket)
-    if (certificate === undefined) this.server = createServer(accept)
-    else this.server = withTls(certificate, tls => createTlsServer(tls, accept))
-    this.server.on('connection', socket => context.load.connectionLimiter.onAccept(socket))
+    const limiter = context.load.connectionLimiter
+    this.server = createProtocolServer(certificate, limiter, socket => this.accept(socket))
     await listenOn(this.server, kafkaPort, host)
   }
 

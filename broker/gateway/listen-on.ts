@@ -1,8 +1,13 @@
 // Creates and binds client listeners, and maps failures to Logloom error codes.
 
-import { type AddressInfo, createServer, type Server } from 'node:net'
-import type { TlsOptions, Server as TlsServer } from 'node:tls'
+import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
+import {
+  createServer as createTlsServer,
+  type TlsOptions,
+  type Server as TlsServer,
+} from 'node:tls'
 import { LogloomError } from '../../wire/errors.ts'
+import type { ConnectionLimiter } from '../load/connection-limiter.ts'
 import { type Certificate, minVersion } from '../security/certificate.ts'
 
 export const tlsHandshakeMsMax = 5000
@@ -38,6 +43,19 @@ export async function listenOn(server: Server, port: number, host: string): Prom
     server.listen(port, host, () => resolve())
   })
   return (server.address() as AddressInfo).port
+}
+
+/** Creates the server for a port with one protocol. With a certificate, it accepts only TLS. */
+export function createProtocolServer(
+  certificate: Certificate | undefined,
+  limiter: ConnectionLimiter,
+  accept: (socket: Socket) => void,
+): Server {
+  const server: Server =
+    certificate === undefined
+      ? createServer(accept)
+      : withTls(certificate, tls => createTlsServer(tls, accept))
+  return server.prependListener('connection', socket => limiter.onAccept(socket))
 }
 
 /** Creates a TLS server that follows certificate changes and drops failed handshakes. */

@@ -4,6 +4,7 @@ import type { Socket } from 'node:net'
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { ClientConnection } from '../gateway/client-connection.ts'
 import type { ProtocolAdapter } from '../gateway/kafka-listener.ts'
+import { LengthPrefixedSocket } from '../gateway/length-prefixed-socket.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { ClusterMetadata } from './cluster-metadata.ts'
 import { KafkaConnection } from './connection.ts'
@@ -12,7 +13,6 @@ import { GroupCoordinator } from './groups/coordinator.ts'
 import { concurrentElementsMax } from './large-request.ts'
 import { type SharedState } from './request-queue.ts'
 import { ShareSessions } from './share/sessions.ts'
-import { KafkaSocket } from './socket.ts'
 
 export class KafkaAdapter implements ProtocolAdapter {
   private readonly context: GatewayContext
@@ -32,7 +32,7 @@ export class KafkaAdapter implements ProtocolAdapter {
 
   accept(socket: Socket, onDisconnect: (connection: ClientConnection) => void): ClientConnection {
     const { context, shared } = this
-    const messages = new KafkaSocket(
+    const messages = new LengthPrefixedSocket(
       socket,
       context.settings.socketRequestMaxBytes,
       context.load.largeRequests,

@@ -9,6 +9,7 @@ import { type RequestHeader, readHeader } from '../../wire/kafka/codec/api.ts'
 import { type ClientConnection, nextConnectionId } from '../gateway/client-connection.ts'
 import { closeCode } from '../gateway/connection.ts'
 import { InboundFlow, type MessageHandler } from '../gateway/inbound.ts'
+import type { LengthPrefixedSocket } from '../gateway/length-prefixed-socket.ts'
 import { Output } from '../gateway/output.ts'
 import { SocketMonitor } from '../gateway/socket-monitor.ts'
 import type { Account } from '../load/account.ts'
@@ -20,7 +21,6 @@ import { KafkaCaller } from './caller.ts'
 import type { Endpoint } from './cluster-metadata.ts'
 import { RequestQueue, type SharedState } from './request-queue.ts'
 import { SaslAuthenticator, type SaslStep } from './sasl-authenticator.ts'
-import type { KafkaSocket } from './socket.ts'
 
 const unauthenticatedBytesMax = 65_536
 /** Idle time after which a connection is closed; clients reconnect when necessary (Kafka's connections.max.idle.ms). */
@@ -32,7 +32,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   closed = false
   private readonly context: GatewayContext
   private readonly shared: SharedState
-  private readonly socket: KafkaSocket
+  private readonly socket: LengthPrefixedSocket
   readonly inbound: InboundFlow
   private readonly peer: SocketMonitor
   /** Set once the client is authenticated. */
@@ -50,7 +50,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   constructor(
     context: GatewayContext,
     shared: SharedState,
-    socket: KafkaSocket,
+    socket: LengthPrefixedSocket,
     onDisconnect: (connection: ClientConnection) => void,
   ) {
     this.context = context

@@ -6,6 +6,7 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
 import type { LogDirStatus } from '../host/log-dir-status.ts'
+import type { BrokerLogger } from '../host/logger.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
 import type { GatewayStats } from '../load/stats.ts'
@@ -95,7 +96,12 @@ export interface GatewayContext {
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
+    readonly restorers: ReadonlyMap<
+      string | undefined,
+      { restorePage?(restore: string, page: Frame): Promise<void> }
+    >
   }
+  readonly logger: BrokerLogger
   readonly cordon: Cordon | undefined
   readonly broker: Broker
   readonly settings: Settings

@@ -49,6 +49,8 @@ export interface StartBrokerOptions extends Partial<Settings> {
 export interface RunningBroker {
   readonly url: string
   readonly port: number
+  /** Set if the broker serves ZooKeeper clients. */
+  readonly zookeeperPort?: number
   readonly pid: number
   /** Absolute path, or `memory`. */
   readonly data: string
@@ -319,10 +321,11 @@ async function start(
   const data = directory?.path ?? 'memory'
   const { loglet } = broker.health()
   const node = { version, commit: packageCommit(), nodeVersion: process.version, nodeId }
-  logger.info({ ...node, url, data, loglet }, 'the broker has started')
+  logger.info({ ...node, url, ...gateway.ports, data, loglet }, 'the broker has started')
   return {
     url,
     port,
+    ...gateway.ports,
     pid: process.pid,
     data,
     loglet,

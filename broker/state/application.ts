@@ -39,6 +39,19 @@ export interface ApplicationMachine {
   /** A rejection undoes the command's changes to rows, but not to the machine's own fields. */
   apply?(command: { readonly type: string }, context: ApplyContext): Outcome
   readonly topics?: TopicHooks
+  /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
+  lost?(): void
+  /** For state that is not derived from topics. Undefined if there is none. It runs outside apply. */
+  snapshot?(): ApplicationSnapshot | undefined
+  /** A restore was finished or dropped, and so must be the pages that it brought. */
+  restoreEnded?(restore: string, isFinished: boolean): void
+}
+
+/** The state at the time of the call, although apply continues while the pages are read. */
+export interface ApplicationSnapshot {
+  /** Each page must fit into one request. `ApplicationService.restorePage` gets them back in order. */
+  readonly pages: Iterable<Frame & { readonly items: readonly unknown[] }>
+  close(): void
 }
 
 const topicChanges = [
@@ -81,7 +94,7 @@ export interface TopicHooks<Opened = unknown> {
 export function commandOf(
   application: StateApplication,
   { type, ...fields }: Frame & { readonly type: string },
-  options: Pick<ApplicationCommand, 'producer' | 'rows' | 'isUrgent'> = {},
+  options: Pick<ApplicationCommand, 'producer' | 'rows' | 'isUrgent' | 'isBulk'> = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code
   if (code === undefined) throw new Error(`${application.name} has no command ${type}`)

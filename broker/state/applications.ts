@@ -3,6 +3,7 @@
 
 import {
   type ApplicationMachine,
+  type ApplicationSnapshot,
   isTopicChange,
   type StateApplication,
   type TopicChange,
@@ -197,6 +198,29 @@ export class Applications {
     const owner = this.ownerOf(topic)
     this.hasChanges ||= owner !== undefined
     owner?.deleted(topic)
+  }
+
+  lost(): void {
+    this.hasChanges = true
+    for (const application of this.list)
+      if (Object.values(application.commands).some(({ level }) => level <= this.deps.level()))
+        this.machineOf(application).lost?.()
+  }
+
+  /** By application name. The caller must close them. */
+  snapshots(): ReadonlyMap<string, ApplicationSnapshot> {
+    const snapshots = new Map<string, ApplicationSnapshot>()
+    for (const application of this.list) {
+      const snapshot = this.machineOf(application).snapshot?.()
+      if (snapshot !== undefined) snapshots.set(application.name, snapshot)
+    }
+    return snapshots
+  }
+
+  restoreEnded(restore: string, isFinished: boolean): void {
+    this.hasChanges = true
+    for (const application of this.list)
+      this.machineOf(application).restoreEnded?.(restore, isFinished)
   }
 
   takeChanges(): readonly PendingCommit[] {

@@ -82,6 +82,8 @@ export interface ApplicationCommand {
   readonly rows?: number
   /** Exempts a small command from `backlogBytesMax`. The application must bound how many are pending. Not encoded. */
   readonly isUrgent?: boolean
+  /** Throttles it like a produce while the state store is behind. Not encoded. */
+  readonly isBulk?: boolean
 }
 
 /** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */

@@ -251,6 +251,7 @@ export class StateMachine {
         })
         this.touched.add(partition)
       }
+    this.applications.lost()
     this.sessions.closeAll()
     this.sessions.term = from
     this.hash.string('lost')

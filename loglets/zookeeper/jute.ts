@@ -27,6 +27,11 @@ export class JuteWriter {
     return this
   }
 
+  /** A long that is a safe integer. */
+  safeLong(value: number): this {
+    return this.int(Math.floor(value / 2 ** 32)).int(value | 0)
+  }
+
   bool(value: boolean): this {
     const at = this.#take(1)
     this.#bytes[at] = value ? 1 : 0
@@ -34,14 +39,31 @@ export class JuteWriter {
   }
 
   buffer(value: Uint8Array): this {
-    this.int(value.length)
+    return this.int(value.length).raw(value)
+  }
+
+  string(value: string): this {
+    return this.buffer(Buffer.from(value))
+  }
+
+  /** A buffer or a string that is given as one character per byte. */
+  latin1(value: string | null): this {
+    if (value === null) return this.int(-1)
+    const at = this.int(value.length).#take(value.length)
+    this.#bytes.write(value, at, 'latin1')
+    return this
+  }
+
+  /** Appends bytes that are already encoded. */
+  raw(value: Uint8Array): this {
     const at = this.#take(value.length)
     this.#bytes.set(value, at)
     return this
   }
 
-  string(value: string): this {
-    return this.buffer(Buffer.from(value))
+  /** Returns the message without its length. Do not use the writer afterwards. */
+  body(): Buffer {
+    return this.#bytes.subarray(4, this.#end)
   }
 
   /** Returns the length-prefixed message. Do not use the writer afterwards. */
@@ -66,8 +88,10 @@ export class JuteReader {
   readonly #bytes: Buffer
   #at = 0
 
-  constructor(bytes: Buffer) {
-    this.#bytes = bytes
+  constructor(bytes: Uint8Array) {
+    this.#bytes = Buffer.isBuffer(bytes)
+      ? bytes
+      : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   }
 
   get remaining(): number {
@@ -80,6 +104,11 @@ export class JuteReader {
 
   long(): bigint {
     return this.#bytes.readBigInt64BE(this.#take(8))
+  }
+
+  /** A long as a number, which is rounded if it is not a safe integer. */
+  safeLong(): number {
+    return this.int() * 2 ** 32 + (this.int() >>> 0)
   }
 
   bool(): boolean {
@@ -98,12 +127,27 @@ export class JuteReader {
     return this.buffer().toString('utf8')
   }
 
+  /** A buffer or a string, as one character per byte. */
+  latin1(): string | null {
+    const length = this.int()
+    if (length === -1) return null
+    const at = this.#take(length)
+    return this.#bytes.toString('latin1', at, at + length)
+  }
+
   strings(): string[] {
+    return this.list(() => this.string())
+  }
+
+  /** A null list is returned as an empty one. */
+  list<T>(readItem: () => T): T[] {
     const count = Math.max(0, this.int())
-    // Each string needs at least four bytes, so a corrupt count cannot allocate a huge array.
+    // Each item needs at least four bytes, so a corrupt count cannot allocate a huge array.
     if (count * 4 > this.remaining)
       throw new JuteError(`a list of ${count} items does not fit in ${this.remaining} bytes`)
-    return Array.from({ length: count }, () => this.string())
+    const items: T[] = []
+    while (items.length < count) items.push(readItem())
+    return items
   }
 
   #take(bytes: number): number {

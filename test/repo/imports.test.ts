@@ -186,7 +186,8 @@ describe('folders', () => {
     const fromState = imports.filter(({ file, isOurs }) => isOurs && isApplicationState(file))
     const wrong = fromState.filter(
       ({ target }) =>
-        !isApplicationState(target) && !/^(wire|broker\/(state|batches))\//.test(target),
+        !isApplicationState(target) &&
+        !/^(wire|broker\/(state|batches))\/|\/(jute|ip-range)\.ts$/.test(target),
     )
     expect(fromState).not.toEqual([])
     expect(wrong).toEqual([])

@@ -77,7 +77,8 @@ function isMemory(spec: string): boolean {
 }
 
 function announce(running: RunningBroker, format: Format): Promise<void> {
-  const { url, pid, data, loglet } = running
-  if (format === 'json') return writeJson({ event: 'ready', url, pid, data, loglet })
-  return writeText(`ready ${url} pid=${pid} data=${data} loglet=${loglet}\n`)
+  const { url, pid, data, loglet, zookeeperPort } = running
+  if (format === 'json') return writeJson({ event: 'ready', url, pid, data, loglet, zookeeperPort })
+  const ports = zookeeperPort === undefined ? '' : ` zookeeperPort=${zookeeperPort}`
+  return writeText(`ready ${url} pid=${pid} data=${data} loglet=${loglet}${ports}\n`)
 }

@@ -319,6 +319,7 @@ export class RestoreMachine {
       hash.number(topic.id)
       groups.topicCreated(topic, context.time)
     }
+    this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }
   }
 
@@ -332,6 +333,7 @@ export class RestoreMachine {
       this.deps.applications.topicDeleted(topic)
       hash.number(topic.id)
     }
+    this.deps.applications.restoreEnded(restore, false)
     return { ok: true, result: { topics: hidden.length } }
   }
 

@@ -3,7 +3,7 @@
 import { once } from 'node:events'
 import { type AddressInfo, connect, createServer, type Socket } from 'node:net'
 import { afterEach, expect, it } from 'vitest'
-import { KafkaSocket } from '../../../broker/kafka/socket.ts'
+import { LengthPrefixedSocket } from '../../../broker/gateway/length-prefixed-socket.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { until } from '../../until.ts'
 
@@ -13,12 +13,15 @@ afterEach(() => {
   server.close()
 })
 
-async function pair(): Promise<{ readonly client: Socket; readonly messages: KafkaSocket }> {
+async function pair(): Promise<{
+  readonly client: Socket
+  readonly messages: LengthPrefixedSocket
+}> {
   server.listen(0, '127.0.0.1')
   await once(server, 'listening')
   const client = connect((server.address() as AddressInfo).port, '127.0.0.1')
   const [socket] = (await once(server, 'connection')) as [Socket]
-  return { client, messages: new KafkaSocket(socket, 1 << 20, new WeightedSemaphore(1)) }
+  return { client, messages: new LengthPrefixedSocket(socket, 1 << 20, new WeightedSemaphore(1)) }
 }
 
 it('while paused, the requests after the current one wait and are delivered in order later', async () => {

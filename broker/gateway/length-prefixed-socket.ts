@@ -1,5 +1,5 @@
-// Frames a TCP or TLS stream into Kafka requests, each prefixed with its i32 length. It implements the same interface
-// as a WebSocket, so that the gateway can handle both alike.
+// Frames a TCP or TLS stream into requests that are prefixed with their i32 length, as Kafka's and ZooKeeper's are. It
+// implements the same interface as a WebSocket, so that the gateway can handle both alike.
 
 import type { Socket } from 'node:net'
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
@@ -15,7 +15,7 @@ const headBytes = 4
 /** Initial buffer size for a partially received request. */
 const initialBufferBytes = 256 << 10
 
-export class KafkaSocket implements ServerSocket {
+export class LengthPrefixedSocket implements ServerSocket {
   onMessage: (bytes: Uint8Array) => void = () => {}
   onClose: (code: number, reason: string) => void = () => {}
   onDrain: () => void = () => {}
@@ -23,7 +23,7 @@ export class KafkaSocket implements ServerSocket {
   onEnd: () => void = () => this.close()
   /** Called for an invalid length, after which the stream cannot be framed. */
   onTooLarge: (bytes: number) => void = () => {}
-  /** Never called, because the Kafka protocol has neither pings nor text frames. */
+  /** Never called, because this framing has neither pings nor text frames. */
   onPong: () => void = () => {}
   onPing: () => void = () => {}
   onText: () => void = () => {}

@@ -1,0 +1,255 @@
+// One socket on the ZooKeeper port: framing, the send buffer, timeouts and closing. request-processor.ts handles the
+// requests. The protocol has no error messages and no close reasons, so those go to the broker's log.
+
+import type { Socket } from 'node:net'
+import { JuteError } from '../../../loglets/zookeeper/jute.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { type ClientConnection, nextConnectionId } from '../../gateway/client-connection.ts'
+import { closeCode } from '../../gateway/connection.ts'
+import { LengthPrefixedSocket } from '../../gateway/length-prefixed-socket.ts'
+import { Output } from '../../gateway/output.ts'
+import type { SharedPort } from '../../gateway/protocol-detection.ts'
+import { count } from '../../load/count.ts'
+import { anonymous } from '../../security/principal.ts'
+import { toClientError } from '../../service/request-pipeline.ts'
+import { fourLetterResponse } from './four-letter.ts'
+import { type Channel, type Dependencies, RequestProcessor } from './request-processor.ts'
+import { limits } from './state/limits.ts'
+
+/** Before a session is attached, requests are small: the largest holds a token. */
+const handshakeBytesMax = 16 << 10
+/** Long enough to type `addauth` in zkCli. */
+const handshakeMsMax = 30_000
+/** Time for the client to read the last response. */
+const closeWaitMsMax = 5000
+/** Responses are joined into one write of up to this size. */
+const joinedBytesMax = 64 << 10
+
+export class Connection implements ClientConnection, Channel {
+  readonly id = nextConnectionId()
+  readonly address: string
+  readonly output: Output
+  closed = false
+  private readonly dependencies: Dependencies
+  private readonly socket: LengthPrefixedSocket
+  private readonly processor: RequestProcessor
+  private readonly openedAt = Date.now()
+  private readonly handshakeDueAt = performance.now() + handshakeMsMax
+  private hasRequests = false
+  private unsent: Buffer[] = []
+  private unsentBytes = 0
+  private partialBytes = 0
+  private isScheduled = false
+
+  constructor(stream: Socket, dependencies: Dependencies, port: SharedPort) {
+    const { context, stats } = dependencies
+    const socket = new LengthPrefixedSocket(stream, handshakeBytesMax, context.load.largeRequests)
+    this.dependencies = dependencies
+    this.socket = socket
+    this.address = socket.remoteAddress
+    this.output = new Output(socket, context.settings, context.load.budget)
+    this.processor = new RequestProcessor(this, dependencies)
+    stats.connections++
+    socket.onMessage = bytes => {
+      this.hasRequests = true
+      this.processor.receive(bytes)
+      if (this.processor.isFull) socket.pause()
+    }
+    socket.watchBytes(() => this.run())
+    socket.onTooLarge = length => this.onInvalidLength(length)
+    socket.onDrain = () => this.run()
+    socket.onEnd = () => this.close(1000)
+    socket.onClose = code => {
+      this.close(code)
+      this.output.onSocketClosed()
+      stats.connections--
+      port.unregister(this)
+    }
+  }
+
+  get isAuthenticated(): boolean {
+    return this.processor.isAttached
+  }
+
+  get idle(): boolean {
+    return this.processor.isIdle
+  }
+
+  get isFull(): boolean {
+    return this.output.isFull
+  }
+
+  onAttached(): void {
+    this.socket.requestBytesMax = limits.requestBytesMax
+    this.dependencies.context.load.connectionLimiter.onHandshake(this.socket)
+  }
+
+  /** May be called during apply. The frames go out, and the next requests run, once that has finished. */
+  send(frame: Buffer): void {
+    if (this.closed) return
+    this.unsent.push(frame)
+    this.unsentBytes += frame.length
+    if (this.unsentBytes >= joinedBytesMax) this.write()
+    this.schedule()
+  }
+
+  schedule(): void {
+    if (this.isScheduled) return
+    this.isScheduled = true
+    queueMicrotask(() => {
+      this.isScheduled = false
+      this.run()
+    })
+  }
+
+  fail(cause: unknown): void {
+    if (this.closed) return
+    const { context, warn } = this.dependencies
+    if (cause instanceof JuteError) return this.rejectInput(`malformed request: ${cause.message}`)
+    const { code, message, hint } = toClientError(context, cause, 'zookeeper')
+    count(context.stats.rejected, code)
+    warn({ address: this.address, code, hint }, `closed a ZooKeeper connection: ${message}`)
+    this.close(closeCode.tryLater)
+  }
+
+  describe(): Frame {
+    const { processor } = this
+    return {
+      id: this.id,
+      client: processor.session === 0 ? 'zookeeper' : `session 0x${processor.session.toString(16)}`,
+      principal: (processor.credentials.principal ?? anonymous).name,
+      remoteAddress: this.address,
+      openedAt: this.openedAt,
+      requestsInFlight: processor.queued,
+      subscriptions: processor.watches.size,
+      memberships: 0,
+      bufferedBytes: this.output.bytes,
+      paused: this.socket.stream.isPaused(),
+      protocol: 'zookeeper',
+    }
+  }
+
+  checkOutput(now: number): void {
+    if (this.closed) return
+    const { lease, isAttached } = this.processor
+    this.countPartial(this.socket.partialBytes)
+    lease?.renewIfDue(now)
+    if (lease?.isStalled(now) === true)
+      this.closeWithWarning(
+        closeCode.tryLater,
+        'the log has not accepted the renewal of its session',
+      )
+    else if (this.output.isStalled(now))
+      this.closeWithWarning(closeCode.slow, 'the client has stopped reading (slowConsumerMs)')
+    else if (!isAttached && now > this.handshakeDueAt)
+      this.closeWithWarning(closeCode.policy, `no session within ${handshakeMsMax} ms`)
+    else this.run()
+  }
+
+  checkCredential(): void {
+    if (!this.processor.credentials.isCurrent) this.close(closeCode.expired)
+  }
+
+  reauthorize(): void {
+    if (!this.closed && !this.processor.credentials.reauthorize()) this.close(closeCode.policy)
+  }
+
+  /** Lets the writes in flight complete. The client resends nothing: it reports the later requests as lost. */
+  goAway(): void {
+    this.processor.isDraining = true
+  }
+
+  // Only clients send pings, and the protocol has no other messages from the server than watch events.
+  push(): void {}
+  ping(): void {}
+
+  disconnect(): void {
+    this.close(closeCode.goingAway)
+  }
+
+  /** The session stays, so that the client can resume it. */
+  close(code: number): void {
+    if (this.closed) return
+    const { context } = this.dependencies
+    this.closed = true
+    this.write()
+    this.output.flush()
+    this.output.end()
+    // Unread input would reset the connection, and the client would miss the last response.
+    this.socket.discardInput()
+    this.socket.resume()
+    this.socket.close()
+    this.countPartial(0)
+    this.processor.end()
+    count(context.stats.closed, code)
+    context.timers.after(closeWaitMsMax, () => this.terminate())
+  }
+
+  terminate(): void {
+    this.socket.terminate()
+  }
+
+  private run(): void {
+    if (this.closed) return
+    const { isScheduled } = this
+    // The responses are written below.
+    this.isScheduled = true
+    this.output.drained()
+    try {
+      this.processor.run()
+    } catch (error) {
+      this.fail(error)
+    }
+    this.isScheduled = isScheduled
+    this.write()
+    this.output.flush()
+    if (!this.processor.isFull) this.socket.resume()
+  }
+
+  /** A client that misses an event must lose its connection, so that it checks its watches again. */
+  private write(): void {
+    const { unsent, unsentBytes } = this
+    if (unsent.length === 0) return
+    this.unsent = []
+    this.unsentBytes = 0
+    const bytes = unsent.length === 1 ? (unsent[0] as Buffer) : Buffer.concat(unsent, unsentBytes)
+    if (!this.output.write(bytes))
+      this.closeWithWarning(closeCode.slow, 'its send buffer is full (outputBytesMax)')
+  }
+
+  private countPartial(bytes: number): void {
+    this.dependencies.context.load.budget.add('partial', bytes - this.partialBytes)
+    this.partialBytes = bytes
+  }
+
+  /** The letters of a four-letter command read as a length above the limit. */
+  private onInvalidLength(length: number): void {
+    const { context, stats } = this.dependencies
+    const word = Buffer.alloc(4)
+    word.writeInt32BE(length)
+    const response = this.hasRequests
+      ? undefined
+      : fourLetterResponse(word.toString('latin1'), context, stats)
+    if (response === undefined) {
+      const limit = this.socket.requestBytesMax
+      return this.rejectInput(
+        `a request has ${length} bytes, the limit is ${limit} (requestBytesMax)`,
+      )
+    }
+    this.send(Buffer.from(response))
+    this.close(1000)
+  }
+
+  private rejectInput(reason: string): void {
+    const { context } = this.dependencies
+    count(context.stats.rejected, 'BAD_FRAME')
+    context.onProtocolViolation(this.address, 'zookeeper', reason)
+    this.close(closeCode.policy)
+  }
+
+  private closeWithWarning(code: number, reason: string): void {
+    if (this.closed) return
+    this.dependencies.warn({ address: this.address }, `closed a ZooKeeper connection: ${reason}`)
+    this.close(code)
+  }
+}

@@ -1,0 +1,66 @@
+// Opens or resumes a session.
+//
+//   request:  protocol version · last zxid seen · timeout · session id, 0 for a new one · password · [read-only]
+//
+// Attaching goes through the log. It brings this broker up to everything that the client has seen, and fences the
+// session's previous connection. Clients authenticate after the handshake, so if that is required, attaching waits for
+// it: an unauthenticated client writes nothing.
+
+import { randomBytes } from 'node:crypto'
+import { JuteReader } from '../../../loglets/zookeeper/jute.ts'
+import type { Broker } from '../../broker.ts'
+import { hashOf } from '../../security/secrets.ts'
+import { zookeeperLevel } from '../../state/feature-level.ts'
+import { propose } from './propose.ts'
+import { limits } from './state/limits.ts'
+import { zookeeperState } from './state/machine.ts'
+
+export interface SessionRequest {
+  readonly session: number
+  readonly isNew: boolean
+  readonly password: Uint8Array
+  readonly passwordHash: string
+  readonly timeoutMs: number
+}
+
+export const passwordBytes = 16
+
+/** @returns undefined if the session has expired or the password is wrong @throws {JuteError}, UNSUPPORTED_VERSION */
+export async function negotiate(
+  broker: Broker,
+  bytes: Uint8Array,
+): Promise<SessionRequest | undefined> {
+  const reader = new JuteReader(bytes)
+  reader.int()
+  // The last zxid needs no check: attaching catches up with the log, and losing a part of that ends all sessions.
+  reader.safeLong()
+  const [requestedMs, session, given] = [reader.int(), reader.safeLong(), reader.buffer()]
+  broker.levels.require('a ZooKeeper session', zookeeperLevel)
+  const isNew = session === 0
+  const password = isNew ? randomBytes(passwordBytes) : Buffer.from(given)
+  const passwordHash = hashOf(password.toString('hex')).toString('hex')
+  if (isNew) {
+    const { sessionTimeoutMsMin: min, sessionTimeoutMsMax: max } = limits
+    const timeoutMs = Math.min(Math.max(requestedMs, min), max)
+    return { session: newSessionId(), isNew, password, passwordHash, timeoutMs }
+  }
+  if (!Number.isSafeInteger(session) || session < 0) return undefined
+  const { sessions } = broker.machineOf(zookeeperState)
+  if (sessions.get(session) === undefined) await broker.fresh()
+  const known = sessions.get(session)
+  if (known?.passwordHash !== passwordHash) return undefined
+  return { session, isNew, password, passwordHash, timeoutMs: known.timeoutMs }
+}
+
+/** @returns the epoch of this connection, or undefined if the session has expired @throws like {@link propose} */
+export async function attach(broker: Broker, request: SessionRequest): Promise<number | undefined> {
+  const { session, isNew, passwordHash, timeoutMs } = request
+  const command = { type: 'zkAttach', session, isNew, passwordHash, timeoutMs } as const
+  const { epoch } = await propose(broker, command, { isUrgent: true })
+  return epoch as number | undefined
+}
+
+/** A safe integer with 52 random bits. */
+function newSessionId(): number {
+  return 2 ** 52 + Number(randomBytes(8).readBigUInt64BE() >> 12n)
+}

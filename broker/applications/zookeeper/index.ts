@@ -1,0 +1,86 @@
+// ZooKeeper's client protocol on `zookeeperPort` (docs/zookeeper.md). All brokers keep the state; the server is loaded
+// with the first client.
+
+import type { Broker } from '../../broker.ts'
+import { invalidConfig } from '../../config/setting-value.ts'
+import type { Application } from '../../gateway/application.ts'
+import type { Job } from '../../host/background-jobs.ts'
+import { degraded, type Finding } from '../../host/health.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { zookeeperLevel } from '../../state/feature-level.ts'
+import { Stats, zookeeperMetrics } from './metrics.ts'
+import { propose } from './propose.ts'
+import { restorePage } from './restore.ts'
+import type { Server } from './server.ts'
+import { zookeeperState } from './state/machine.ts'
+
+/** `health` reports the tree as nearly full above this fraction of `zookeeperBytesMax`. */
+const nearlyFull = 0.9
+
+export const zookeeper: Application = {
+  state: zookeeperState,
+  start: context => {
+    const { broker, settings } = context
+    // A snapshot can be restored before the port is opened.
+    const common = { restorePage: restorePage.bind(undefined, context) }
+    if (settings.zookeeperPort < 0) return common
+    if (broker.isReadOnly)
+      throw invalidConfig(
+        'a read-only broker cannot serve zookeeperPort, because sessions are writes',
+        'zookeeperPort',
+        'remove zookeeperPort',
+      )
+    const stats = new Stats()
+    let server: Promise<Server> | undefined
+    return {
+      ...common,
+      listeners: [
+        {
+          setting: 'zookeeperPort',
+          accept: async (socket, port) => {
+            server ??= import('./server.ts').then(({ Server: Class }) => new Class(context, stats))
+            ;(await server).accept(socket, port)
+          },
+        },
+      ],
+      jobs: [containerJob(broker, settings.zookeeperContainerCheckMs)],
+      metrics: registry => zookeeperMetrics(registry, context, stats),
+      findings: () => findingsOf(context),
+    }
+  },
+}
+
+/** Runs on each broker with the port, because the job leader may have none. */
+function containerJob(broker: Broker, intervalMs: number): Job {
+  const machine = broker.machineOf(zookeeperState)
+  return {
+    name: 'zookeeper-containers',
+    consequence: 'emptied container nodes are not deleted',
+    intervalMs,
+    run: async signal => {
+      for (let more = machine.hasEmptiedContainers; more && !signal.aborted; ) {
+        const result = await propose(broker, { type: 'zkSweep' }, { rows: 2000 })
+        more = result.hasMore === true
+      }
+    },
+  }
+}
+
+function findingsOf({ broker, settings }: GatewayContext): readonly Finding[] {
+  const { unfinishedRestore, nodes } = broker.machineOf(zookeeperState)
+  if (!broker.levels.has(zookeeperLevel))
+    return [degraded(`upgrade all nodes: ZooKeeper sessions need feature level ${zookeeperLevel}`)]
+  if (unfinishedRestore !== undefined)
+    return [
+      degraded(
+        `finish or drop the restore ${unfinishedRestore}: until then ZooKeeper clients cannot connect`,
+      ),
+    ]
+  const [bytes, limit] = [nodes.totals.bytes, settings.zookeeperBytesMax]
+  if (bytes <= limit * nearlyFull) return []
+  return [
+    degraded(
+      `delete ZooKeeper nodes, or raise zookeeperBytesMax: they use ${bytes} of ${limit} bytes`,
+    ),
+  ]
+}

@@ -1,0 +1,316 @@
+// Runs the requests of one connection, and responds in their order.
+//
+//   queue:  write write write │ read │ write write
+//           proposed together   waits for them, and holds up the rest
+//
+// A read therefore sees the session's earlier writes and none of its later ones. If the outcome of a write is not known,
+// the connection is closed, which clients report as ConnectionLoss.
+
+import { JuteError, JuteReader } from '../../../loglets/zookeeper/jute.ts'
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { closeCode } from '../../gateway/connection.ts'
+import { count } from '../../load/count.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import type { Renewals } from '../leases/renewals.ts'
+import { Credentials } from './credentials.ts'
+import { attach, negotiate, passwordBytes, type SessionRequest } from './handshake.ts'
+import type { Stats } from './metrics.ts'
+import type { Reader, ReadResult, Reads } from './reads.ts'
+import { connectResponse, responseHeader, writeResponse } from './responses.ts'
+import { SessionLease } from './session-lease.ts'
+import type { Identities } from './state/acl.ts'
+import type { WriteResult, ZooKeeperMachine } from './state/machine.ts'
+import { Failure, failures, opCodes } from './state/protocol.ts'
+import { leaseOf } from './state/sessions.ts'
+import { decodeWrite, writeTypes } from './state/write-request.ts'
+import type { Watches } from './watches.ts'
+import { batchLimits, type WriteBatcher } from './write-batcher.ts'
+
+export interface Dependencies {
+  readonly context: GatewayContext
+  readonly stats: Stats
+  readonly machine: ZooKeeperMachine
+  readonly watches: Watches
+  readonly reads: Reads
+  readonly writes: WriteBatcher
+  readonly renewals: Renewals
+  /** This broker's connections, by session. */
+  readonly attached: Map<number, RequestProcessor>
+  /** Logs a warning, at a limited rate. */
+  readonly warn: (fields: object, message: string) => void
+}
+
+export interface Channel {
+  readonly address: string
+  readonly closed: boolean
+  /** Whether the send buffer applies backpressure. */
+  readonly isFull: boolean
+  send(frame: Buffer): void
+  /** Calls {@link RequestProcessor.run} soon, but not during apply. */
+  schedule(): void
+  onAttached(): void
+  fail(error: unknown): void
+  close(code: number): void
+}
+
+interface Request {
+  readonly xid: number
+  readonly type: number
+  /** With the xid and the type. */
+  readonly bytes: Uint8Array
+  readonly receivedAt: number
+}
+
+const headerBytes = 8
+/** Reading pauses at this much queued input. Each request also counts `requestOverheadBytes`. */
+const queuedBytesMax = 1 << 20
+const requestOverheadBytes = 256
+/** An operation writes a node, its data and its parent. */
+const rowsPerOperation = 3
+
+export class RequestProcessor implements Reader {
+  readonly credentials: Credentials
+  readonly watches = new Map<string, number>()
+  /** Set once the session is attached to this connection. */
+  lease: SessionLease | undefined
+  isDraining = false
+  private readonly channel: Channel
+  private readonly dependencies: Dependencies
+  private readonly queue: Request[] = []
+  private queuedBytes = 0
+  /** The number of requests at the head of the queue that are proposed writes. */
+  private proposed = 0
+  private isWaiting = false
+  private hasConnected = false
+  private request: SessionRequest | undefined
+  private epoch = 0
+
+  constructor(channel: Channel, dependencies: Dependencies) {
+    this.channel = channel
+    this.dependencies = dependencies
+    this.credentials = new Credentials(dependencies.context, channel.address)
+  }
+
+  get session(): number {
+    return this.request?.session ?? 0
+  }
+
+  get identities(): Identities {
+    return this.credentials.identities
+  }
+
+  get isAttached(): boolean {
+    return this.lease !== undefined
+  }
+
+  get queued(): number {
+    return this.queue.length
+  }
+
+  get isIdle(): boolean {
+    return this.proposed === 0 && !this.isWaiting
+  }
+
+  /** Whether reading must pause. Under memory pressure, a connection queues one request at a time. */
+  get isFull(): boolean {
+    if (this.queue.length === 0) return this.isWaiting && !this.isAttached
+    const { budget } = this.dependencies.context.load
+    return this.queuedBytes >= queuedBytesMax || !this.isAttached || budget.isOverSoftLimit
+  }
+
+  receive(bytes: Uint8Array): void {
+    if (!this.hasConnected) {
+      this.hasConnected = true
+      return this.waitFor(this.connect(bytes))
+    }
+    if (bytes.length < headerBytes) return this.channel.fail(new JuteError('the header is missing'))
+    const reader = new JuteReader(bytes)
+    this.queue.push({ xid: reader.int(), type: reader.int(), bytes, receivedAt: performance.now() })
+    this.account(bytes, 1)
+    this.lease?.heartbeat()
+  }
+
+  /** Handles requests until one must wait. */
+  run(): void {
+    const { channel, queue } = this
+    if (queue.length > 0 && this.lease?.admits(performance.now()) === false) return
+    while (queue.length > 0 && this.isIdle && !this.isDraining && !channel.isFull) {
+      const request = queue[0] as Request
+      if (request.type === opCodes.auth) this.waitFor(this.authenticate(request))
+      else if (!this.isAttached) this.handleUnauthenticated(request)
+      else if (writeTypes.has(request.type)) this.proposeWrites()
+      else this.read(request)
+      const wait = queue.length > 0 && this.isIdle ? yieldIfNeeded() : undefined
+      if (wait !== undefined) this.waitFor(wait)
+    }
+  }
+
+  notify(frame: Buffer): void {
+    this.dependencies.stats.events++
+    this.channel.send(frame)
+  }
+
+  onResult(epoch: number, result: WriteResult): void {
+    const request = this.queue[0]
+    if (epoch !== this.epoch || request === undefined) return
+    this.proposed--
+    this.complete(
+      writeResponse(request.xid, this.dependencies.machine.zxid, result),
+      result.failure,
+    )
+    if (request.type === opCodes.closeSession) this.channel.close(1000)
+  }
+
+  onDetached(): void {
+    this.channel.close(closeCode.expired)
+  }
+
+  /** Call once, when the connection has closed. */
+  end(): void {
+    const { attached, watches, machine } = this.dependencies
+    for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
+    watches.removeAll(this)
+    if (attached.get(this.session) === this) attached.delete(this.session)
+    // After apply, which may be ending the session or moving it right now.
+    queueMicrotask(() => {
+      if (machine.sessions.get(this.session)?.epoch === this.epoch)
+        this.lease?.renewIfDue(performance.now(), true)
+    })
+  }
+
+  private waitFor(work: Promise<unknown>): void {
+    this.isWaiting = true
+    work.then(
+      () => {
+        this.isWaiting = false
+        this.channel.schedule()
+      },
+      error => this.channel.fail(error),
+    )
+  }
+
+  private async connect(bytes: Uint8Array): Promise<void> {
+    const request = await negotiate(this.dependencies.context.broker, bytes)
+    this.request = request
+    if (request !== undefined && (!this.credentials.isAdmitted || (await this.attach(request))))
+      return this.channel.send(
+        connectResponse(request.timeoutMs, request.session, request.password),
+      )
+    this.channel.send(connectResponse(0, 0, new Uint8Array(passwordBytes)))
+    this.channel.close(closeCode.expired)
+  }
+
+  /** @returns false if the session has expired */
+  private async attach(request: SessionRequest): Promise<boolean> {
+    const { channel } = this
+    const { context, machine, attached, renewals } = this.dependencies
+    const { session, timeoutMs } = request
+    if (channel.closed) return true
+    const renewedAt = performance.now()
+    const epoch = await attach(context.broker, request)
+    if (epoch === undefined) return false
+    // A later command may have been applied since.
+    if (machine.sessions.get(session)?.epoch !== epoch) this.onDetached()
+    if (channel.closed) return true
+    this.epoch = epoch
+    this.lease = new SessionLease({
+      timeoutMs,
+      renewedAt,
+      renew: () => renewals.add(leaseOf(session)),
+      onRenewed: () => channel.schedule(),
+      onError: error => channel.fail(error),
+    })
+    attached.set(session, this)
+    channel.onAttached()
+    return true
+  }
+
+  private async authenticate({ xid, bytes }: Request): Promise<void> {
+    const body = new JuteReader(bytes.subarray(headerBytes))
+    const [, scheme, secret] = [body.int(), body.latin1(), body.latin1()]
+    const failure = await this.credentials.add(scheme, secret ?? '')
+    const mustAttach = failure === undefined && this.credentials.isAdmitted && !this.isAttached
+    if (mustAttach && !(await this.attach(this.request as SessionRequest))) return this.onDetached()
+    this.complete(responseHeader(xid, 0, failure?.code).frame(), failure)
+    if (failure !== undefined) this.channel.close(closeCode.policy)
+  }
+
+  private handleUnauthenticated({ xid, type }: Request): void {
+    const failure =
+      type === opCodes.ping || type === opCodes.closeSession ? undefined : unauthenticated
+    this.complete(responseHeader(xid, 0, failure?.code).frame(), failure)
+    if (type !== opCodes.ping) this.channel.close(closeCode.policy)
+  }
+
+  private read({ xid, type, bytes }: Request): void {
+    const { reads, stats } = this.dependencies
+    let result: ReadResult | Promise<ReadResult>
+    try {
+      result = reads.handle(this, xid, type, new JuteReader(bytes.subarray(headerBytes)))
+    } catch (error) {
+      if (!(error instanceof JuteError)) throw error
+      result = failures.marshallingError
+    }
+    if (result instanceof Promise) return this.waitFor(result.then(each => this.respond(xid, each)))
+    this.respond(xid, result)
+    // Clients do not check the response to `setWatches`, and would wait for events that never come.
+    const lostWatches =
+      result instanceof Failure && (type === opCodes.setWatches || type === opCodes.setWatches2)
+    if (lostWatches || !stats.requests.has(type)) this.channel.close(closeCode.policy)
+  }
+
+  /** Proposes the valid writes at the head of the queue. */
+  private proposeWrites(): void {
+    const requests: Uint8Array[] = []
+    let [bytes, rows] = [this.identities.join('').length, 0]
+    for (const request of this.queue) {
+      if (!writeTypes.has(request.type)) break
+      const write = decodeWrite(request.bytes)
+      if (write instanceof Failure) {
+        if (requests.length === 0) return this.respond(request.xid, write)
+        break
+      }
+      requests.push(request.bytes)
+      bytes += request.bytes.length
+      rows += rowsPerOperation * Math.max(1, write.operations.length)
+      const isComplete = bytes >= batchLimits.bytes || rows >= batchLimits.rows
+      if (isComplete || request.type === opCodes.closeSession) break
+    }
+    this.proposed = requests.length
+    const writes = [this.session, this.epoch, this.identities, requests] as const
+    this.dependencies.writes.add({ writes, bytes, rows, connection: this.channel })
+  }
+
+  private respond(xid: number, result: ReadResult): void {
+    if (!(result instanceof Failure)) return this.complete(result.frame(), undefined)
+    this.complete(responseHeader(xid, this.dependencies.machine.zxid, result.code).frame(), result)
+  }
+
+  /** Sends the response to the request at the head of the queue. */
+  private complete(response: Buffer, failure: Failure | undefined): void {
+    const { stats, warn } = this.dependencies
+    const request = this.queue.shift()
+    if (request === undefined) return
+    this.account(request.bytes, -1)
+    stats.complete(request.type, performance.now() - request.receivedAt)
+    if (failure !== undefined) count(stats.errors, failure.name)
+    if (failure?.reason !== undefined)
+      warn(
+        { address: this.channel.address, code: failure.name },
+        `rejected a ZooKeeper request: ${failure.reason}`,
+      )
+    this.channel.send(response)
+  }
+
+  private account(bytes: Uint8Array, sign: 1 | -1): void {
+    const { context, stats } = this.dependencies
+    const cost = sign * (bytes.length + requestOverheadBytes)
+    this.queuedBytes += cost
+    stats.outstanding += sign
+    context.load.budget.add('requests', cost)
+  }
+}
+
+const unauthenticated = failures.authRequired.because(
+  'authentication is required: send `addauth digest NAME:API_KEY` first',
+)

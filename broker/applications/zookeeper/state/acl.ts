@@ -1,0 +1,99 @@
+// The access control lists of nodes, with ZooKeeper's schemes `world`, `auth`, `digest` and `ip`.
+
+import type { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
+import { isInRange, parseAddress, parseRange } from '../../../security/ip-range.ts'
+import { limits, overLimit } from './limits.ts'
+import { type Failure, failures, permissions } from './protocol.ts'
+
+export interface AclEntry {
+  readonly perms: number
+  readonly scheme: string
+  readonly id: string
+}
+
+export type Acl = readonly AclEntry[]
+
+/** What a connection has proved, each as `scheme:id`. */
+export type Identities = readonly string[]
+
+/** Passes all checks, like ZooKeeper's `superDigest`. */
+export const superIdentity = 'super:'
+
+/** Most nodes share this instance, which lets them skip decoding and checking. */
+export const openAcl: Acl = [{ perms: permissions.all, scheme: 'world', id: 'anyone' }]
+
+/** A `multi` may test one long ACL thousands of times. */
+let lastCheck = { acl: openAcl, identities: [] as Identities, granted: 0 }
+
+export function readAcl(reader: JuteReader): Acl {
+  const acl = reader.list(() => ({
+    perms: reader.int(),
+    scheme: reader.latin1() ?? '',
+    id: reader.latin1() ?? '',
+  }))
+  const [first] = acl
+  return acl.length === 1 && first?.perms === permissions.all && isWorld(first) ? openAcl : acl
+}
+
+export function writeAcl(writer: JuteWriter, acl: Acl): JuteWriter {
+  writer.int(acl.length)
+  for (const { perms, scheme, id } of acl) writer.int(perms).latin1(scheme).latin1(id)
+  return writer
+}
+
+export function aclBytes(acl: Acl): number {
+  if (acl === openAcl) return 0
+  return acl.reduce((sum, { scheme, id }) => sum + 12 + scheme.length + id.length, 0)
+}
+
+/** Validates a requested ACL, removes duplicates, and replaces each `auth` entry with the caller's digests. */
+export function resolveAcl(requested: Acl, identities: Identities): Acl | Failure {
+  if (requested === openAcl) return openAcl
+  const digests = idsOf(identities, 'digest')
+  const unique = new Map(requested.map(entry => [JSON.stringify(entry), entry]))
+  const acl: AclEntry[] = []
+  let bytes = 0
+  for (const entry of unique.values()) {
+    const isAuth = entry.scheme === 'auth'
+    if (isAuth ? digests.length === 0 : !isValid(entry)) return failures.invalidAcl
+    const resolved = isAuth ? digests.map(id => ({ ...entry, scheme: 'digest', id })) : [entry]
+    acl.push(...resolved)
+    bytes += aclBytes(resolved)
+    if (bytes > limits.aclBytesMax)
+      return overLimit(failures.invalidAcl, 'aclBytesMax', bytes, 'bytes in an ACL')
+  }
+  return acl.length === 0 ? failures.invalidAcl : acl
+}
+
+/** Whether the ACL grants one of the permissions in the bit mask `perms`. */
+export function allows(acl: Acl, perms: number, identities: Identities): boolean {
+  if (acl === openAcl || identities.includes(superIdentity)) return true
+  if (lastCheck.acl !== acl || lastCheck.identities !== identities) {
+    const matching = acl.filter(entry => matches(entry, identities))
+    lastCheck = { acl, identities, granted: matching.reduce((all, entry) => all | entry.perms, 0) }
+  }
+  return (lastCheck.granted & perms) !== 0
+}
+
+export function idsOf(identities: Identities, scheme: string): readonly string[] {
+  return identities
+    .filter(identity => identity.startsWith(`${scheme}:`))
+    .map(identity => identity.slice(scheme.length + 1))
+}
+
+function isWorld({ scheme, id }: AclEntry): boolean {
+  return scheme === 'world' && id === 'anyone'
+}
+
+function isValid(entry: AclEntry): boolean {
+  if (entry.scheme === 'digest') return /^[^:]*:[^:]+:*$/.test(entry.id)
+  return entry.scheme === 'ip' ? parseRange(entry.id) !== undefined : isWorld(entry)
+}
+
+function matches(entry: AclEntry, identities: Identities): boolean {
+  if (entry.scheme !== 'ip')
+    return isWorld(entry) || identities.includes(`${entry.scheme}:${entry.id}`)
+  const range = parseRange(entry.id)
+  const address = parseAddress(idsOf(identities, 'ip')[0] ?? '')
+  return range !== undefined && address !== undefined && isInRange(address, range)
+}

@@ -1,0 +1,212 @@
+// The nodes, in rows (keys.ts), with their indexes and totals. It does not know the rules of the tree.
+//
+//   get ─► changes of the current command ─► cache ─► rows
+//
+// Changes reach the rows at `flush`, so a parent that gains many children in one command is written once. Until then
+// they can be rolled back.
+
+import { packFrame } from '../../../../wire/frames/frame.ts'
+import type { Rows } from '../../../state/application.ts'
+import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import {
+  bytesOf,
+  childrenPrefix,
+  containerPrefix,
+  dataKey,
+  ephemeralCountKey,
+  ephemeralPrefix,
+  keysAfter,
+  nodeKey,
+  textOf,
+} from './keys.ts'
+import { decodeNode, encodeNode, isEmptiedContainer, type Node, sizeOf } from './node.ts'
+
+export type Totals = { nodes: number; bytes: number; ephemerals: number }
+
+interface Change {
+  readonly before: Node | undefined
+  after: Node | undefined
+}
+
+interface Cached {
+  readonly node: Node
+  /** Valid as long as `node` is, because a change of children replaces the parent. */
+  children: readonly string[] | undefined
+}
+
+/** The cache is cleared when it is full. */
+const cacheBytesMax = 64 << 20
+/** Heap bytes per cached node and per child's name, besides what `sizeOf` counts. */
+const cachedNodeBytes = 300
+const cachedNameBytes = 32
+export const pageRows = 500
+const nothing = new Uint8Array()
+
+export class NodeStore {
+  readonly totals: Totals
+  /** Called before a stored node changes. */
+  readonly onFlush = new Set<(path: string, before: Node | undefined) => void>()
+  private readonly rows: Rows
+  private readonly cache = new Map<string, Cached>()
+  private cacheBytes = 0
+  private readonly changes = new Map<string, Change>()
+  /** The changed numbers of ephemeral nodes, by session. */
+  private readonly ephemeralCounts = new Map<number, number>()
+  private undoLog: (readonly [path: string, node: Node | undefined])[] = []
+
+  constructor(rows: Rows, totals: Totals) {
+    this.rows = rows
+    this.totals = totals
+  }
+
+  get(path: string): Node | undefined {
+    const change = this.changes.get(path)
+    return change === undefined ? this.cached(path)?.node : change.after
+  }
+
+  /** Reads a stored node without caching it. */
+  load(path: string): Node | undefined {
+    const row = path.startsWith('/') ? this.rows.get(bytesOf(nodeKey(path))) : undefined
+    if (row === undefined) return undefined
+    const data = this.rows.get(bytesOf(dataKey(path)))
+    return decodeNode(row, data === undefined ? null : textOf(data))
+  }
+
+  /** Creates, replaces or deletes a node. */
+  set(path: string, node: Node | undefined): void {
+    this.undoLog.push([path, this.replace(path, node)])
+  }
+
+  /** Keeps the changes so far: a later rollback stops here. */
+  commit(): void {
+    this.undoLog = []
+  }
+
+  rollback(): void {
+    for (const [path, node] of this.undoLog.reverse()) this.replace(path, node)
+    this.commit()
+  }
+
+  flush(): void {
+    this.commit()
+    for (const [path, change] of this.changes)
+      if (change.after !== change.before) this.store(path, change)
+    for (const [session, count] of this.ephemeralCounts)
+      this.write(ephemeralCountKey(session), count === 0 ? undefined : packFrame({ count }))
+    this.changes.clear()
+    this.ephemeralCounts.clear()
+  }
+
+  /** Deletes all rows of the application. */
+  clear(): void {
+    this.rows.deleteRange({ from: nothing })
+    this.clearCache()
+    Object.assign(this.totals, { nodes: 0, bytes: 0, ephemerals: 0 })
+  }
+
+  ephemeralCount(session: number): number {
+    const changed = this.ephemeralCounts.get(session)
+    if (changed !== undefined) return changed
+    const row = this.rows.get(bytesOf(ephemeralCountKey(session)))
+    return row === undefined ? 0 : (unpackTrusted(row).count as number)
+  }
+
+  /** The sorted names of a node's children, or undefined if they have more than `bytesMax` bytes in Jute. */
+  children(path: string, bytesMax: number): readonly string[] | undefined {
+    const cached = this.cached(path)
+    if (cached === undefined || cached.node.numChildren === 0) return []
+    if (cached.children !== undefined) return cached.children
+    const names: string[] = []
+    let bytes = 0
+    for (const name of this.keys(childrenPrefix(path))) {
+      names.push(name)
+      bytes += 4 + name.length
+      if (bytes > bytesMax) return undefined
+    }
+    this.reserve(bytes + names.length * cachedNameBytes)
+    cached.children = names
+    return names
+  }
+
+  /** The stored keys that extend a prefix, without it. Rows may change between two steps. */
+  *keys(prefix: string): Generator<string> {
+    for (let page = this.page(prefix, ''); ; page = this.page(prefix, page.at(-1) as string)) {
+      yield* page
+      if (page.length < pageRows) return
+    }
+  }
+
+  /** One page of {@link keys}. */
+  page(prefix: string, after: string): readonly string[] {
+    const rows = this.rows.range({ ...keysAfter(prefix, after), limit: pageRows })
+    return rows.map(([key]) => textOf(key.subarray(prefix.length)))
+  }
+
+  /** @returns the previous node */
+  private replace(path: string, after: Node | undefined): Node | undefined {
+    const { totals } = this
+    const before = this.get(path)
+    const change = this.changes.get(path)
+    if (change === undefined) this.changes.set(path, { before, after })
+    else change.after = after
+    totals.bytes += sizeOf(path, after) - sizeOf(path, before)
+    if (before === undefined) this.count(after, 1)
+    else if (after === undefined) this.count(before, -1)
+    return before
+  }
+
+  private count(node: Node | undefined, change: number): void {
+    if (node === undefined) return
+    this.totals.nodes += change
+    if (node.owner === 0) return
+    this.totals.ephemerals += change
+    this.ephemeralCounts.set(node.owner, this.ephemeralCount(node.owner) + change)
+  }
+
+  private store(path: string, { before, after }: Change): void {
+    for (const listener of this.onFlush) listener(path, before)
+    this.write(nodeKey(path), after && encodeNode(after))
+    const data = after?.data ?? null
+    if (data !== (before?.data ?? null))
+      this.write(dataKey(path), data === null ? undefined : bytesOf(data))
+    if (before?.owner !== after?.owner) {
+      if (before?.owner) this.write(ephemeralPrefix(before.owner) + path, undefined)
+      if (after?.owner) this.write(ephemeralPrefix(after.owner) + path, nothing)
+    }
+    if (isEmptiedContainer(before) !== isEmptiedContainer(after))
+      this.write(containerPrefix + path, isEmptiedContainer(after) ? nothing : undefined)
+    // A new node is cached when it is first read.
+    if (!this.cache.delete(path)) return
+    this.cacheBytes -= sizeOf(path, before) + cachedNodeBytes
+    if (after !== undefined) this.remember(path, after)
+  }
+
+  private write(key: string, value: Uint8Array | undefined): void {
+    if (value === undefined) this.rows.delete(bytesOf(key))
+    else this.rows.put(bytesOf(key), value)
+  }
+
+  private cached(path: string): Cached | undefined {
+    const cached = this.cache.get(path)
+    if (cached !== undefined) return cached
+    const node = this.load(path)
+    return node && this.remember(path, node)
+  }
+
+  private remember(path: string, node: Node): Cached {
+    const cached = { node, children: undefined }
+    this.reserve(sizeOf(path, node) + cachedNodeBytes)
+    this.cache.set(path, cached)
+    return cached
+  }
+
+  private reserve(bytes: number): void {
+    if (this.cacheBytes + bytes > cacheBytesMax) this.clearCache()
+    this.cacheBytes += bytes
+  }
+
+  private clearCache(): void {
+    this.cache.clear()
+    this.cacheBytes = 0
+  }
+}

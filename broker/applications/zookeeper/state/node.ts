@@ -1,0 +1,96 @@
+// A node of the tree, and its stored form in Jute. The data is stored separately.
+//
+//   czxid, mzxid, pzxid, ctime, mtime, owner (longs) · version, aversion, childrenCreated, numChildren (ints) ·
+//   isContainer, isOpen (bools) · the ACL, unless it is the open one
+
+import { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
+import { type Acl, aclBytes, openAcl, readAcl, writeAcl } from './acl.ts'
+
+/** Immutable once it is in the tree. */
+export interface Node {
+  czxid: number
+  mzxid: number
+  pzxid: number
+  ctime: number
+  mtime: number
+  /** The session of an ephemeral node, otherwise 0. */
+  owner: number
+  version: number
+  aversion: number
+  /** The next sequence number. Like ZooKeeper's, it wraps at 32 bits. */
+  childrenCreated: number
+  numChildren: number
+  isContainer: boolean
+  acl: Acl
+  /** One character per byte. Null differs from empty. */
+  data: string | null
+}
+
+/** What a node costs besides its path, ACL and data, so that the size limit also bounds their number. */
+const nodeOverheadBytes = 100
+
+export function newNode(zxid: number, time: number, acl: Acl, data: string | null): Node {
+  return {
+    czxid: zxid,
+    mzxid: zxid,
+    pzxid: zxid,
+    ctime: time,
+    mtime: time,
+    owner: 0,
+    version: 0,
+    aversion: 0,
+    childrenCreated: 0,
+    numChildren: 0,
+    isContainer: false,
+    acl,
+    data,
+  }
+}
+
+/** What the node counts toward `zookeeperBytesMax`. */
+export function sizeOf(path: string, node: Node | undefined): number {
+  if (node === undefined) return 0
+  return nodeOverheadBytes + path.length + aclBytes(node.acl) + (node.data?.length ?? 0)
+}
+
+/** A container is deleted once it has lost its last child, but not before it has had one. */
+export function isEmptiedContainer(node: Node | undefined): boolean {
+  return node?.isContainer === true && node.numChildren === 0 && node.childrenCreated !== 0
+}
+
+export function encodeNode(node: Node): Uint8Array {
+  const writer = new JuteWriter(72)
+    .safeLong(node.czxid)
+    .safeLong(node.mzxid)
+    .safeLong(node.pzxid)
+    .safeLong(node.ctime)
+    .safeLong(node.mtime)
+    .safeLong(node.owner)
+    .int(node.version)
+    .int(node.aversion)
+    .int(node.childrenCreated)
+    .int(node.numChildren)
+    .bool(node.isContainer)
+    .bool(node.acl === openAcl)
+  return (node.acl === openAcl ? writer : writeAcl(writer, node.acl)).body()
+}
+
+/** @throws {JuteError} */
+export function decodeNode(row: Uint8Array, data: string | null): Node {
+  const reader = new JuteReader(row)
+  return {
+    czxid: reader.safeLong(),
+    mzxid: reader.safeLong(),
+    pzxid: reader.safeLong(),
+    ctime: reader.safeLong(),
+    mtime: reader.safeLong(),
+    owner: reader.safeLong(),
+    version: reader.int(),
+    aversion: reader.int(),
+    childrenCreated: reader.int(),
+    numChildren: reader.int(),
+    isContainer: reader.bool(),
+    acl: reader.bool() ? openAcl : readAcl(reader),
+    data,
+  }
+}

@@ -1,0 +1,68 @@
+// Proposes the writes that this broker's connections have sent in one event loop iteration as one command.
+//
+// A connection has at most one run of writes in flight. So if a command is refused, none of its later writes can have
+// overtaken it, and a throttled one can be retried.
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { entryRowsMax } from '../../engine/proposer.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { propose } from './propose.ts'
+import type { Writes } from './state/machine.ts'
+
+export interface WriteRun {
+  readonly writes: Writes
+  readonly bytes: number
+  /** An estimate of the rows that apply reads and writes. */
+  readonly rows: number
+  readonly connection: { readonly closed: boolean; fail(error: unknown): void }
+}
+
+/** The size at which a run or a command is complete. */
+export const batchLimits = { bytes: 256 << 10, rows: entryRowsMax } as const
+const retryMs = 50
+
+export class WriteBatcher {
+  private readonly context: GatewayContext
+  private runs: WriteRun[] = []
+  private bytes = 0
+  private rows = 0
+  private isScheduled = false
+
+  constructor(context: GatewayContext) {
+    this.context = context
+  }
+
+  /** The results go to the machine's observer, and an error to the connection. */
+  add(run: WriteRun): void {
+    if (this.bytes + run.bytes > batchLimits.bytes || this.rows + run.rows > batchLimits.rows)
+      this.flush()
+    this.runs.push(run)
+    this.bytes += run.bytes
+    this.rows += run.rows
+    if (this.isScheduled) return
+    this.isScheduled = true
+    setImmediate(() => {
+      this.isScheduled = false
+      this.flush()
+    })
+  }
+
+  private flush(): void {
+    const { runs, rows } = this
+    if (runs.length === 0) return
+    this.runs = []
+    this.bytes = 0
+    this.rows = 0
+    const { broker, settings, timers } = this.context
+    const writes = runs.map(run => run.writes)
+    const bytesMax = settings.zookeeperBytesMax
+    const command = { type: 'zkWrite', time: broker.now, bytesMax, writes } as const
+    propose(broker, command, { rows, isBulk: true }).catch(error => {
+      if (error instanceof LogloomError && error.code === 'THROTTLED')
+        timers.after(retryMs, () => {
+          for (const run of runs) if (!run.connection.closed) this.add(run)
+        })
+      else for (const { connection } of runs) connection.fail(error)
+    })
+  }
+}
