@@ -10,6 +10,7 @@ import { ItemsError, parseItems } from '../snapshot/items.ts'
 import {
   packNumbers,
   packPairs,
+  parseApplicationPage,
   parseGroupConfigs,
   parseGroups,
   parseProducers,
@@ -194,6 +195,14 @@ export async function restoreState(
   { restore, kind = '', page, nextProducerId }: RestoreStateRequest,
 ): Promise<Frame> {
   checkId(restore, 'restore')
+  if (kind === 'application' && page !== undefined) {
+    const parsed = parseOrReject(() => parseApplicationPage(page))
+    const restorer = context.applications.restorers.get(parsed.application)
+    if (restorer?.restorePage === undefined)
+      throw invalid('page', `is for the unknown application ${parsed.application}`)
+    await restorer.restorePage(restore, parsed)
+    return {}
+  }
   const rows = page === undefined ? {} : parseOrReject(() => rowsOf(kind, page))
   const decision = await proposeOrThrow(context, {
     type: 'restoreState',

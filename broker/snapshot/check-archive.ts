@@ -15,6 +15,7 @@ import { ArchiveReader } from './archive-reader.ts'
 import { type ChunkType, chunkBytesMax, corrupt, partitionPrefixBytes } from './format.ts'
 import { parseItems } from './items.ts'
 import {
+  parseApplicationPage,
   parseGroupConfigs,
   parseGroups,
   parseProducers,
@@ -64,7 +65,11 @@ export interface CheckedArchive extends ArchiveSummary {
   readonly topics: readonly TopicRow[]
   /** Totals for the selected topics and the groups that read them. */
   readonly chosen: Totals
+  readonly applications: ApplicationTotals
 }
+
+/** The number of items in the pages of each application. */
+export type ApplicationTotals = Readonly<Record<string, number>>
 
 /** Selects topics by their name in the archive. */
 export type TopicFilter = (topic: string) => boolean
@@ -77,6 +82,7 @@ const order: readonly ChunkType[] = [
   'producers',
   'security',
   'groupConfigs',
+  'application',
   'batches',
   'footer',
 ]
@@ -140,6 +146,7 @@ export function parseBatchesChunk(
 }
 
 export class ArchiveCheck {
+  private readonly applicationItems = new Map<string, number>()
   private readonly path: string
   private readonly topics: TopicRow[] = []
   private readonly names = new Set<string>()
@@ -171,6 +178,10 @@ export class ArchiveCheck {
     return this.totals
   }
 
+  get applications(): ApplicationTotals {
+    return Object.fromEntries(this.applicationItems)
+  }
+
   /** `digest` is only used for the footer. @throws SNAPSHOT_CORRUPT */
   add(chunk: Chunk, digest: Uint8Array): void {
     try {
@@ -185,11 +196,18 @@ export class ArchiveCheck {
 
   /** @throws SNAPSHOT_CORRUPT if the footer is missing */
   done(): CheckedArchive {
-    const { selected, head, sha256, topics, totals } = this
+    const { applications, selected, head, sha256, topics, totals } = this
     if (head === undefined || sha256 === undefined)
       throw corrupt(this.path, 0, 'the footer is missing')
     const { producers, rights } = totals
-    return { head, totals, sha256, topics, chosen: { ...selected, producers, rights } }
+    return {
+      head,
+      totals,
+      sha256,
+      topics,
+      applications,
+      chosen: { ...selected, producers, rights },
+    }
   }
 
   private checkOrder({ type, at }: Chunk): void {
@@ -248,6 +266,12 @@ export class ArchiveCheck {
       case 'groupConfigs':
         parseGroupConfigs(payload)
         return
+      case 'application': {
+        const { application, items } = parseApplicationPage(payload)
+        const before = this.applicationItems.get(application) ?? 0
+        this.applicationItems.set(application, before + items.length)
+        return
+      }
       case 'batches':
         this.checkBatches(chunk)
         return

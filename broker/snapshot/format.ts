@@ -12,6 +12,8 @@
 //   topics 2       page of rows (rows.ts); a topic's `index` is its position among all topic rows
 //   groups 3, shares 4, producers 5, security 6    pages of rows
 //   groupConfigs 8 pages of rows. Releases up to 0.6.0 reject an archive that has any.
+//   application 10 msgpack map { application, items, … }: a page of an application's state, such as ZooKeeper nodes.
+//                  Releases up to 0.8.1 reject an archive that has any.
 //   batches 7      u32 topic index   u32 partition   items (items.ts); ordered by partition, then offset
 //   footer 9       msgpack map: totals, and the SHA-256 of everything before it
 //
@@ -45,6 +47,7 @@ export const chunkTypes = {
   batches: 7,
   groupConfigs: 8,
   footer: 9,
+  application: 10,
 } as const
 export type ChunkType = keyof typeof chunkTypes
 

@@ -3,6 +3,7 @@
 
 import { nextSlice, yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { packFrame } from '../../wire/frames/frame.ts'
 import type {
   RestoredGroup,
   RestoredSecurityEntry,
@@ -36,7 +37,7 @@ export interface SnapshotImage {
   readonly pages: readonly ImagePage[]
 }
 
-/** Maximum total size of an image's pages. */
+/** Maximum total size of an image's pages, besides those of applications, which limit their own state. */
 const imageBytesMax = 256 << 20
 /**
  * Offsets per group row, and partitions plus unfinished records per share group row, so that building a row takes about
@@ -49,7 +50,21 @@ const manyRows = 64
 
 /** Yields to the event loop, during which the live state may change. @throws LIMIT_EXCEEDED */
 export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
-  const { position, time, nextProducerId, openForMs } = copy
+  const { position, time, nextProducerId, openForMs, applications } = copy
+  try {
+    const pages = await corePages(copy)
+    for (const [application, snapshot] of applications)
+      for (const page of snapshot.pages) {
+        pages.push({ type: 'application', page: packFrame({ application, ...page }) })
+        await nextSlice()
+      }
+    return { position, time, nextProducerId, openForMs, pages }
+  } finally {
+    for (const snapshot of applications.values()) snapshot.close()
+  }
+}
+
+async function corePages(copy: StateCopy): Promise<ImagePage[]> {
   const { topics, groups, shares, producers, rights } = copy
   const pages = new Pages()
   const indexOf = new Map(topics.map(({ id }, index) => [id, index]))
@@ -59,7 +74,7 @@ export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   await pages.add('producers', producers, producerRow)
   if (rights !== undefined) await pages.add('security', securityEntriesOf(rights), securityRow)
   await pages.add('groupConfigs', copy.groupConfigs, groupConfigRow)
-  return { position, time, nextProducerId, openForMs, pages: pages.list }
+  return pages.list
 }
 
 class Pages {

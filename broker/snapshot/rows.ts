@@ -63,6 +63,16 @@ export function packPage(rows: readonly unknown[]): Uint8Array {
   return packFrame({ rows: [...rows] })
 }
 
+/** Checks the envelope of an application's page. The application validates the rest. @throws RowsError, BAD_FRAME */
+export function parseApplicationPage(
+  page: Uint8Array,
+): Frame & { readonly application: string; readonly items: readonly unknown[] } {
+  const { application, items, ...rest } = unpackFrame(page, { elementsMax: pageElementsMax })
+  if (typeof application === 'string' && /^[a-z]{1,32}$/.test(application) && Array.isArray(items))
+    return { ...rest, application, items }
+  throw new RowsError("an application's page needs a name and items")
+}
+
 export function topicRow({ topic, config, createdAt, epochs, ranges }: TopicRow): unknown {
   const e = epochs.map(([partitions, ends]) => [partitions, packNumbers(ends)])
   return { n: topic, c: { ...config }, t: createdAt, e, r: packPairs(ranges) }

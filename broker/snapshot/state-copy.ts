@@ -6,6 +6,7 @@ import type { ApiKey } from '../security/api-key.ts'
 import type { ClientQuotaEntry } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
 import type { ScramCredential } from '../security/scram-credential.ts'
+import type { ApplicationSnapshot } from '../state/application.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
 import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -83,6 +84,8 @@ export interface StateCopy {
   readonly groupConfigs: readonly RestoredGroupConfig[]
   readonly producers: readonly RestoredProducer[]
   readonly rights: SecurityCopy | undefined
+  /** By name. They must be closed. */
+  readonly applications: ReadonlyMap<string, ApplicationSnapshot>
 }
 
 /** With `security`, the copy includes API key hashes, SCRAM users, ACLs and quotas. */
@@ -119,7 +122,14 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   const openForMs = includesOpen || oldest === undefined ? 0 : Math.max(1, time - oldest.startedAt)
   const groupConfigs = [...machine.groupConfigs.byName]
   const rest = { topics, groups, shares, groupConfigs, producers, rights }
-  return { position, time, nextProducerId, openForMs, ...rest }
+  return {
+    position,
+    time,
+    nextProducerId,
+    openForMs,
+    ...rest,
+    applications: machine.applications.snapshots(),
+  }
 }
 
 type EndOf = (partition: PartitionState) => number

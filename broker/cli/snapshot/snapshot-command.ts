@@ -32,6 +32,7 @@ interface RestoreFlags extends GlobalOptions {
   readonly dryRun?: boolean
   readonly drop?: boolean
   readonly withSecurity?: boolean
+  readonly zookeeper: boolean
 }
 
 export function addSnapshotCommand(program: Command): void {
@@ -75,6 +76,7 @@ export function addSnapshotCommand(program: Command): void {
       '--with-security',
       'also add API keys, SCRAM users, ACLs and quotas; existing ones are kept',
     )
+    .option('--no-zookeeper', 'leave out the ZooKeeper nodes, as --topic, --prefix and --rename do')
     .option('--dry-run', 'check the file and the cluster without restoring')
     .option('--drop', 'discard an unfinished restore of this file')
     .addHelpText(
@@ -141,7 +143,7 @@ async function create(path: string, o: CreateFlags): Promise<void> {
       FILE: created.path,
       POSITION: position,
       TIME: iso(time),
-      ...counts(totals),
+      ...counts(created),
       SIZE: formatBytes(bytes),
       SHA256: sha256,
     }
@@ -182,6 +184,7 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
     rename: o.rename,
     dryRun: o.dryRun,
     security: o.withSecurity,
+    applications: o.zookeeper,
     onProgress: (stage, done, all) => bar.show(stage, { done, total: all, unit: 'bytes' }),
   }
   await withConnection(o.url, async connection => {
@@ -207,13 +210,13 @@ async function restore(file: string, o: RestoreFlags): Promise<void> {
 }
 
 function report(result: RestoreResult, o: GlobalOptions): Promise<void> {
-  const { outcome, position, sentBytes, skippedBytes, time, topics, totals } = result
+  const { outcome, position, sentBytes, skippedBytes, time, topics } = result
   if (o.format === 'json') return writeJson({ ...result, time: iso(time) })
   const fields = formatFields({
     OUTCOME: outcome,
     POSITION: position,
     TIME: iso(time),
-    ...counts(totals),
+    ...counts(result),
     SENT: formatBytes(sentBytes),
     SKIPPED: formatBytes(skippedBytes),
   })
@@ -226,9 +229,20 @@ function report(result: RestoreResult, o: GlobalOptions): Promise<void> {
   return writeText(`${fields}\n${formatTable(['TOPIC', 'FROM', 'PARTITIONS', 'OFFSETS'], rows)}`)
 }
 
-function counts(totals: RestoreResult['totals']): Record<string, number> {
+function counts({
+  totals,
+  applications,
+}: Pick<RestoreResult, 'totals' | 'applications'>): Record<string, number> {
   const { groups, partitions, records, shareGroups, topics } = totals
-  return { TOPICS: topics, PARTITIONS: partitions, RECORDS: records, GROUPS: groups + shareGroups }
+  const { zookeeper } = applications
+  const nodes = zookeeper === undefined ? {} : { ZNODES: zookeeper }
+  return {
+    TOPICS: topics,
+    PARTITIONS: partitions,
+    RECORDS: records,
+    GROUPS: groups + shareGroups,
+    ...nodes,
+  }
 }
 
 const iso = (ms: number): string => new Date(Math.min(ms, 8.64e15)).toISOString()

@@ -14,6 +14,7 @@ import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import { ArchiveWriter } from '../../snapshot/archive-writer.ts'
 import {
+  type ApplicationTotals,
   ArchiveCheck,
   type ArchiveHead,
   emptyTotals,
@@ -42,6 +43,7 @@ export interface CreatedSnapshot {
   readonly bytes: number
   readonly sha256: string
   readonly totals: Totals
+  readonly applications: ApplicationTotals
   /** Age in ms of the oldest open transaction that cut a partition short (below feature level 12 only), or 0. */
   readonly openForMs: number
 }
@@ -109,7 +111,8 @@ async function attemptSnapshot(
     const { bytes, sha256 } = await writer.finish({ ...copier.totals })
     const { position, time } = head
     const openForMs = optUint(opened, 'openForMs') ?? 0
-    return { path: target, position, time, bytes, sha256, totals: copier.totals, openForMs }
+    const { totals, applications } = copier
+    return { path: target, position, time, bytes, sha256, totals, applications, openForMs }
   } catch (error) {
     await writer?.abandon()
     throw hold.error ?? error
@@ -221,6 +224,7 @@ interface PartitionRange {
 
 class SnapshotCopier {
   readonly totals = emptyTotals()
+  applications: ApplicationTotals = {}
   private readonly connection: Connection
   private readonly writer: ArchiveWriter
   private readonly head: ArchiveHead
@@ -262,6 +266,7 @@ class SnapshotCopier {
       if (type === 'topics') topics.push(...parseTopics(bytes))
     }
     Object.assign(totals, check.counted)
+    this.applications = check.applications
     return topics
   }
 

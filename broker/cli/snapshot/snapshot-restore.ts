@@ -15,12 +15,13 @@ import { checkNewTopicName } from '../../../wire/topic-name.ts'
 import { canaryTopic } from '../../metrics/canary.ts'
 import { ArchiveReader, type Chunk } from '../../snapshot/archive-reader.ts'
 import {
+  type ApplicationTotals,
   type CheckedArchive,
   checkArchive,
   parseBatchesChunk,
   type Totals,
 } from '../../snapshot/check-archive.ts'
-import { chunkBytesMax, corrupt } from '../../snapshot/format.ts'
+import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts'
 import { parseItems } from '../../snapshot/items.ts'
 import { packPage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
 import { formatList } from '../base/table.ts'
@@ -36,6 +37,8 @@ export interface RestoreOptions {
   readonly dryRun?: boolean | undefined
   /** Also creates API keys, ACLs and quotas that do not exist yet. */
   readonly security?: boolean | undefined
+  /** False leaves out the state of applications, as selecting or renaming topics does. */
+  readonly applications?: boolean | undefined
   readonly onProgress?: (stage: 'checking' | 'restoring', done: number, total: number) => void
 }
 
@@ -59,6 +62,8 @@ export interface RestoreResult {
   readonly totals: Totals
   /** Totals of the whole archive. */
   readonly archive: Totals
+  /** The restored items of each application. */
+  readonly applications: ApplicationTotals
   /** Batch bytes sent by this run, and skipped because an earlier run had restored them. */
   readonly sentBytes: number
   readonly skippedBytes: number
@@ -84,7 +89,8 @@ export async function restoreSnapshot(
     topic => isSelected(topic, o),
   )
   const selected = selectTopics(archive, o)
-  const restore = restoreId(archive, selected)
+  const restore = restoreId(archive, selected, o)
+  const withApplications = includesApplications(archive, o)
   const restorer = new SnapshotRestorer(connection, path, archive, selected, restore)
   const restored = await restorer.describe()
   await restorer.checkConflicts(restored)
@@ -96,12 +102,15 @@ export async function restoreSnapshot(
     topics: [...selected].map(([index, topic]) => listed(archive, index, topic)),
     totals: { ...archive.chosen, rights: o.security === true ? archive.totals.rights : 0 },
     archive: archive.totals,
+    applications: withApplications ? archive.applications : {},
     sentBytes: restorer.sentBytes,
     skippedBytes: restorer.skippedBytes,
     outcome,
   })
   if (o.dryRun === true) return report('dry run')
   if (isDone && selected.size > 0) return report('already restored')
+  // First, because an application rejects them if it has state of its own.
+  if (withApplications) await restorer.sendPages(['application'])
   await restorer.createTopics()
   await restorer.sendBatches((done, total) => progress('restoring', done, total))
   await restorer.sendState(o.security === true)
@@ -120,7 +129,7 @@ export async function dropRestore(
   o: RestoreOptions = {},
 ): Promise<number> {
   const archive = await checkArchive(path)
-  const restore = restoreId(archive, selectTopics(archive, o))
+  const restore = restoreId(archive, selectTopics(archive, o), o)
   const response = await connection.call(
     'dropRestore',
     { restore },
@@ -163,8 +172,19 @@ function isSelected(topic: string, { topics = [], rename = {} }: RestoreOptions)
   return topic !== canaryTopic || Object.hasOwn(rename, topic)
 }
 
-function restoreId({ sha256 }: CheckedArchive, selected: ReadonlyMap<number, string>): string {
-  const text = JSON.stringify([sha256, [...selected]])
+function includesApplications(archive: CheckedArchive, o: RestoreOptions): boolean {
+  const { applications = true, topics = [], prefix = '', rename = {} } = o
+  const isWhole = topics.length === 0 && prefix === '' && Object.keys(rename).length === 0
+  return applications && isWhole && Object.keys(archive.applications).length > 0
+}
+
+function restoreId(
+  archive: CheckedArchive,
+  selected: ReadonlyMap<number, string>,
+  o: RestoreOptions,
+): string {
+  const applications = includesApplications(archive, o) ? ['applications'] : []
+  const text = JSON.stringify([archive.sha256, [...selected], ...applications])
   return createHash('sha256').update(text).digest('hex').slice(0, 32)
 }
 
@@ -282,11 +302,14 @@ class SnapshotRestorer {
   async sendState(security: boolean): Promise<void> {
     // Do this first, so that no restored producer id is issued again.
     await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
+    const types: ChunkType[] = ['groups', 'shares', 'producers', 'groupConfigs']
+    await this.sendPages(security ? [...types, 'security'] : types)
+  }
+
+  async sendPages(types: readonly ChunkType[]): Promise<void> {
     for await (const { type, payload } of this.chunks()) {
       if (type === 'batches' || type === 'footer') break
-      const isSent = ['groups', 'shares', 'producers', 'groupConfigs'].includes(type)
-      if (isSent || (type === 'security' && security))
-        await this.call('restoreState', { kind: type, page: payload })
+      if (types.includes(type)) await this.call('restoreState', { kind: type, page: payload })
     }
   }
 
