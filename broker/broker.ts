@@ -12,6 +12,7 @@ import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
 import { errorTable, LogloomError } from '../wire/errors.ts'
+import { isInternalTopicName } from '../wire/topic-name.ts'
 import { Applier } from './engine/applier.ts'
 import {
   type BrokerOptions,
@@ -517,7 +518,14 @@ export class Broker {
 
   topicById(id: number): TopicState | undefined {
     const topic = this.machine.topics.byId.get(id)
-    return topic !== undefined && isHidden(topic) ? undefined : topic
+    return topic === undefined || isHidden(topic) || isInternalTopicName(topic.name)
+      ? undefined
+      : topic
+  }
+
+  /** The other lookups never return an application's internal topic. */
+  internalTopic(name: string): TopicState | undefined {
+    return this.machine.topics.internal.get(name)
   }
 
   topics(): Iterable<TopicState> {

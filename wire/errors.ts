@@ -52,6 +52,15 @@ const table = {
   UNKNOWN_ROW: noRetry('see `logloom table rows` for the existing rows'),
   CONFLICT: noRetry('read the row again, and retry if the write still applies'),
   LEASE_EXPIRED: noRetry('the lease has ended, and its rows and locks with it: acquire a new one'),
+  NOT_VERIFIABLE: noRetry(
+    'a topic cannot become verifiable: create one with `logloom topic create --verifiable`, and copy the records',
+  ),
+  UNKNOWN_TILE: noRetry(
+    'fetch a checkpoint first, and request only the tiles of a tree of its size',
+  ),
+  PROOF_INVALID: noRetry(
+    'keep the files as evidence; see docs/verifiable.md, "When an audit fails"',
+  ),
   SQL_ERROR: noRetry('correct the statement; see docs/sql.md'),
   SQL_UNAVAILABLE: noRetry(
     'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',

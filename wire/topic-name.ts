@@ -43,3 +43,15 @@ export function checkNewTopicName(name: string): void {
     { hint: 'choose another name' },
   )
 }
+
+/**
+ * An internal topic holds what an application derives from a source topic, and is named `SOURCE/SUFFIX`. No valid topic
+ * name has a slash, so clients cannot create or change one. @returns the source's name; for other topics, their own
+ */
+export function sourceTopicName(name: string): string {
+  return /^([^/]+)\/[a-z0-9.]{1,32}$/.exec(name)?.[1] ?? name
+}
+
+export function isInternalTopicName(name: string): boolean {
+  return name.includes('/') && sourceTopicName(name) !== name
+}

@@ -4,6 +4,7 @@ import type { Application } from '../gateway/application.ts'
 import { leases } from './leases/index.ts'
 import { sql } from './sql/index.ts'
 import { tables } from './tables/index.ts'
+import { verifiable } from './verifiable/index.ts'
 import { zookeeper } from './zookeeper/index.ts'
 
-export const applications: readonly Application[] = [leases, tables, sql, zookeeper]
+export const applications: readonly Application[] = [leases, tables, sql, zookeeper, verifiable]

@@ -24,6 +24,7 @@ import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConsumeCommand } from './consume/consume-command.ts'
 import { addDemoCommand } from './demo/demo-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
+import { addProofCommand } from './proof/proof-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
 import { addSqlCommand } from './sql/sql-command.ts'
 import { addDevCommand } from './start/dev-command.ts'
@@ -60,6 +61,7 @@ export function buildProgram(version: string, format: Format): Command {
   addConsumeCommand(program)
   addTableCommand(program)
   addSqlCommand(program)
+  addProofCommand(program)
   addLogCommand(program)
   addGroupCommand(program)
   addSnapshotCommand(program)

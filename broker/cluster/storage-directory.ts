@@ -27,5 +27,5 @@ export async function claimAsCache(directory: DataDirectory): Promise<void> {
   if (!origin.isCopy) return
   // The original may still be creating the loglets in these notes.
   for (const { id } of await local.notes.list()) await local.notes.delete(id)
-  origin.claim(false)
+  origin.claim(false, { isCache: true })
 }

@@ -60,6 +60,10 @@ const security = {
     '',
     "a former standalone broker's `token.key`, whose minted tokens stay valid",
   ),
+  proofKeyFile: text(
+    '',
+    'Ed25519 key (PEM) that signs verifiable topics; by default `proof.key` in the data directory',
+  ),
   tlsCertFile: text('', 'certificate chain (PEM); enables TLS for clients'),
   tlsKeyFile: text('', 'private key (PEM) for `tlsCertFile`'),
   tlsTerminatedUpstream: flag(

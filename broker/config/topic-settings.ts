@@ -3,6 +3,7 @@
 
 import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
+import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import type { Settings } from './settings.ts'
 
 type Config = Readonly<Record<string, string>>
@@ -75,6 +76,12 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
     default: 'false',
     values: ['true'],
     doc: 'The topic is a Logloom table. Set only at creation.',
+  },
+  [verifiableConfigKey]: {
+    type: 'boolean',
+    default: 'false',
+    values: ['true'],
+    doc: 'Each partition is a transparency log with signed checkpoints. Set only at creation.',
   },
   'max.compaction.lag.ms': compaction(
     'long',

@@ -3,8 +3,10 @@
 import type { Lsn } from '../../loglets/contract.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
+import { sourceTopicName } from '../../wire/topic-name.ts'
 import type { Command, Decision } from '../state/commands.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import { endOf, type TopicState } from '../state/topics.ts'
 import type { BrokerOptions } from './broker-options.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
@@ -25,6 +27,8 @@ export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' |
 export const deleteBatchesMax = 500
 /** Partitions processed per event loop iteration. */
 const partitionsPerSlice = 100
+const protectedHint =
+  'force does not drop the hashes of a verifiable topic: delete the topic, or see `logloom proof reset --discard`'
 
 export class LogTrimmer {
   private readonly options: LogTrimmerOptions
@@ -49,16 +53,15 @@ export class LogTrimmer {
         `position ${before} is beyond the applied tail ${machine.applied}`,
         { start: log.trimPoint, end: machine.applied },
       )
-    if (!force) {
-      const topics = await this.topicsBelow(before)
-      if (topics.length > 0)
-        throw new LogloomError(
-          'TRIM_BLOCKED',
-          `positions below ${before} hold live records of ${pluralize(topics.length, 'topic')}: ` +
-            topics.slice(0, 10).join(', '),
-          { topics: topics.slice(0, 100) },
-        )
-    }
+    const topics = await this.topicsBelow(before, force)
+    if (topics.length > 0)
+      throw new LogloomError(
+        'TRIM_BLOCKED',
+        `positions below ${before} hold live records of ${pluralize(topics.length, 'topic')}: ` +
+          topics.slice(0, 10).join(', '),
+        { topics: topics.slice(0, 100) },
+        force ? { hint: protectedHint } : {},
+      )
     await this.deleteRecordsBelow(before)
     await this.trimTo(dead => Math.min(before, dead))
     return log.trimPoint
@@ -151,13 +154,25 @@ export class LogTrimmer {
     )
   }
 
-  /** Names of the topics with live batches below `before`. */
-  private async topicsBelow(before: number): Promise<readonly string[]> {
+  /** Names of the topics with live batches below `before`. With `force`, only batches past a trim limit count. */
+  private async topicsBelow(before: number, force: boolean): Promise<readonly string[]> {
     const { machine, persister, liveBatches } = this.options
+    const { applications, topics } = machine
+    const hasLimit = (topic: TopicState): boolean => applications.trimLimit(topic, 0) < Infinity
+    if (force && ![...topics.byId.values()].some(hasLimit)) return []
     await persister.flush()
     const names = new Set<string>()
-    for await (const { topicId } of liveBatches.below(before, this.stopping.signal))
-      names.add(machine.topics.byId.get(topicId)?.name ?? '')
+    for await (const { topicId, partition, entry } of liveBatches.below(
+      before,
+      this.stopping.signal,
+    )) {
+      const topic = topics.byId.get(topicId)
+      if (
+        topic !== undefined &&
+        (!force || endOf(entry) > applications.trimLimit(topic, partition))
+      )
+        names.add(sourceTopicName(topic.name))
+    }
     return [...names].sort()
   }
 }

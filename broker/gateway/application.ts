@@ -6,7 +6,7 @@ import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import type { GatewayContext } from '../service/context.ts'
-import type { TopicServiceHooks } from '../service/topic-hooks.ts'
+import type { ServiceRules, TopicServiceHooks } from '../service/topic-hooks.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { Route } from './http/routes.ts'
 import {
@@ -26,6 +26,8 @@ export interface Application {
 export interface ApplicationService {
   /** For an application that owns topics. */
   readonly topics?: TopicServiceHooks
+  /** For an application that restricts the changes to topics and to the log. */
+  readonly rules?: ServiceRules
   /** WebSocket operations, by name. */
   readonly operations?: Readonly<Record<string, ApplicationOperation>>
   /** HTTP routes. They are listed in /openapi.json. */
@@ -60,10 +62,12 @@ export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse
 }
 
 /** The services of all applications together. `operations` includes the built-in ones. */
-export interface Services extends Required<Omit<ApplicationService, 'topics' | 'restorePage'>> {
+export interface Services
+  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'restorePage'>> {
   /** By the name of the state. */
   readonly restorers: ReadonlyMap<string | undefined, Pick<ApplicationService, 'restorePage'>>
   readonly topics: readonly TopicServiceHooks[]
+  readonly rules: readonly ServiceRules[]
   readonly operations: Readonly<Record<string, SessionOperation>>
 }
 
@@ -95,5 +99,6 @@ export function startApplications(
       for (const service of services) service.close?.()
     },
     topics: services.flatMap(({ topics }) => topics ?? []),
+    rules: services.flatMap(({ rules }) => rules ?? []),
   }
 }

@@ -77,6 +77,7 @@ export interface GatewayOptions {
   /** Other brokers of the same log; see {@link GatewayContext}. */
   readonly brokers?: () => readonly BrokerAddress[]
   readonly cordon?: GatewayContext['cordon']
+  readonly directory?: GatewayContext['directory']
   readonly nodes?: () => readonly NodeStatus[]
   readonly cluster?: ClusterChanges
   readonly kafkaClusterId?: string | undefined
@@ -168,6 +169,7 @@ export class Gateway {
       load: this.load,
       brokers: options.brokers ?? (() => []),
       cordon: options.cordon,
+      directory: options.directory,
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
       kafkaClusterId: options.kafkaClusterId,

@@ -20,6 +20,8 @@ interface Origin {
   readonly machine?: string | undefined
   /** Set from `logloom log takeover` until the next start has fenced the previous owner. */
   readonly takeover?: boolean
+  /** Set when a copy is claimed. */
+  readonly copyId?: string | undefined
 }
 
 const anchorName = 'ORIGIN'
@@ -43,6 +45,14 @@ export class DirectoryOrigin {
     return `${originOf(this.path)?.file ?? ''}${this.isCopy ? ' copy' : ''}`
   }
 
+  /** Identifies a directory that was made by copying, also after a takeover. Undefined for the first original. */
+  get copyId(): string | undefined {
+    if (!this.isCopy) return this.recorded?.copyId
+    const { file, volume, machine } = originOf(this.path) ?? {}
+    const born = statOf(this.path, '.')?.birthtimeNs
+    return hashOf([this.recorded?.copyId, this.path, born, file, volume ?? machine].join())
+  }
+
   get isTakeoverPending(): boolean {
     return !this.isCopy && this.recorded?.takeover === true
   }
@@ -58,10 +68,14 @@ export class DirectoryOrigin {
       this.claim(this.isTakeoverPending)
   }
 
-  /** Durably marks this directory as the original. With `takeover`, the next start must fence the previous owner. */
-  claim(takeover: boolean): void {
+  /**
+   * Durably marks this directory as the original. With `takeover`, the next start must fence the previous owner. A
+   * cache gets no {@link copyId}, because it has no log of its own that could diverge.
+   */
+  claim(takeover: boolean, { isCache = false } = {}): void {
+    const copyId = isCache ? undefined : this.copyId
     writeFileSync(join(this.path, anchorName), '', { flush: true })
-    this.write({ ...originOf(this.path), takeover })
+    this.write({ ...originOf(this.path), takeover, copyId })
     this.isCopy = false
   }
 

@@ -88,7 +88,16 @@ export class Retention {
           if (partition.bytes === 0) break
           if (signal.aborted || machine.restores.holds.isActive(time)) return
           const { start } = partition
-          const { from, batches } = retained(topics, topic, partition, defaults, time, budget)
+          const limit = machine.applications.trimLimit(topic, partition.partition)
+          const { from, batches } = retained(
+            topics,
+            topic,
+            partition,
+            defaults,
+            time,
+            budget,
+            limit,
+          )
           if (from <= start) break
           due.push([topic.id, partition.partition])
           budget -= batches + Math.ceil(batchesMax * partitionCost)

@@ -20,7 +20,7 @@ import type { BatchConverter } from './batch-converter.ts'
 import type { JoinBatcher } from './join-batcher.ts'
 import type { SharedReads } from './shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
-import type { TopicServiceHooks } from './topic-hooks.ts'
+import type { ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
 
 export interface BrokerAddress {
   readonly nodeId: string
@@ -95,6 +95,7 @@ export interface GatewayContext {
   /** The hooks of all applications. Not available until they have started. */
   readonly applications: {
     readonly topics: readonly TopicServiceHooks[]
+    readonly rules: readonly ServiceRules[]
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
     readonly restorers: ReadonlyMap<
       string | undefined,
@@ -103,6 +104,8 @@ export interface GatewayContext {
   }
   readonly logger: BrokerLogger
   readonly cordon: Cordon | undefined
+  /** The data directory, if there is one. See `DirectoryOrigin.copyId`. */
+  readonly directory?: { readonly path: string; readonly copyId: string | undefined } | undefined
   readonly broker: Broker
   readonly settings: Settings
   readonly version: string

@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { checkTopicName } from '../../wire/topic-name.ts'
+import { checkTopicName, sourceTopicName } from '../../wire/topic-name.ts'
 import type { PastResult } from '../engine/past-read.ts'
 import { detachFromCache, type OffsetSpec } from '../engine/reader.ts'
 import type { PastRange } from '../state/past.ts'
@@ -36,7 +36,13 @@ export async function fetch(
 ): Promise<Frame> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
-  const topic = await existingTopic(context, request.topic)
+  // A snapshot also reads the internal topics, with the permission of their source.
+  const internal = asOf === undefined ? undefined : broker.internalTopic(request.topic)
+  const source = await existingTopic(
+    context,
+    internal ? sourceTopicName(internal.name) : request.topic,
+  )
+  const topic = internal ?? source
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
   const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
@@ -51,8 +57,8 @@ export async function fetch(
     const firstBytes = broker.batchBytesAt(topic.id, partition, from)
     const reservation = caller.output.reserve(call, Math.max(maxBytes, firstBytes, 1))
     if (reservation !== undefined) await reservation
-    caller.access?.require('topic', topic.name, 'read')
-    if (broker.topicById(topic.id) === undefined)
+    caller.access?.require('topic', source.name, 'read')
+    if (broker.topicById(source.id) === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
         topic: topic.name,
       })
@@ -93,7 +99,7 @@ export async function fetch(
     if (isComplete || now >= deadline || caller.isClosing) {
       caller.output.release(call, result.bytes)
       const { items, next } = await formatItems(result, from, format, budget)
-      context.stats.fetched(topic.name, countRecords(result), result.bytes)
+      context.stats.fetched(source.name, countRecords(result), result.bytes)
       call.readBytes = result.bytes
       const compacted = read.compacted === true ? { compacted: true } : {}
       return { items, next, start: result.start, end: result.end, partitions, ...compacted }

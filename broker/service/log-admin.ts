@@ -35,16 +35,18 @@ export async function snapshot({ broker }: GatewayContext): Promise<Frame> {
 }
 
 export async function switchLog(
-  { broker }: GatewayContext,
+  { broker, applications }: GatewayContext,
   { spec, expectedIndex }: Requests['switchLog'],
 ): Promise<Frame> {
+  for (const rules of applications.rules) rules.checkLoglet(spec)
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
 
 export async function checkSwitch(
-  { broker }: GatewayContext,
+  { broker, applications }: GatewayContext,
   { spec }: Requests['checkSwitch'],
 ): Promise<Frame> {
+  for (const rules of applications.rules) rules.checkLoglet(spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
 
@@ -60,9 +62,10 @@ export async function sealLog(context: GatewayContext): Promise<Frame> {
 }
 
 export async function moveSegment(
-  { broker }: GatewayContext,
+  { broker, applications }: GatewayContext,
   { index, spec }: Requests['moveSegment'],
 ): Promise<Frame> {
+  for (const rules of applications.rules) rules.checkLoglet(spec)
   return { ...(await broker.moveSegment(index, spec)) }
 }
 

@@ -40,6 +40,7 @@ import {
   mayAcknowledge,
   mayAlterTopic,
   mayCommit,
+  mayFetch,
   mayJoin,
   mayPublish,
   mayReset,
@@ -152,7 +153,7 @@ export const operations: Operations = {
   },
   // The handler checks the transactional id: see producer-owner.ts.
   initProducer: admin(anyPrincipal, initProducer),
-  fetch: { api: 'fetch', rule: topic('read'), handle: fetch },
+  fetch: { api: 'fetch', rule: mayFetch, handle: fetch },
   decodeRecords: { api: 'fetch', rule: topic('read'), handle: decodeRecords, isListing: true },
   searchRecords: { api: 'fetch', rule: topic('read'), handle: searchRecords, isListing: true },
   createTopic: admin((access, request) => access.requireCreate(request.topic), createTopic),

@@ -4,6 +4,7 @@
 // one. The handler checks resources that the request does not name, such as a group's topics or the entries of a
 // listing.
 
+import { sourceTopicName } from '../../wire/topic-name.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { AclOperation } from '../security/grant.ts'
 import { literalPrefix } from '../security/literal-prefix.ts'
@@ -30,6 +31,10 @@ export const topic =
   (operation: AclOperation): Rule<HasTopic> =>
   (access, request) =>
     access.require('topic', request.topic, operation)
+
+/** An internal topic has the permissions of its source. */
+export const mayFetch: Rule<HasTopic> = (access, request) =>
+  access.require('topic', sourceTopicName(request.topic), 'read')
 
 export const group =
   (operation: AclOperation): Rule<{ readonly group: string }> =>

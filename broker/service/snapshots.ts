@@ -5,6 +5,7 @@
 import { randomBytes } from 'node:crypto'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { chunkTypes } from '../snapshot/format.ts'
 import { ItemsError, parseItems } from '../snapshot/items.ts'
 import {
@@ -19,6 +20,7 @@ import {
   parseTopics,
   RowsError,
 } from '../snapshot/rows.ts'
+import { verifiableLevel } from '../state/feature-level.ts'
 import type { RestoredBatch, SnapshotCommand } from '../state/restore/commands.ts'
 import { isHidden, type TopicState } from '../state/topics.ts'
 import type { GatewayContext } from './context.ts'
@@ -118,8 +120,11 @@ export async function restoreTopic(
   checkId(restore, 'restore')
   const row = parseOrReject(() => parseTopics(page)[0])
   if (row === undefined) throw invalid('page', 'contains no topic')
-  const config = topicConfigOf(context, { ...row.config }, 'stored')
-  checkPartitions(context, row.ranges.length)
+  // An internal topic has the settings and partitions that its application gave it.
+  const isInternal = isInternalTopicName(row.topic)
+  const config = isInternal ? row.config : topicConfigOf(context, { ...row.config }, 'stored')
+  if (isInternal) context.broker.levels.require('an internal topic', verifiableLevel)
+  else checkPartitions(context, row.ranges.length)
   const command = {
     type: 'restoreTopic',
     restore,

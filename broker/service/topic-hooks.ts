@@ -26,9 +26,18 @@ export interface TopicServiceHooks {
   checkSnapshot(): void
 }
 
+/** For an application that restricts changes, but owns no topics. Each throws the reason to reject the change. */
+export interface ServiceRules extends Pick<TopicServiceHooks, 'checkChange'> {
+  /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
+  checkLoglet(spec: string): void
+}
+
 interface WithHooks {
   readonly broker: Pick<Broker, 'topicById'>
-  readonly applications: { readonly topics: readonly TopicServiceHooks[] }
+  readonly applications: {
+    readonly topics: readonly TopicServiceHooks[]
+    readonly rules: readonly ServiceRules[]
+  }
 }
 
 /** The hooks of the application that owns the topic, if there is one. */
@@ -46,7 +55,8 @@ export function checkTopicChange(
   command: TopicChange,
   topic?: TopicState,
 ): void {
-  for (const hooks of applications.topics) hooks.checkChange(command, topic)
+  for (const hooks of [...applications.topics, ...applications.rules])
+    hooks.checkChange(command, topic)
 }
 
 /** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */

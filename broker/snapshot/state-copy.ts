@@ -95,7 +95,7 @@ export function* copyState(machine: StateMachine, security: boolean): Steps<Stat
   const includesOpen = position >= machine.transactions.history.endsFrom
   const endOf: EndOf = includesOpen ? ({ next }) => next : lastStableOffset
   const topics: TopicCopy[] = []
-  for (const topic of machine.topics.byName.values()) {
+  for (const topic of [...machine.topics.byName.values(), ...machine.topics.internal.values()]) {
     topics.push(copyTopic(topic, endOf))
     yield
   }

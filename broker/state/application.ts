@@ -25,6 +25,7 @@ export interface StateApplication<M extends ApplicationMachine = ApplicationMach
 export interface ApplicationHost {
   readonly rows: Rows
   readonly topics: TopicView
+  readonly internalTopics: InternalTopics
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
@@ -35,10 +36,27 @@ export interface TopicView {
   readonly byName: ReadonlyMap<string, TopicState>
 }
 
+/**
+ * Topics for data that an application derives from a source topic, and that is too large for rows. Clients cannot list
+ * or change them, and retention skips them. They are deleted, backed up and restored with their source.
+ */
+export interface InternalTopics {
+  get(source: TopicState, suffix: string): TopicState | undefined
+  /** The suffix must be unused, and match `sourceTopicName`. A later rejection of the command does not undo this. */
+  create(
+    source: TopicState,
+    suffix: string,
+    topic: { readonly partitions: number; readonly config: TopicState['config'] },
+    context: ApplyContext,
+  ): TopicState | Rejection
+  delete(topic: TopicState): void
+}
+
 export interface ApplicationMachine {
   /** A rejection undoes the command's changes to rows, but not to the machine's own fields. */
   apply?(command: { readonly type: string }, context: ApplyContext): Outcome
   readonly topics?: TopicHooks
+  readonly topicRules?: TopicRules
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
   lost?(): void
   /** For state that is not derived from topics. Undefined if there is none. It runs outside apply. */
@@ -52,6 +70,14 @@ export interface ApplicationSnapshot {
   /** Each page must fit into one request. `ApplicationService.restorePage` gets them back in order. */
   readonly pages: Iterable<Frame & { readonly items: readonly unknown[] }>
   close(): void
+}
+
+/** For an application that reads topics outside apply, so that their batches need not be inline. Sees all topics. */
+export interface TopicRules extends Pick<TopicHooks, 'checkChange' | 'deleted'> {
+  /** Also called when a restore creates a hidden topic. */
+  created(topic: TopicState): void
+  /** Retention and trims keep the partition's records from this offset on. Infinity for no limit. */
+  trimLimit(topic: TopicState, partition: number): number
 }
 
 const topicChanges = [

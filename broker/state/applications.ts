@@ -1,6 +1,7 @@
 // Runs the applications inside the state machine (application.ts): routes commands and topic hooks to their machines,
 // and owns their rows.
 
+import { isInternalTopicName } from '../../wire/topic-name.ts'
 import {
   type ApplicationMachine,
   type ApplicationSnapshot,
@@ -8,7 +9,7 @@ import {
   type StateApplication,
   type TopicChange,
   type TopicHooks,
-  type TopicView,
+  type TopicRules,
 } from './application.ts'
 import type { SummarizedBatch } from './batch-summary.ts'
 import { EntryFormatError, firstApplicationCode } from './command-format.ts'
@@ -22,16 +23,18 @@ import type {
 } from './commands.ts'
 import { type ApplyContext, type Outcome, type Rejection, rejected } from './decisions.ts'
 import { applicationsLevel } from './feature-level.ts'
+import { internalTopicsIn } from './internal-topics.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store.ts'
+import type { TopicRegistry } from './topic-registry.ts'
 import type { TopicState } from './topics.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
 export interface ApplicationsDependencies {
   readonly store: StateStore
-  readonly topics: TopicView
+  readonly topics: TopicRegistry
   readonly hash: StateHash
   readonly level: () => number
 }
@@ -58,6 +61,7 @@ export class Applications {
   private readonly rows = new Map<number, StoredRows>()
   private readonly machines = new Map<StateApplication, ApplicationMachine>()
   private readonly hooks = new Map<number, TopicHooks>()
+  private readonly rules: TopicRules[] = []
 
   /** @throws if a prefix or a command code is out of range or used twice */
   constructor(list: readonly StateApplication[], deps: ApplicationsDependencies) {
@@ -79,7 +83,8 @@ export class Applications {
   /** Must be called once the topics are loaded. */
   load(): void {
     for (const application of this.list) {
-      const { topics } = this.machineOf(application)
+      const { topics, topicRules } = this.machineOf(application)
+      if (topicRules !== undefined) this.rules.push(topicRules)
       if (topics !== undefined) this.hooks.set(application.prefix, topics)
     }
   }
@@ -92,6 +97,7 @@ export class Applications {
     const machine = application.open({
       rows: this.rows.get(application.prefix) as StoredRows,
       topics: this.deps.topics,
+      internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
       machine: other => this.machineOf(other),
     })
     this.machines.set(application, machine)
@@ -149,7 +155,7 @@ export class Applications {
     if (!(isTopicChange(command) || command.type === 'addToTransaction') || !this.isEnabled)
       return undefined
     for (const topic of this.topicsOf(command))
-      for (const hooks of this.hooks.values()) {
+      for (const hooks of [...this.hooks.values(), ...this.rules]) {
         const rejection = hooks.checkChange?.(command, topic)
         if (rejection !== undefined) return rejection
       }
@@ -194,7 +200,21 @@ export class Applications {
     return all
   }
 
+  /** The offset from which the partition's records must be kept; Infinity if all may be deleted. */
+  trimLimit(topic: TopicState, partition: number): number {
+    let limit = isInternalTopicName(topic.name) ? 0 : Number.POSITIVE_INFINITY
+    for (const rules of this.rules) limit = Math.min(limit, rules.trimLimit(topic, partition))
+    return limit
+  }
+
+  topicCreated(topic: TopicState): void {
+    for (const rules of this.rules) rules.created(topic)
+  }
+
   topicDeleted(topic: TopicState): void {
+    const { writtenBytes } = this
+    for (const rules of this.rules) rules.deleted(topic)
+    this.hasChanges ||= this.writtenBytes > writtenBytes
     const owner = this.ownerOf(topic)
     this.hasChanges ||= owner !== undefined
     owner?.deleted(topic)

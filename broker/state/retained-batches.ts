@@ -15,7 +15,10 @@ export interface RetentionDefaults {
 /** Batches deleted per partition by a `retain` command without `batchesMax`. */
 export const retainedBatchesMax = 10_000
 
-/** The first offset retained at log time `time`, and the number of batches before it, up to `batchesMax`. */
+/**
+ * The first offset retained at log time `time`, and the number of batches before it, up to `batchesMax`. Records from
+ * `trimLimit` on are kept.
+ */
 export function retained(
   topics: TopicRegistry,
   topic: TopicState,
@@ -23,6 +26,7 @@ export function retained(
   defaults: RetentionDefaults,
   time: number,
   batchesMax: number,
+  trimLimit = Number.POSITIVE_INFINITY,
 ): { readonly from: number; readonly batches: number } {
   const keepAll = { from: partition.start, batches: 0 }
   if (!cleanupPolicy(topic).delete) return keepAll
@@ -38,6 +42,7 @@ export function retained(
     const isOld = ms >= 0 && entry.timestamp + ms < time
     const isOverSize = bytes >= 0 && remainingBytes - entry.length >= bytes
     if ((!isOld && !isOverSize) || entry.base >= end || batches === batchesMax) break
+    if (entry.base + entry.span > trimLimit) break
     batches++
     remainingBytes -= entry.length
     from = entry.base + entry.span

@@ -10,6 +10,7 @@ import {
   unknownPartition,
   unknownTopic,
 } from './decisions.ts'
+import { deleteInternalTopics } from './internal-topics.ts'
 import type { LogMeter } from './log-meter.ts'
 import { compacted, relocate } from './moved-batches.ts'
 import { type RestoreMachine, topicRestoring } from './restore/restore-machine.ts'
@@ -142,6 +143,7 @@ export class TopicMachine {
     this.hash.string(topic.name)
     this.hash.number(topic.id)
     this.deps.groups.topicCreated(topic, context.time)
+    this.deps.applications.topicCreated(topic)
     return accepted(context, topicResult(topic, true))
   }
 
@@ -149,6 +151,7 @@ export class TopicMachine {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
     this.topics.delete(topic)
+    deleteInternalTopics(this.topics, topic)
     this.deps.groups.topicDeleted(topic, context.time)
     this.deps.shares.topicDeleted(topic)
     this.deps.transactions.topicDeleted(topic)
@@ -218,6 +221,7 @@ export class TopicMachine {
         command,
         context.time,
         limit,
+        this.deps.applications.trimLimit(topic, number),
       )
       if (budget !== undefined) budget -= batches
       this.advanceStart(partition, from, context)

@@ -1,6 +1,7 @@
 // Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
 // index is mostly in the store (batch-index.ts).
 
+import { isInternalTopicName } from '../../wire/topic-name.ts'
 import { BatchIndex, dropRecent, type EntryVisitor } from './batch-index.ts'
 import { BatchLocations } from './batch-locations.ts'
 import { IndexCommit } from './index-commit.ts'
@@ -38,8 +39,10 @@ export interface HiddenTopic {
 
 export class TopicRegistry {
   readonly byId = new Map<number, TopicState>()
-  /** Hidden topics are not included. */
+  /** Hidden and internal topics are not included. */
   readonly byName = new Map<string, TopicState>()
+  /** The internal topics of applications, by name. Hidden ones are not included. */
+  readonly internal = new Map<string, TopicState>()
   /** Topics that are being restored, by the names that they will have. */
   readonly hidden = new Map<string, TopicState>()
   /** Topics created by restores, by restore id and index in the archive. */
@@ -157,14 +160,14 @@ export class TopicRegistry {
     topic.restore = { id, index, done: true, ranges: new Uint8Array() }
     topic.epochs = topic.epochs.map(epoch => ({ ...epoch, lsn }))
     this.hidden.delete(topic.name)
-    this.byName.set(topic.name, topic)
+    this.namesOf(topic).set(topic.name, topic)
     this.dirtyTopics.add(topic.id)
   }
 
   delete(topic: TopicState): void {
     const { restore } = topic
     this.byId.delete(topic.id)
-    ;(isHidden(topic) ? this.hidden : this.byName).delete(topic.name)
+    this.namesOf(topic).delete(topic.name)
     if (restore !== undefined) {
       const byIndex = this.restores.get(restore.id)
       if (byIndex?.get(restore.index) === topic) byIndex.delete(restore.index)
@@ -360,9 +363,14 @@ export class TopicRegistry {
     }
   }
 
+  private namesOf(topic: TopicState): Map<string, TopicState> {
+    if (isHidden(topic)) return this.hidden
+    return isInternalTopicName(topic.name) ? this.internal : this.byName
+  }
+
   private add(topic: TopicState): void {
     this.byId.set(topic.id, topic)
-    ;(isHidden(topic) ? this.hidden : this.byName).set(topic.name, topic)
+    this.namesOf(topic).set(topic.name, topic)
     if (topic.restore !== undefined) {
       const { id, index } = topic.restore
       const byIndex = this.restores.get(id)

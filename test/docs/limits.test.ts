@@ -13,6 +13,8 @@ import { idleTransactionMsMax } from '../../broker/applications/sql/postgres/con
 import { sessionBytesMax } from '../../broker/applications/sql/postgres/portal.ts'
 import { portalsMax, statementsMax } from '../../broker/applications/sql/postgres/queries.ts'
 import { sqlStatementsMax } from '../../broker/applications/sql/query.ts'
+import { treeLevels } from '../../broker/applications/verifiable/state/tree.ts'
+import { treesPerPartitionMax } from '../../broker/applications/verifiable/state/verifiable-machine.ts'
 import { sqlFrameBytesMax } from '../../broker/sql/confinement.ts'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
@@ -103,5 +105,7 @@ it('docs/limits.md has each limit of tables, searches and SQL, by its name', () 
     sqlFrameBytesMax,
     sqlCursorsMax,
     sqlStatementsMax,
+    treeLevels,
+    treesPerPartitionMax,
   })
 })

@@ -119,6 +119,7 @@ describe('folders', () => {
     'security',
     'load',
     'batches',
+    'tlog',
     'schemas',
     'sql',
     'state',

@@ -6,6 +6,7 @@
 
 import { type Admin, LogloomError } from '../../../client/index.ts'
 import { checkTopicName } from '../../../wire/index.ts'
+import { verifiableConfigKey } from '../../../wire/verifiable.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { warn } from '../base/failure.ts'
 import type { GlobalOptions } from '../base/options.ts'
@@ -16,6 +17,7 @@ import { formatList } from '../base/table.ts'
 export interface CreateOptions {
   readonly partitions?: number
   readonly config?: Record<string, string>
+  readonly verifiable?: boolean
   readonly ifNotExists?: boolean
 }
 
@@ -27,7 +29,8 @@ export function createTopics(
   names: readonly string[],
   o: CreateOptions & GlobalOptions,
 ): Promise<void> {
-  const { partitions, config, ifNotExists = false } = o
+  const { partitions, ifNotExists = false } = o
+  const config = o.verifiable === true ? { ...o.config, [verifiableConfigKey]: 'true' } : o.config
   const settings = {
     ...(partitions === undefined ? {} : { partitions }),
     ...(config === undefined ? {} : { config }),

@@ -38,6 +38,7 @@ export function addTopicCommand(program: Command): void {
       integer(1),
     )
     .option('--config <key=value>', 'topic setting, such as retention.ms=7d; repeatable', keyValue)
+    .option('--verifiable', 'sign its history, so that `logloom proof` can detect changes')
     .option('--if-not-exists', 'succeed if the topic already exists')
     .addHelpText(
       'after',

@@ -11,7 +11,11 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optBool, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
-import { checkNewTopicName } from '../../../wire/topic-name.ts'
+import {
+  checkNewTopicName,
+  isInternalTopicName,
+  sourceTopicName,
+} from '../../../wire/topic-name.ts'
 import { canaryTopic } from '../../metrics/canary.ts'
 import { ArchiveReader, type Chunk } from '../../snapshot/archive-reader.ts'
 import {
@@ -141,7 +145,7 @@ export async function dropRestore(
 /** Maps archive topic indexes to their names in the cluster. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
 function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMap<number, string> {
   const { topics: requested, prefix = '', rename = {} } = o
-  const names = new Set(topics.map(({ topic }) => topic))
+  const names = new Set(topics.map(({ topic }) => sourceTopicName(topic)))
   for (const name of [...(requested ?? []), ...Object.keys(rename)])
     if (!names.has(name))
       throw new LogloomError(
@@ -154,8 +158,10 @@ function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMa
   const taken = new Set<string>()
   for (const [index, { topic }] of topics.entries()) {
     if (!isSelected(topic, o)) continue
-    const name = Object.hasOwn(rename, topic) ? (rename[topic] as string) : `${prefix}${topic}`
-    if (name !== topic) checkNewTopicName(name)
+    const source = sourceTopicName(topic)
+    const target = Object.hasOwn(rename, source) ? (rename[source] as string) : `${prefix}${source}`
+    if (target !== source) checkNewTopicName(target)
+    const name = `${target}${topic.slice(source.length)}`
     if (taken.has(name))
       throw new LogloomError('INVALID_REQUEST', `two topics would have the name ${name}`, {
         topic: name,
@@ -168,7 +174,7 @@ function selectTopics({ topics }: CheckedArchive, o: RestoreOptions): ReadonlyMa
 
 /** Skips the canary topic unless it is named: the broker creates its own. */
 function isSelected(topic: string, { topics = [], rename = {} }: RestoreOptions): boolean {
-  if (topics.length > 0) return topics.includes(topic)
+  if (topics.length > 0) return topics.includes(sourceTopicName(topic))
   return topic !== canaryTopic || Object.hasOwn(rename, topic)
 }
 
@@ -259,12 +265,16 @@ class SnapshotRestorer {
 
   async createTopics(): Promise<void> {
     const window = new RequestWindow(topicsInFlightMax, Number.MAX_SAFE_INTEGER)
-    for (const [index, topic] of this.selected) {
-      const row = this.archive.topics[index] as CheckedArchive['topics'][number]
-      const page = packPage([topicRow({ ...row, topic })])
-      await window.run(page.length, signal => this.call('restoreTopic', { index, page }, signal))
+    // An internal topic needs its source.
+    for (const isInternal of [false, true]) {
+      for (const [index, topic] of this.selected) {
+        if (isInternalTopicName(topic) !== isInternal) continue
+        const row = this.archive.topics[index] as CheckedArchive['topics'][number]
+        const page = packPage([topicRow({ ...row, topic })])
+        await window.run(page.length, signal => this.call('restoreTopic', { index, page }, signal))
+      }
+      await window.drained()
     }
-    await window.drained()
   }
 
   async sendBatches(onProgress: (done: number, total: number) => void): Promise<void> {

@@ -10,6 +10,7 @@ import { createServer } from 'node:net'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { makeDirectory } from '../../host/make-directory.ts'
+import { newSigningKey } from '../../tlog/checkpoint.ts'
 import { exitCodes, UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'
 import { globalsOf } from '../base/options.ts'
@@ -41,6 +42,9 @@ export async function dev(flags: DevOptions, command: Command): Promise<void> {
   const secretFile = join(data, 'cluster-secret')
   if (!existsSync(secretFile))
     writeFileSync(secretFile, `${randomBytes(24).toString('base64url')}\n`, { mode: 0o600 })
+  const proofKeyFile = join(data, 'proof.key')
+  if (!existsSync(proofKeyFile))
+    writeFileSync(proofKeyFile, `${newSigningKey()}\n`, { mode: 0o600 })
   const names = Array.from({ length: count }, (_, i) => `n${i + 1}`)
   const peers = await peersOf(names, join(data, 'peers'), port)
   let stopping = false
@@ -57,6 +61,7 @@ export async function dev(flags: DevOptions, command: Command): Promise<void> {
         node,
         peers,
         'cluster-secret-file': secretFile,
+        'proof-key-file': proofKeyFile,
         data: join(data, node),
         port: String(port === 0 ? 0 : port + i),
         loglet,

@@ -101,8 +101,8 @@ const schemas: Readonly<Record<string, object>> = {
 }
 
 const content = (schema: string): object =>
-  schema === 'Bytes'
-    ? { 'application/octet-stream': {} }
+  schema === 'Bytes' || schema === 'Text'
+    ? { [schema === 'Text' ? 'text/plain' : 'application/octet-stream']: {} }
     : { 'application/json': { schema: { $ref: `#/components/schemas/${schema}` } } }
 
 export function openApi(

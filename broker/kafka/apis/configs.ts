@@ -10,7 +10,6 @@ import {
   listConfigResources as listApi,
   resourceTypes,
 } from '../../../wire/kafka/messages/configs.ts'
-import { sqlColumnsKey } from '../../../wire/sql.ts'
 import { hooksOf } from '../../service/topic-hooks.ts'
 import { defineHandler, errorFields, type RequestContext } from '../api-handler.ts'
 import {
@@ -119,7 +118,7 @@ export const alterConfigs = defineHandler({
         const config = parseConfigEntries(configs)
         const kept = { ...hooksOf(ctx.context, { config: before })?.defaults.config, ...config }
         // Tools leave out what is shown as read-only.
-        const isReset = (name: string): boolean => !(name in kept) && name !== sqlColumnsKey
+        const isReset = (name: string): boolean => !(name in kept) && !name.startsWith('logloom.')
         return { config, unset: Object.keys(before).filter(isReset) }
       })
     }

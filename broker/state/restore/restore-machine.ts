@@ -5,6 +5,7 @@
 
 import { getU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
+import { isInternalTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
 import type { SummarizedBatch } from '../batch-summary.ts'
 import {
   type ApplyContext,
@@ -90,13 +91,20 @@ export class RestoreMachine {
   private createTopic(command: Of<'restoreTopic'>, { time, effectLsn }: ApplyContext): Outcome {
     const { topics, hash } = this.deps
     const { restore, index, topic: name, epochs } = command
-    const existing = topics.byName.get(name) ?? topics.hidden.get(name)
+    const existing = topics.byName.get(name) ?? topics.hidden.get(name) ?? topics.internal.get(name)
     if (existing !== undefined) {
       const { restore: origin } = existing
       if (origin?.id === restore && origin.index === index) return topicResult(existing, false)
       if (isHidden(existing)) return topicRestoring(name, origin?.id ?? '')
       return rejectedUnstored('TOPIC_EXISTS', `topic ${name} already exists`, { topic: name })
     }
+    if (
+      isInternalTopicName(name) &&
+      topics.hidden.get(sourceTopicName(name))?.restore?.id !== restore
+    )
+      return rejectedUnstored('INVALID_REQUEST', `${name} can be restored only with its source`, {
+        topic: name,
+      })
     const partitions = epochs.at(-1)?.[0] ?? 0
     if (topics.partitionCount + partitions > partitionsMax)
       return rejectedUnstored(
@@ -107,6 +115,7 @@ export class RestoreMachine {
     const topic = topics.createHidden(command, Math.min(command.createdAt, time), effectLsn)
     hash.string(name)
     hash.number(topic.id)
+    this.deps.applications.topicCreated(topic)
     return topicResult(topic, true)
   }
 
@@ -317,7 +326,7 @@ export class RestoreMachine {
     for (const topic of hidden) {
       topics.reveal(topic, n => rangeOf(topic, n), context.effectLsn)
       hash.number(topic.id)
-      groups.topicCreated(topic, context.time)
+      if (!isInternalTopicName(topic.name)) groups.topicCreated(topic, context.time)
     }
     this.deps.applications.restoreEnded(restore, true)
     return { ok: true, result: { topics: count, finished: hidden.length > 0 } }

@@ -81,6 +81,18 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
     }).noValue('No consumer groups'),
   )
 
+  .withRow(new RowBuilder('Verifiable topics'))
+  .withPanel(
+    graph('Hashing lag', 'Records that no signed checkpoint covers yet.', 'short', {
+      '{{topic}}': state('logloom_verifiable_lag_records'),
+    }).noValue('No verifiable topics'),
+  )
+  .withPanel(
+    graph('Hashed records', 'Records added to the Merkle trees.', 'ops', {
+      hashed: rate(ofBrokers('logloom_verifiable_hashed_records_total')),
+    }),
+  )
+
   .withRow(new RowBuilder('Tables and leases'))
   .withPanel(
     graph('Rows', 'Rows in each table.', 'short', {

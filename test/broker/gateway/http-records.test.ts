@@ -167,6 +167,8 @@ describe('the HTTP API', () => {
       ...routes,
       ...tableRoutes(() => Promise.resolve()),
       { method: 'POST', path: '/sql' },
+      { method: 'GET', path: '/topics/{topic}/partitions/{partition}/checkpoint' },
+      { method: 'GET', path: '/topics/{topic}/partitions/{partition}/tile/{tile}' },
     ].map(({ method, path }) => `${method} ${path}`)
     expect(described.sort()).toEqual(all.map(route => route.replace('{key+}', '{key}')).sort())
     expect(info.version).toBe(packageVersion())

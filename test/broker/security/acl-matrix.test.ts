@@ -2,6 +2,7 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { applications } from '../../../broker/applications/index.ts'
+import { resolveSettings } from '../../../broker/config/settings.ts'
 import { startApplications } from '../../../broker/gateway/application.ts'
 import { startBroker } from '../../../broker/index.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
@@ -28,7 +29,11 @@ describe('the matrix', () => {
   it('has every operation', async () => {
     const other = await startBroker({ loglet: 'memory', port: 0 })
     await other.close()
-    const context = { broker: other.broker, stats: new GatewayStats(1) } as GatewayContext
+    const context = {
+      broker: other.broker,
+      stats: new GatewayStats(1),
+      settings: resolveSettings({}),
+    } as GatewayContext
     const known = Object.keys(startApplications(applications, context).operations).sort()
     const listings = ['listTopics', 'listTables', 'listGroups']
     // `sql` rejects all scoped tokens, whatever their grants: see test/sql/server.test.ts.

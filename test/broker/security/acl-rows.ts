@@ -422,6 +422,17 @@ export const rows: readonly Row[] = [
       commit: { group: n.group, offsets: [{ topic: n.topic, partition: 0, offset: 0 }] },
     }),
   },
+  ...['fetchCheckpoint', 'fetchTile', 'resetOrigin'].map(op => ({
+    op,
+    needs: op === 'resetOrigin' ? cluster('alter') : topic('read'),
+    fields: (n: { readonly topic: string }) => ({
+      topic: n.topic,
+      partition: 0,
+      level: 0,
+      index: 0,
+    }),
+    may: ['NOT_VERIFIABLE'],
+  })),
   { op: 'grantLease', needs: none, fields: () => ({ ttlMs: 3_600_000 }) },
   { op: 'renewLease', needs: none, fields: () => ({ lease: 'x' }), may: ['LEASE_EXPIRED'] },
   { op: 'endLease', needs: none, fields: () => ({ lease: 'x' }) },

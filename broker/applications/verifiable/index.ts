@@ -1,0 +1,81 @@
+// Verifiable topics: each partition is also a transparency log with signed checkpoints (docs/verifiable.md).
+//
+// Produce and apply hash nothing. A job follows the partitions and stores their Merkle trees in internal topics, and
+// any broker signs the newest applied root on request.
+
+import { describeDurability } from '../../../loglets/durability.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Broker } from '../../broker.ts'
+import type { Application } from '../../gateway/application.ts'
+import { rejectionError } from '../../service/propose.ts'
+import type { ServiceRules } from '../../service/topic-hooks.ts'
+import { verifiableLevel } from '../../state/feature-level.ts'
+import { mayForget, requireDurableLog } from './durability.ts'
+import { Hasher } from './hasher.ts'
+import { verifiableOperations } from './operations.ts'
+import { verifiableRoutes } from './routes.ts'
+import { Signing } from './signing.ts'
+import { isVerifiable } from './state/topic-rules.ts'
+import { verifiableState } from './state/verifiable-machine.ts'
+import { verifiableFindings, verifiableMetrics } from './status.ts'
+import { TreeReader } from './tree-reader.ts'
+
+export const verifiable: Application = {
+  state: verifiableState,
+  start: context => {
+    const { broker } = context
+    const signing = new Signing(context)
+    const reader = new TreeReader(broker)
+    const hasher = new Hasher(broker, signing, reader)
+    const operations = verifiableOperations(signing, reader, hasher)
+    return {
+      operations: { ...operations },
+      routes: verifiableRoutes(operations),
+      rules: rulesOf(broker, signing),
+      jobs: [
+        {
+          name: 'verifiable-hashing',
+          consequence: 'checkpoints do not cover new records, and retention keeps them',
+          intervalMs: 1000,
+          run: signal => hasher.run(signal),
+        },
+      ],
+      findings: () => verifiableFindings(broker, signing, hasher),
+      metrics: registry => verifiableMetrics(registry, context, hasher),
+      close: () => hasher.close(),
+    }
+  },
+}
+
+function rulesOf(broker: Broker, signing: Signing): ServiceRules {
+  const machine = broker.machineOf(verifiableState)
+  return {
+    checkChange(command, topic) {
+      const isSet = 'config' in command && isVerifiable(command)
+      // An older broker would store the setting, but not enforce it.
+      if (isSet) broker.levels.require('a verifiable topic', verifiableLevel)
+      const rejection = machine.topicRules.checkChange?.(command, topic)
+      if (rejection !== undefined) {
+        // It is not in the log, so it has not used up the producer's sequence number.
+        const error = rejectionError({ ...rejection, decided: false })
+        if (rejection.code !== 'POLICY_VIOLATION') throw error
+        const hint =
+          'retry in a moment, or trim fewer records; `logloom health` says if hashing has stopped'
+        throw new LogloomError(rejection.code, error.message, error.details, { hint })
+      }
+      if (!isSet || !('topic' in command)) return
+      requireDurableLog(broker)
+      signing.key()
+    },
+    checkLoglet(spec) {
+      const [first] = machine.sources
+      if (first === undefined || !mayForget(spec)) return
+      throw new LogloomError(
+        'INVALID_SPEC',
+        `the verifiable topic ${first.name} needs a durable log, but on ${spec} ${describeDurability(spec)}`,
+        { spec, topic: first.name },
+        { hint: 'use a loglet that syncs before it acknowledges, or delete the verifiable topics' },
+      )
+    },
+  }
+}

@@ -1,0 +1,164 @@
+// Signs checkpoints. The private key is a file, and is in no log or snapshot; the state has only its public half.
+//
+// Guarantees: a tree is signed with one key under one origin until it is reset. A copy of a data directory signs
+// nothing before the log has recorded the copy, which changes all origins.
+
+import { createPrivateKey, hash, type KeyObject } from 'node:crypto'
+import { existsSync } from 'node:fs'
+import { join } from 'node:path'
+import { invalidConfig } from '../../config/setting-value.ts'
+import { secretFile } from '../../security/secret-file.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { commandOf } from '../../state/application.ts'
+import type { TopicState } from '../../state/topics.ts'
+import {
+  encodePublicKey,
+  formatVerifierKey,
+  newSigningKey,
+  signCheckpoint,
+} from '../../tlog/checkpoint.ts'
+import { type Frontier, rootOf } from '../../tlog/merkle.ts'
+import { formatOrigin } from '../../tlog/origin.ts'
+import type { Tree } from './state/tree.ts'
+import {
+  type Signer,
+  type VerifiableCommand,
+  type VerifiableMachine,
+  verifiableState,
+} from './state/verifiable-machine.ts'
+
+interface SigningKey {
+  readonly privateKey: KeyObject
+  readonly publicKey: string
+}
+
+const setting = 'proofKeyFile'
+const idBytes = 12
+const wrongKeyHint =
+  'give all brokers the original key with --proof-key-file, or change the key with `logloom proof reset`'
+
+export class Signing {
+  private readonly context: GatewayContext
+  private readonly machine: VerifiableMachine
+  /** Empty if there is neither a setting nor a data directory. */
+  private readonly path: string
+  private loaded: SigningKey | undefined
+
+  /** @throws INVALID_CONFIG if `proofKeyFile` is set but unusable */
+  constructor(context: GatewayContext) {
+    const { broker, directory, settings } = context
+    this.context = context
+    this.machine = broker.machineOf(verifiableState)
+    this.path = settings.proofKeyFile || (directory ? join(directory.path, 'proof.key') : '')
+    if (settings.proofKeyFile !== '') this.key()
+  }
+
+  /**
+   * Reads the key file once it exists. A standalone broker creates it, unless that would hide the loss of a key.
+   * @throws INVALID_CONFIG
+   */
+  key(mayReplace = false): SigningKey {
+    if (this.loaded !== undefined) return this.loaded
+    const { path, context, machine } = this
+    const isStandalone = context.cluster === undefined && !context.broker.isReadOnly
+    const mayCreate = isStandalone && path !== '' && (mayReplace || !machine.hasSigners)
+    const create = `create one with \`(umask 077; openssl genpkey -algorithm ed25519 -out FILE)\``
+    if (!mayCreate && !existsSync(path))
+      throw invalidConfig(
+        `${setting}: verifiable topics need a signing key, but ${path || 'the file'} does not exist`,
+        setting,
+        machine.hasSigners
+          ? wrongKeyHint
+          : `${create}, and pass --proof-key-file FILE to all brokers`,
+      )
+    const { text } = secretFile(
+      setting,
+      path,
+      newSigningKey,
+      'replace it and run `logloom proof reset`',
+    )
+    const privateKey = parsePrivateKey(text)
+    if (privateKey?.asymmetricKeyType !== 'ed25519')
+      throw invalidConfig(
+        `${setting}: ${path} is not an Ed25519 private key in PEM format`,
+        setting,
+        create,
+      )
+    this.loaded = { privateKey, publicKey: encodePublicKey(privateKey) }
+    return this.loaded
+  }
+
+  /** Whether {@link key} succeeds. `health` reports why it does not. */
+  get hasKey(): boolean {
+    try {
+      return this.key() !== undefined
+    } catch {
+      return false
+    }
+  }
+
+  /** @throws INVALID_CONFIG */
+  newSigner(mayReplaceKey = false): Signer {
+    const { publicKey } = this.key(mayReplaceKey)
+    return { seed: this.context.broker.random.hex(idBytes), publicKey }
+  }
+
+  /** Changes all origins if this broker runs on a copied directory that the log does not know yet. */
+  async registerCopy(): Promise<void> {
+    const copyId = this.context.directory?.copyId
+    if (copyId !== undefined && !this.machine.hasCopy(copyId))
+      await this.propose({ type: 'registerCopy', copyId })
+  }
+
+  /** The partition's trees. Creates the first one, and assigns origins if this broker has a key. */
+  async open(
+    source: TopicState,
+    partition: number,
+    hasKey = this.hasKey,
+  ): Promise<readonly Tree[]> {
+    const { machine } = this
+    await this.registerCopy()
+    const trees = machine.treesOf(source, partition)
+    if (trees.length > 0 && (!hasKey || trees.every(tree => machine.signerOf(tree)))) return trees
+    const signer = hasKey ? this.newSigner() : null
+    await this.propose({ type: 'openTree', topicId: source.id, partition, signer })
+    return machine.treesOf(source, partition)
+  }
+
+  /** @throws INVALID_CONFIG unless this broker has the tree's key */
+  checkKey(tree: Tree): void {
+    const { publicKey } = this.key()
+    if ((this.machine.signerOf(tree)?.publicKey ?? publicKey) === publicKey) return
+    const message = `${setting}: ${this.path} is not the key that signs ${tree.source.name}[${tree.partition}]`
+    throw invalidConfig(message, setting, wrongKeyHint)
+  }
+
+  /** The tree must come from {@link open}. @throws INVALID_CONFIG */
+  sign(tree: Tree, frontier: Frontier): { readonly checkpoint: string; readonly key: string } {
+    this.checkKey(tree)
+    const { privateKey } = this.key()
+    const { source, partition, first } = tree
+    const { seed } = this.machine.signerOf(tree) as Signer
+    const id = hash('sha256', `${seed}/${this.machine.lineage}`).slice(0, 2 * idBytes)
+    const origin = formatOrigin({ id, topic: source.name, partition, first })
+    const checkpoint = { origin, size: frontier.size, root: rootOf(frontier) }
+    return {
+      checkpoint: signCheckpoint(checkpoint, privateKey),
+      key: formatVerifierKey(origin, privateKey),
+    }
+  }
+
+  async propose(command: VerifiableCommand): Promise<void> {
+    await proposeOrThrow(this.context, commandOf(verifiableState, command))
+  }
+}
+
+/** Undefined if the text is no private key. The cause is dropped, because it could quote the secret. */
+function parsePrivateKey(text: string): KeyObject | undefined {
+  try {
+    return createPrivateKey(text)
+  } catch {
+    return undefined
+  }
+}

@@ -1,0 +1,87 @@
+// The health findings and metrics of verifiable topics (docs/metrics.md).
+
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Broker } from '../../broker.ts'
+import { degraded, type Finding } from '../../host/health.ts'
+import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { isHidden, type TopicState } from '../../state/topics.ts'
+import { durabilityProblem, durableHint } from './durability.ts'
+import type { Hasher } from './hasher.ts'
+import type { Signing } from './signing.ts'
+import { hashedTo, hasLostTail, type Tree } from './state/tree.ts'
+import { verifiableState } from './state/verifiable-machine.ts'
+
+export function verifiableFindings(
+  broker: Broker,
+  signing: Signing,
+  hasher: Hasher,
+): readonly Finding[] {
+  const machine = broker.machineOf(verifiableState)
+  if (machine.sources.size === 0) return []
+  const trees = [...machine.sources].flatMap(source =>
+    source.partitions.flatMap(({ partition }) => machine.treesOf(source, partition).at(-1) ?? []),
+  )
+  const findings: Finding[] = []
+  const problem = durabilityProblem(broker)
+  if (problem !== undefined)
+    findings.push(
+      degraded(`${durableHint}: verifiable topics are not hashed or signed, because ${problem}`),
+    )
+  try {
+    signing.key()
+    for (const tree of trees) signing.checkKey(tree)
+  } catch (error) {
+    if (!(error instanceof LogloomError)) throw error
+    findings.push(degraded(`${error.hint}: this broker cannot sign checkpoints (${error.message})`))
+  }
+  const reasonOf = (tree: Tree): string | undefined => {
+    if (hasLostTail(tree)) return 'a part of the log was lost'
+    return broker.isOldest ? hasher.problems.get(tree.store) : undefined
+  }
+  const [first, ...others] = trees.filter(reasonOf)
+  if (first === undefined) return findings
+  const { source, partition } = first
+  const more = others.length === 0 ? '' : ` and ${others.length} more`
+  return findings.concat(
+    degraded(
+      `repair the storage, or run \`logloom proof reset ${source.name} --partition ${partition}\`: ` +
+        `hashing and retention have stopped in ${source.name}[${partition}]${more}, because ${reasonOf(first)}`,
+    ),
+  )
+}
+
+export function verifiableMetrics(
+  registry: MetricRegistry,
+  { broker, settings }: GatewayContext,
+  hasher: Hasher,
+): void {
+  const machine = broker.machineOf(verifiableState)
+  const lagOf = (source: TopicState): number =>
+    source.partitions.reduce(
+      (sum, { partition }) =>
+        sum +
+        broker.lagRecords(
+          source.id,
+          partition,
+          hashedTo(machine.treesOf(source, partition).at(-1)),
+        ),
+      0,
+    )
+  registry.gauge(
+    'logloom_verifiable_lag_records',
+    'Records of a verifiable topic that no checkpoint covers yet',
+    ['topic'],
+    () => {
+      const sources = broker.isOldest
+        ? [...machine.sources].filter(source => !isHidden(source))
+        : []
+      return cappedSeries('topic', sources, settings.metricsTopicsMax, lagOf)
+    },
+  )
+  registry.scalarCounter(
+    'logloom_verifiable_hashed_records_total',
+    'Records that this broker has added to the trees of verifiable topics',
+    () => hasher.hashed,
+  )
+}
