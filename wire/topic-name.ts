@@ -55,3 +55,6 @@ export function sourceTopicName(name: string): string {
 export function isInternalTopicName(name: string): boolean {
   return name.includes('/') && sourceTopicName(name) !== name
 }
+
+/** A source's name, the slash and the suffix. */
+export const internalTopicNameLengthMax = 249 + 1 + 32

@@ -9,7 +9,11 @@ import { viewOf } from '../../wire/bytes/view.ts'
 import { type Frame, packFrame, unpackFrame } from '../../wire/frames/frame.ts'
 import { groupNameBytesMax, isGroupName } from '../../wire/group-name.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
-import { checkTopicName, sourceTopicName } from '../../wire/topic-name.ts'
+import {
+  checkTopicName,
+  internalTopicNameLengthMax,
+  sourceTopicName,
+} from '../../wire/topic-name.ts'
 import { readAnyBinding } from '../security/check-binding.ts'
 import { readClientQuota, readEntity } from '../security/client-quota.ts'
 import { checkPrincipal, principalLengthMax } from '../security/principal-name.ts'
@@ -170,7 +174,7 @@ export function unpackNumbers(value: unknown, countMax: number): number[] {
 
 function topicOf(value: unknown): TopicRow {
   const { n, c, t, e, r } = mapOf(value)
-  const topic = text(n, 'a topic name', 249)
+  const topic = text(n, 'a topic name', internalTopicNameLengthMax)
   checkTopicName(sourceTopicName(topic))
   const config = configOf(c)
   const epochs = list(e, partitionEpochsMax).map((epoch): [number, number[]] => {

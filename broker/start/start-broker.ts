@@ -237,11 +237,7 @@ async function start(
     stats: gatewayStats,
     authenticator,
     cordon,
-    // A read-only broker takes nothing from its directory.
-    directory: directory && {
-      path: directory.path,
-      copyId: settings.readOnly ? undefined : directory.origin.copyId,
-    },
+    directory: directory && { path: directory.path, copyId: directory.origin.copyId },
     logDirs: logDirStatus,
     kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
     openKafka: async context => {

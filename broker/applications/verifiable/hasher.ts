@@ -47,6 +47,7 @@ export class Hasher {
   private readonly signing: Signing
   private readonly reader: TreeReader
   private readonly thread = new HashThread()
+  private isClosed = false
 
   constructor(broker: Broker, signing: Signing, reader: TreeReader) {
     this.broker = broker
@@ -80,7 +81,7 @@ export class Hasher {
         }
       })
     }
-    if (errors.length > 0) throw errors[0]
+    if (errors.length > 0 && !this.isClosed) throw errors[0]
   }
 
   /** The offset at which a new tree must start; undefined if this one can be extended. */
@@ -98,7 +99,9 @@ export class Hasher {
     return isIntact ? undefined : offset
   }
 
+  /** The job may still be running: the broker stops it later. */
   close(): void {
+    this.isClosed = true
     this.thread.stop()
   }
 
@@ -157,6 +160,7 @@ export class Hasher {
     const reading = broker.read(topicId, partition, from, readBytesMax, undefined, options)
     // A synchronous result is valid only until the next await.
     const { items } = reading instanceof Promise ? await reading : reading
+    if (this.isClosed) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
     if (items.length === 0) throw new LogloomError('INTERNAL', `no item at offset ${from}`)
     return this.thread.hash({ frontier, items, from, leavesMax, now: Math.floor(broker.now) })
   }

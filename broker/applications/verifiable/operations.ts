@@ -44,6 +44,14 @@ export function verifiableOperations(
   hasher: Hasher,
 ): VerifiableOperations {
   const sign = async (context: GatewayContext, request: TreeRequest): Promise<Frame> => {
+    // Its log is a private fork, which may be outdated.
+    if (context.broker.isReadOnly)
+      throw new LogloomError(
+        'READ_ONLY',
+        'a read-only broker signs no checkpoints',
+        {},
+        { hint: 'use a broker that was started without --read-only' },
+      )
     // Otherwise a lagging broker would sign a smaller tree than another one has, which looks like a rollback.
     await context.broker.fresh()
     const [source, state] = await findPartition(context, request)

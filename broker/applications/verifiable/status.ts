@@ -18,7 +18,7 @@ export function verifiableFindings(
   hasher: Hasher,
 ): readonly Finding[] {
   const machine = broker.machineOf(verifiableState)
-  if (machine.sources.size === 0) return []
+  if (machine.sources.size === 0 || broker.isReadOnly) return []
   const trees = [...machine.sources].flatMap(source =>
     source.partitions.flatMap(({ partition }) => machine.treesOf(source, partition).at(-1) ?? []),
   )
