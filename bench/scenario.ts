@@ -13,6 +13,7 @@ export const groups = [
   'tables',
   'sql',
   'zookeeper',
+  'verifiable',
   'scale',
   'backends',
   'limits',

@@ -34,6 +34,7 @@ import { switchScenario } from './switch/scenario.ts'
 import { tableCalls } from './tables/calls.ts'
 import { tableRows } from './tables/rows.ts'
 import { tableWatchers } from './tables/watchers.ts'
+import { verifiable } from './verifiable/scenario.ts'
 import { workloads } from './workloads/scenario.ts'
 import { zookeeper } from './zookeeper/scenario.ts'
 
@@ -61,6 +62,7 @@ export const scenarios: readonly Scenario[] = [
   tableWatchers,
   sql,
   zookeeper,
+  verifiable,
   nodeScaling,
   topics,
   consumers,

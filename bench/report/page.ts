@@ -19,6 +19,7 @@ const headings: Readonly<Record<Group, string>> = {
   tables: '## Tables',
   sql: '## SQL',
   zookeeper: '## ZooKeeper protocol',
+  verifiable: '## Verifiable topics',
   scale: '## Scaling',
   backends: '## Storage backends',
   limits: blocks(
