@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { featureLevel } from '../../broker/state/feature-level.ts'
 import { connect } from '../../client/index.ts'
-import { sqlColumnsKey } from '../../wire/sql.ts'
+import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import { cliPath, runCli, startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { type Bucket, read, startBucket, write } from '../broker/start/bucket.ts'
@@ -65,15 +65,15 @@ it(
 )
 
 it(
-  'a release of the previous level rejects a snapshot with declared SQL columns',
+  'a release of the previous level rejects a snapshot with a verifiable topic',
   () =>
     withPreviousLevel(({ cli }) =>
       withDirectory(async directory => {
-        const config = { [sqlColumnsKey]: 'id int primary key' }
-        const file = join(directory, 'declared.snapshot')
+        const config = { [verifiableConfigKey]: 'true' }
+        const file = join(directory, 'audit.snapshot')
         const source = await startBrokerProcess({ data: join(directory, 'source') })
         const client = await connect(source.url)
-        await client.admin().createTable('declared', { config })
+        await client.admin().createTopic('audit', { config })
         await client.close()
         await runCli(['snapshot', 'create', file, '--url', source.url])
         await source.kill('SIGTERM')
@@ -81,8 +81,8 @@ it(
         const restored = await runCli(['snapshot', 'restore', file, '--url', old.url])
         const listed = await runCli(['topic', 'list', '--url', old.url])
         await old.kill('SIGTERM')
-        expect(restored.stderr).toContain(sqlColumnsKey)
-        expect(listed.stdout).not.toContain('declared')
+        expect(restored.stderr).toContain(verifiableConfigKey)
+        expect(listed.stdout).not.toContain('audit')
       }),
     ),
   300_000,

@@ -24,6 +24,7 @@ import { securityGate } from './security-gates.ts'
 import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
 import { largeBatches } from './topic-gates.ts'
+import { verifiableTopics } from './verifiable-gates.ts'
 
 it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
@@ -38,7 +39,7 @@ it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as co
             '0.2.0': [tables, ...storageGates(directory)],
             '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
             '0.7.0': [declaredColumns],
-            [lastRelease]: [],
+            [lastRelease]: [verifiableTopics(directory)],
           }[version]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)

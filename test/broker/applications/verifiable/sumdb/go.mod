@@ -1,0 +1,7 @@
+// Pins the independent verifier. To update it: go get golang.org/x/mod@VERSION
+
+module logloom/sumdb
+
+go 1.21
+
+require golang.org/x/mod v0.20.0
