@@ -10,6 +10,10 @@
 /** Reasons with the tests that they apply to. A name is that of a test, or of a class. */
 export const exclusions: Readonly<Record<string, readonly string[]>> = {
   'needs reconfig, which Logloom leaves out': ['test_client.TestReconfig'],
+  "imitates reconfig by writing /zookeeper/config as ZooKeeper's `superDigest` user": [
+    'imps.TestFramework#testBackgroundConfigPathWithNamespace',
+    'imps.TestWatcherRemovalManager#testEnsembleTracker',
+  ],
   'needs read-only mode, which Logloom leaves out': ['test_connection.TestReadOnlyMode'],
   "needs the certificates of kazoo's own ensemble; the zkcli suite tests TLS": [
     'test_client.TestSSLClient',

@@ -57,7 +57,7 @@ class Cluster(list):
         self[0].run()
 
     def terminate(self):
-        self[0].stop()
+        """Called after each test class. The server keeps running, since each test has its own chroot."""
 
     def get_logs(self):
         return []
