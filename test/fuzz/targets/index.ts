@@ -15,6 +15,7 @@ import { tableCommands } from './table-commands.ts'
 import { arguments_, commandLines, settings, specs } from './texts.ts'
 import { tokens } from './tokens.ts'
 import { chains, metastore, peers } from './values.ts'
+import { zookeeperRequests } from './zookeeper-requests.ts'
 
 export const targets: readonly Target[] = [
   frames,
@@ -22,6 +23,7 @@ export const targets: readonly Target[] = [
   batchesGzip,
   requests,
   kafkaRequests,
+  zookeeperRequests,
   httpRecords,
   entries,
   tableCommands,
