@@ -18,6 +18,8 @@ export interface ClusterProcessOptions {
   readonly cli?: string
   /** Extra `logloom start` flags for all nodes. */
   readonly args?: readonly string[]
+  /** Gives each node a ZooKeeper port. */
+  readonly zookeeper?: boolean
 }
 
 /** Runs `work` with three nodes and a client. */
@@ -39,6 +41,8 @@ export function withCluster<T>(
 export class ClusterOfProcesses {
   readonly names: readonly string[]
   readonly urls: readonly string[]
+  /** Empty without the `zookeeper` option. */
+  zookeeperPorts: readonly number[] = []
   private cli = cliPath
   private args: readonly string[] = []
   /** Mount point of the last node's small disk. */
@@ -68,7 +72,7 @@ export class ClusterOfProcesses {
   static async start(
     directory: string,
     nodes = 3,
-    { smallDisk = false, cli = cliPath, args = [] }: ClusterProcessOptions = {},
+    { smallDisk = false, cli = cliPath, args = [], zookeeper = false }: ClusterProcessOptions = {},
   ): Promise<ClusterOfProcesses> {
     await mkdir(directory, { recursive: true })
     await writeFile(join(directory, 'secret'), 'a secret that the tests share\n')
@@ -81,6 +85,7 @@ export class ClusterOfProcesses {
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
+    if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
     if (smallDisk) {
       const mount = join(directory, cluster.names.at(-1) as string)
       await mkdir(mount)
@@ -109,6 +114,7 @@ export class ClusterOfProcesses {
       const port = to === i ? this.peerPorts[i] : this.links.get(`${i}>${to}`)?.port
       return `${name}=ws://127.0.0.1:${port}`
     })
+    const zookeeperPort = this.zookeeperPorts[i]
     this.processes[i] = await startBrokerProcess({
       data: join(this.directory, this.names[i] as string, 'data'),
       port: this.ports[i] as number,
@@ -120,6 +126,7 @@ export class ClusterOfProcesses {
         peers.join(),
         '--cluster-secret-file',
         join(this.directory, 'secret'),
+        ...(zookeeperPort === undefined ? [] : ['--zookeeper-port', String(zookeeperPort)]),
         ...this.args,
       ],
     })
@@ -183,6 +190,15 @@ export class ClusterOfProcesses {
     const ended = await Promise.race([exited.then(() => true), Promise.resolve(false)])
     if (ended) this.processes[i] = undefined
     return ended
+  }
+
+  /** Whether all nodes report the status `ok`. */
+  async isHealthy(): Promise<boolean> {
+    for (const url of this.urls) {
+      const response = await fetch(`${url.replace(/^ws/, 'http')}/health`)
+      if (((await response.json()) as { status: string }).status !== 'ok') return false
+    }
+    return true
   }
 
   /** Drops the traffic from node `from` to node `to`, and the responses to it. */

@@ -138,7 +138,7 @@ class TableChaosRun {
     for (const [i, name] of cluster.names.entries())
       if (await cluster.hasEnded(i)) throw new Error(`${name} exited unexpectedly`)
     // A segment that was opened during the fault has two replicas, and would not survive the next one.
-    for (const each of cluster.urls) await this.until(() => isHealthy(each))
+    await this.until(() => cluster.isHealthy())
   }
 
   /** @returns the function that ends the fault */
@@ -222,11 +222,6 @@ class TableChaosRun {
       }
     })
   }
-}
-
-async function isHealthy(url: string): Promise<boolean> {
-  const response = await fetch(`${url.replace(/^ws/, 'http')}/health`)
-  return ((await response.json()) as { status: string }).status === 'ok'
 }
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {

@@ -39,6 +39,7 @@ export const programs: readonly Program[] = [
   acceptance('groups-chaos', '180'),
   acceptance('queue-chaos', '120'),
   acceptance('table-chaos', '--seconds', '300'),
+  acceptance('zookeeper-chaos', '--seconds', '300'),
   ...[
     'sync-error',
     'disk-full',
@@ -61,6 +62,7 @@ export const programs: readonly Program[] = [
   ...[
     'batches-gzip',
     'requests',
+    'zookeeper-requests',
     'http-records',
     'entries',
     'table-commands',
