@@ -32,14 +32,15 @@ it('keeps containers that are new or in use, and a plain node that replaced a co
   const results = await client.call(
     op.multi(
       op.createContainer('/new'),
-      ...[op.createContainer('/used'), ...emptied('/used'), op.create('/used/y')],
-      ...[
-        op.createContainer('/plain'),
-        op.delete('/plain'),
-        op.create('/plain'),
-        ...emptied('/plain'),
-      ],
-      ...[op.createContainer('/z'), ...emptied('/z')],
+      op.createContainer('/used'),
+      ...emptied('/used'),
+      op.create('/used/y'),
+      op.createContainer('/plain'),
+      op.delete('/plain'),
+      op.create('/plain'),
+      ...emptied('/plain'),
+      op.createContainer('/z'),
+      ...emptied('/z'),
     ),
   )
   expect(results.filter(({ type }) => type === -1)).toEqual([])

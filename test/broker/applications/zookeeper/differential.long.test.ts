@@ -1,30 +1,34 @@
 // Sends the same random steps to real ZooKeeper and to Logloom, and compares what each session receives after each
-// step. LOGLOOM_TEST_SEQUENCES sets the number of sequences.
+// step. The broker restarts now and then, so that its nodes and sessions come from the store and not from a cache.
+// LOGLOOM_TEST_SEQUENCES sets the number of sequences.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import { backendProgram } from '../../../backends/installed.ts'
 import { startZooKeeper } from '../../../backends/zookeeper-server.ts'
 import { FuzzRandom } from '../../../fuzz/random.ts'
 import { testSeed } from '../../../seed.ts'
+import { storedBroker } from '../../data-copies.ts'
 import { ObservedServer, type Step } from './observed-server.ts'
 import { named, RequestGenerator, toJson } from './request-generator.ts'
-import { startZooKeeperBroker } from './start.ts'
 
-const sequences = Number(process.env['LOGLOOM_TEST_SEQUENCES'] ?? 25)
+const sequences = Number(process.env['LOGLOOM_TEST_SEQUENCES'] ?? 20)
 const stepsPerSequence = 150
 const sessions = [0, 1, 2]
 /** The servers would delete empty containers at different moments. */
 const containerCheckMs = 3_600_000
 
 /** A run must see all of these, or the generator has stopped reaching them. */
-const outcomes = [
-  ...['NoNode', 'NodeExists', 'NotEmpty', 'BadVersion', 'BadArguments', 'NoChildrenForEphemerals'],
-  ...['NoAuth', 'InvalidACL', 'NoWatcher', 'RuntimeInconsistency'],
-  ...['NodeCreated', 'NodeDeleted', 'NodeDataChanged', 'NodeChildrenChanged'],
-]
+const outcomes =
+  `NoNode NodeExists NotEmpty BadVersion BadArguments NoChildrenForEphemerals NoAuth InvalidACL NoWatcher
+  RuntimeInconsistency NodeCreated NodeDeleted NodeDataChanged NodeChildrenChanged`.split(/\s+/)
 
 /** Yields the steps of one sequence, and is sent what ZooKeeper's sessions received. */
-function* sequence(random: FuzzRandom, base: string): Generator<Step, void, readonly string[]> {
+function* sequence(
+  random: FuzzRandom,
+  base: string,
+  restarts: boolean,
+): Generator<Step, void, readonly string[]> {
   const requests = new RequestGenerator(random, base)
   const disconnected = new Set<number>()
   function* resume(session: number): Generator<Step, void, readonly string[]> {
@@ -39,6 +43,13 @@ function* sequence(random: FuzzRandom, base: string): Generator<Step, void, read
   for (const session of sessions) yield { kind: 'connect', session }
   yield { kind: 'send', session: 0, requests: [named('create', base)] }
   for (let n = 0; n < stepsPerSequence; n++) {
+    if (restarts && n === stepsPerSequence / 2) {
+      for (const session of sessions) {
+        yield { kind: 'disconnect', session }
+        disconnected.add(session)
+      }
+      yield { kind: 'restart', session: 0 }
+    }
     const session = random.pick(sessions)
     if (disconnected.has(session)) {
       if (random.oneIn(3)) yield* resume(session)
@@ -85,9 +96,16 @@ it.skipIf('skip' in backendProgram('zookeeper'))(
     vi.stubEnv('JAVA_TOOL_OPTIONS', `-Dznode.container.checkIntervalMs=${containerCheckMs}`)
     const real = await startZooKeeper()
     onTestFinished(() => real.close())
-    const { port } = await startZooKeeperBroker({ zookeeperContainerCheckMs: containerCheckMs })
+    const settings = {
+      zookeeperPort: await freePort(),
+      zookeeperContainerCheckMs: containerCheckMs,
+    }
+    let broker = await storedBroker({ settings })
     const zookeeper = new ObservedServer(Number(real.hosts[0]?.split(':')[1]))
-    const logloom = new ObservedServer(port)
+    const logloom = new ObservedServer(settings.zookeeperPort, async () => {
+      await broker.close()
+      broker = await storedBroker({ data: broker.data, settings })
+    })
     onTestFinished(async () => void (await Promise.all([zookeeper.close(), logloom.close()])))
 
     const random = new FuzzRandom(testSeed)
@@ -95,7 +113,7 @@ it.skipIf('skip' in backendProgram('zookeeper'))(
     let compared = 0
     for (let n = 0; n < sequences; n++) {
       const history: string[] = []
-      const steps = sequence(random, `/s${n}`)
+      const steps = sequence(random, `/s${n}`, n % 5 === 0)
       for (let next = steps.next([]); next.done !== true; compared++) {
         history.push(describeStep(next.value))
         const [expected, actual] = await Promise.all([

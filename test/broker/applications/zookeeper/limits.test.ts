@@ -75,3 +75,20 @@ it('survives a very long path in any operation', async () => {
     expect(error).toMatch(/^(Ok|BadArguments)$/)
   expect(await client.call(op.create('/a'))).toBe('/a')
 })
+
+it('rejects writes that would exceed zookeeperBytesMax, and still accepts those that free space', async () => {
+  const client = await (await startZooKeeperBroker({ zookeeperBytesMax: 2 ** 20 })).connect()
+  const large = Buffer.alloc(600_000)
+  const responses = await client.pipeline([
+    op.create('/a', large),
+    op.create('/b', large),
+    op.create('/b'),
+    op.setData('/b', large),
+    op.setData('/a', large),
+    op.delete('/a'),
+    op.setData('/b', large),
+  ])
+  expect(responses.map(({ error }) => error).join(' ')).toBe(
+    'Ok QuotaExceeded Ok QuotaExceeded Ok Ok Ok',
+  )
+})

@@ -9,19 +9,22 @@ import { type NamedRequest, named, toJson } from './request-generator.ts'
 import { type Acl, op, type Stat, type WatchLists } from './requests.ts'
 
 export type Step = { readonly session: number } & (
-  | { readonly kind: 'connect' | 'disconnect' | 'close' }
+  | { readonly kind: 'connect' | 'disconnect' | 'close' | 'restart' }
   | { readonly kind: 'resume'; readonly watches: WatchLists; readonly withPersistent: boolean }
   | { readonly kind: 'send'; readonly requests: readonly NamedRequest[] }
 )
 
 export class ObservedServer {
   readonly #port: number
+  readonly #restart: () => Promise<void>
   readonly #clients: ZooKeeperClient[] = []
   readonly #sessionIds: bigint[] = [0n]
   /** For each step, the highest zxid at its end, and its time range. */
   readonly #steps = [{ zxid: 0n, fromMs: 0, toMs: 0 }]
 
-  constructor(port: number) {
+  /** Without `restart`, that step does nothing. */
+  constructor(port: number, restart = (): Promise<void> => Promise.resolve()) {
+    this.#restart = restart
     this.#port = port
   }
 
@@ -73,7 +76,8 @@ export class ObservedServer {
       const created = await ZooKeeperClient.connect({ port })
       this.#clients[step.session] = created
       this.#sessionIds.push(created.session.id)
-    } else await client[step.kind]()
+    } else if (step.kind === 'restart') await this.#restart()
+    else await client[step.kind]()
   }
 
   #describe(one: Response | WatchEvent): string {

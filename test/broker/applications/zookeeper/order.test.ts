@@ -84,12 +84,13 @@ it('sends an event after the response that set its watch, and before any that sh
   const [reader, writer] = [await connect(), await connect()]
   await writer.call(op.create('/a', '0'))
   let written = 0
+  const isWriting = (): boolean => written < 200
   await Promise.all([
     (async () => {
-      while (written < 200) await writer.call(op.setData('/a', `${++written}`))
+      while (isWriting()) await writer.call(op.setData('/a', `${++written}`))
     })(),
     ...range(4).map(async () => {
-      while (written < 200) await reader.call(op.getData('/a', true))
+      while (isWriting()) await reader.call(op.getData('/a', true))
     }),
   ])
   await reader.call(op.getData('/a', true))
