@@ -1,15 +1,22 @@
-// One round of zookeeper-chaos.ts.
+// One round of zookeeper-chaos.ts. In CI, the pause and the partition rotate.
 
 import { spawnSync } from 'node:child_process'
 import { expect, it } from 'vitest'
+import { rotated } from '../rotation.ts'
 import { testSeed } from '../seed.ts'
 import { zookeeperChaos } from './zookeeper-chaos.ts'
 
 // table-chaos.long.test.ts fails in CI if Go is missing.
 it.skipIf(spawnSync('go', ['version']).status !== 0)(
-  "keeps ZooKeeper's guarantees through log switches, a kill and a pause (needs Go)",
+  "keeps ZooKeeper's guarantees through log switches and node failures (needs Go)",
   async ({ annotate }) => {
-    const { counts, anomalies } = await zookeeperChaos({ seed: testSeed, rounds: 1 })
+    const faults = [
+      'switchLog',
+      'kill',
+      ...rotated(['pause', 'partition'] as const, 2),
+      'switchLog',
+    ] as const
+    const { counts, anomalies } = await zookeeperChaos({ seed: testSeed, rounds: 1, faults })
     expect(anomalies).toEqual({})
     await annotate(JSON.stringify(counts))
   },

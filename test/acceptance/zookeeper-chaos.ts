@@ -1,6 +1,7 @@
-// Runs ZooKeeper sessions on three node processes under kill -9, pauses and log switches. Porcupine must accept the
-// history of writes and synced reads, and reject it with one stale read. The recipes of zookeeper-workloads.ts must
-// keep their invariants, no session or ephemeral node may be lost, and a switch must not even close a connection.
+// Runs ZooKeeper sessions on three node processes under kill -9, pauses, network partitions and log switches. Porcupine
+// must accept the history of writes and synced reads, and reject it with one stale read. The recipes of
+// zookeeper-workloads.ts must keep their invariants, no session or ephemeral node may be lost, and a switch must not
+// even close a connection.
 //
 // Usage: node zookeeper-chaos.js [--seed 1] [--rounds 2] [--seconds 0]. A round injects each fault once; rounds
 // continue until both limits are reached. Needs Go.
@@ -8,7 +9,7 @@
 import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { connect } from '../../client/index.ts'
-import { ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
+import { type Response, ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../broker/applications/zookeeper/requests.ts'
 import { Rng } from '../simulation/world.ts'
 import { withDirectory } from './broker-process.ts'
@@ -21,10 +22,13 @@ import { historyKinds, ZooKeeperHistory } from './zookeeper-history.ts'
 import { FailoverSession } from './zookeeper-session.ts'
 import { pipelineWrites, watchWhileMoving, ZooKeeperLock } from './zookeeper-workloads.ts'
 
+const allFaults = ['switchLog', 'kill', 'pause', 'partition', 'switchLog'] as const
+
 export interface ZooKeeperChaosOptions {
   readonly seed: number
   readonly rounds: number
   readonly seconds?: number
+  readonly faults?: readonly (typeof allFaults)[number][]
 }
 
 const specs = ['native', 'striped:3,servers=shared:native', 'striped:auto:native']
@@ -57,21 +61,21 @@ class ZooKeeperChaosRun {
   private readonly tally = new Tally()
   private readonly workers = new Workers(this.tally)
   private readonly sessions: FailoverSession[] = []
-  private pausedPort: number | undefined
+  private unusablePort: number | undefined
 
   constructor(cluster: ClusterOfProcesses, seed: number) {
     this.cluster = cluster
     this.rng = new Rng(seed)
   }
 
-  async main({ rounds, seconds = 0 }: ZooKeeperChaosOptions): Promise<Tally> {
+  async main({ rounds, seconds = 0, faults = allFaults }: ZooKeeperChaosOptions): Promise<Tally> {
     const { cluster, tally, workers, sessions } = this
     const deadline = performance.now() + seconds * 1000
     const history = new ZooKeeperHistory(tally, new Rng(this.rng.u32()))
     try {
       await this.startWorkloads(history)
       for (let round = 0; round < rounds || performance.now() < deadline; round++)
-        for (const fault of ['switchLog', 'kill', 'pause', 'switchLog'] as const) {
+        for (const fault of faults) {
           // Sessions do not return to a node by themselves.
           const ports = cluster.zookeeperPorts
           await Promise.all(sessions.map((session, i) => session.move(ports[i % ports.length])))
@@ -120,7 +124,7 @@ class ZooKeeperChaosRun {
 
   private async openSession(): Promise<FailoverSession> {
     const ports = (): number[] =>
-      this.cluster.zookeeperPorts.filter(port => port !== this.pausedPort)
+      this.cluster.zookeeperPorts.filter(port => port !== this.unusablePort)
     const session = await FailoverSession.open(ports, ports()[0] as number)
     if (this.sessions.push(session) === 1) await session.call(op.create('/members'), 'NodeExists')
     await session.call(op.create(`/members/${session.id}`, '0', ephemeral), 'NodeExists')
@@ -132,27 +136,40 @@ class ZooKeeperChaosRun {
     const before = losses()
     const spec = this.rng.pick(specs)
     const client = await connect(this.cluster.urls[node] as string)
-    await client
-      .admin()
-      .switchLog(spec)
-      .finally(() => client.close())
+    try {
+      await client.admin().switchLog(spec)
+    } finally {
+      await client.close()
+    }
     await this.progress(`after the switch to ${spec}`)
     this.tally.check(losses() === before, 'connection lost at a switch', spec)
   }
 
   /** A session that does not fail over must expire although its node is down. */
   private async kill(node: number): Promise<void> {
-    const { cluster, workers } = this
-    const port = cluster.zookeeperPorts[node] as number
-    const abandoned = await ZooKeeperClient.connect({ port, timeoutMs: 4000 })
-    await abandoned.call(op.create('/abandoned', '', ephemeral))
-    await cluster.kill(node)
+    await this.openStranded(node)
+    await this.cluster.kill(node)
     await this.progress('during kill')
-    const observer = this.sessions[1] as FailoverSession
-    await workers.until(
-      async () => (await observer.send(op.exists('/abandoned'))).error === 'NoNode',
-    )
-    await cluster.startNode(node)
+    await this.untilStrandedExpires()
+    await this.cluster.startNode(node)
+  }
+
+  /** An isolated node must stop serving a session before that expires, or a lock would have two holders. */
+  private async partition(node: number): Promise<void> {
+    const { cluster, tally } = this
+    const stranded = await this.openStranded(node)
+    await this.failOver(node, () => {
+      for (const other of cluster.names.keys()) {
+        cluster.cut(node, other)
+        cluster.cut(other, node)
+      }
+    })
+    await this.progress('during partition')
+    await this.untilStrandedExpires()
+    const { error } = await stranded.send(op.ping())
+    tally.check(error === 'ConnectionLoss', 'ping answered after expiry', error)
+    cluster.mend()
+    this.unusablePort = undefined
   }
 
   /** A paused node proposes the writes in its socket buffers long after their sessions have moved. */
@@ -162,21 +179,20 @@ class ZooKeeperChaosRun {
     const port = ports[node] as number
     const old = await ZooKeeperClient.connect({ port, timeoutMs: 40_000 })
     const path = await old.call(op.create('/late-', '', { mode: createModes.ephemeralSequential }))
-    this.pausedPort = port
-    // Let connection attempts end, because they have no timeout.
-    await Promise.all(this.sessions.map(session => session.connection()))
-    const resume = cluster.pause(node)
-    const late = old.pipeline([op.setData(path, 'late'), op.closeSession()])
-    const options = { port: ports[(node + 1) % ports.length] as number, session: old.session }
+    let resume = (): void => {}
+    let late = Promise.resolve<readonly Response[]>([])
     let moved: ZooKeeperClient
     try {
-      // This stands in for the read timeout of real clients.
-      await Promise.all(this.sessions.filter(each => each.port === port).map(each => each.move()))
+      await this.failOver(node, () => {
+        resume = cluster.pause(node)
+        late = old.pipeline([op.setData(path, 'late'), op.closeSession()])
+      })
       await this.progress('during pause')
-      moved = await ZooKeeperClient.connect({ ...options, timeoutMs: 40_000 })
+      const next = ports[(node + 1) % ports.length] as number
+      moved = await ZooKeeperClient.connect({ port: next, session: old.session })
     } finally {
       resume()
-      this.pausedPort = undefined
+      this.unusablePort = undefined
     }
     const errors = (await late).map(({ error }) => error)
     const areRejected = errors.every(error => ['SessionMoved', 'ConnectionLoss'].includes(error))
@@ -185,6 +201,32 @@ class ZooKeeperChaosRun {
     const [, read] = await moved.pipeline([op.sync(), op.delete(path, 0)])
     tally.check(read?.error === 'Ok', 'late write applied', read?.error)
     await Promise.all([old.disconnect(), moved.close()])
+  }
+
+  /** Makes a node unresponsive and moves its sessions, as the read timeout of real clients would. */
+  private async failOver(node: number, inject: () => void): Promise<void> {
+    const port = this.cluster.zookeeperPorts[node]
+    this.unusablePort = port
+    // Connection attempts have no timeout, so those in progress must end first.
+    await Promise.all(this.sessions.map(session => session.connection()))
+    inject()
+    await Promise.all(this.sessions.filter(each => each.port === port).map(each => each.move()))
+  }
+
+  /** Opens a session with an ephemeral node, which pings but never fails over. */
+  private async openStranded(node: number): Promise<ZooKeeperClient> {
+    const port = this.cluster.zookeeperPorts[node] as number
+    const client = await ZooKeeperClient.connect({ port, timeoutMs: 4000 })
+    await client.call(op.create('/stranded', '', ephemeral))
+    return client
+  }
+
+  private async untilStrandedExpires(): Promise<void> {
+    const observer = this.sessions[1] as FailoverSession
+    await observer.call(op.sync())
+    await this.workers.until(
+      async () => (await observer.send(op.exists('/stranded'))).error === 'NoNode',
+    )
   }
 
   /** Each node must have the ephemeral node of each session. */
