@@ -75,7 +75,7 @@ export function writeResponse(xid: number, zxid: number, result: WriteResult): B
   if (failure === undefined)
     for (const each of results) {
       multiHeader(writer, each.type === opCodes.createContainer ? opCodes.create2 : each.type)
-      if (each.type !== opCodes.check) writeResult(writer, each)
+      writeResult(writer, each)
     }
   else {
     for (const _ of results) multiError(writer, { code: 0 })
@@ -87,7 +87,7 @@ export function writeResponse(xid: number, zxid: number, result: WriteResult): B
 }
 
 function writeResult(writer: JuteWriter, { type, path, node }: OperationResult): JuteWriter {
-  if (type === opCodes.delete) return writer
+  if (type === opCodes.delete || type === opCodes.check) return writer
   if (type === opCodes.create) return writer.latin1(path)
   if (type === opCodes.create2 || type === opCodes.createContainer) writer.latin1(path)
   return writeStat(writer, node)

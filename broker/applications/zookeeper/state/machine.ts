@@ -4,6 +4,7 @@
 // event before any response that shows the change.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
+import { pluralize } from '../../../../wire/text/plural.ts'
 import type {
   ApplicationMachine,
   ApplicationSnapshot,
@@ -286,9 +287,13 @@ export class ZooKeeperMachine implements ApplicationMachine {
     if (meta.restore?.id === restore) return done
     const nodes = meta.totals.nodes - meta.totals.ephemerals - systemPaths.length
     if (nodes > 0 && this.unfinishedRestore === undefined)
-      return rejected('INVALID_REQUEST', `the cluster already has ${nodes} ZooKeeper nodes`, {
-        nodes,
-      })
+      return rejected(
+        'INVALID_REQUEST',
+        `the cluster already has ${pluralize(nodes, 'ZooKeeper node')}`,
+        {
+          nodes,
+        },
+      )
     this.endAllSessions()
     this.nodes.clear()
     meta.zxid = Math.max(meta.zxid, zxid) + zxidJump

@@ -27,10 +27,16 @@ export interface WriteRequest {
 const { create, create2, createContainer, createTtl, setData, setAcl, multi, closeSession } =
   opCodes
 const createTypes: readonly number[] = [create, create2, createContainer, createTtl]
-const multiTypes = new Set([...createTypes, opCodes.delete, setData, opCodes.check])
+const changeTypes = [...createTypes, opCodes.delete, setData]
+const multiTypes = new Set([...changeTypes, opCodes.check])
 const noAcl: Acl = []
 
-export const writeTypes: ReadonlySet<number> = new Set([...multiTypes, setAcl, multi, closeSession])
+export const writeTypes: ReadonlySet<number> = new Set([
+  ...changeTypes,
+  setAcl,
+  multi,
+  closeSession,
+])
 
 /** The request's type must be one of {@link writeTypes}. */
 export function decodeWrite(bytes: Uint8Array): WriteRequest | Failure {

@@ -7,7 +7,11 @@ import {
   tableState,
 } from '../../../../broker/applications/tables/state/table-machine.ts'
 import { tableConfig } from '../../../../broker/applications/tables/state/topic-rules.ts'
-import { commandOf, conditionsOf } from '../../../../broker/state/application.ts'
+import {
+  commandOf,
+  conditionsOf,
+  type StateApplication,
+} from '../../../../broker/state/application.ts'
 import { restoreCheckpoint, writeCheckpoint } from '../../../../broker/state/checkpoint.ts'
 import type { Command, Decision, PartitionBatch } from '../../../../broker/state/commands.ts'
 import { encodeEntry, parseEntry } from '../../../../broker/state/entry.ts'
@@ -29,14 +33,20 @@ export interface TestWrite {
 
 export class TableWorld {
   store = new MemoryStore()
-  machine = new StateMachine(this.store, [leaseState, tableState])
+  machine: StateMachine
   /** The broker's clock, ms. */
   stamp = 1000
   private sequence = 0
+  private readonly applications: readonly StateApplication[]
 
-  constructor() {
+  constructor(
+    applications: readonly StateApplication[] = [leaseState, tableState],
+    level = applicationsLevel,
+  ) {
+    this.applications = applications
+    this.machine = new StateMachine(this.store, applications)
     this.apply(-1, 0, { type: 'open', node: 'n', incarnation: 'i' })
-    this.run({ type: 'finalizeLevel', level: applicationsLevel })
+    this.run({ type: 'finalizeLevel', level })
   }
 
   get tables(): TableMachine {
@@ -85,7 +95,7 @@ export class TableWorld {
       this.store = new MemoryStore()
       await restoreCheckpoint(disk, 'c', this.store)
     }
-    this.machine = new StateMachine(this.store, [leaseState, tableState])
+    this.machine = new StateMachine(this.store, this.applications)
   }
 
   /** Overwrites the entry afterwards, as a socket does with its buffer. */

@@ -1,0 +1,78 @@
+// The port as an operator sees it: startup errors, metrics, health and the list of connections.
+
+import { expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
+import { checkAddress } from '../../../../broker/gateway/listen-on.ts'
+import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
+import { scrape, valueOf } from '../../../metrics-page.ts'
+import { connected } from '../../snapshot/dump.ts'
+import { ZooKeeperClient } from './client.ts'
+import { createModes, op } from './requests.ts'
+
+async function start(options: StartBrokerOptions = {}) {
+  const running = await startBroker({ loglet: 'memory', port: 0, zookeeperPort: 0, ...options })
+  onTestFinished(() => running.close())
+  return { running, port: running.zookeeperPort as number }
+}
+
+it('is off by default, with no metrics', async () => {
+  const running = await startBroker({ loglet: 'memory', port: 0 })
+  onTestFinished(() => running.close())
+  expect(running.zookeeperPort).toBeUndefined()
+  expect(await scrape(running)).not.toContain('logloom_zookeeper')
+})
+
+it('releases the main port if its own is in use', async () => {
+  const [{ port: zookeeperPort }, port] = [await start(), await freePort()]
+  await expect(start({ port, zookeeperPort })).rejects.toMatchObject({
+    code: 'PORT_IN_USE',
+    details: { port: zookeeperPort },
+  })
+  await checkAddress(port, '127.0.0.1')
+})
+
+it('reports its metrics, and a nearly full tree in health', async () => {
+  const { running, port } = await start({ zookeeperBytesMax: 1000 })
+  const zk = await ZooKeeperClient.connect({ port, pings: false })
+  await zk.pipeline([
+    op.exists('/lock', true),
+    op.create('/lock', '', { mode: createModes.ephemeral }),
+    op.getChildren('/', true),
+  ])
+  const page = await scrape(running)
+  const expected = {
+    nodes: 5,
+    ephemeral_nodes: 1,
+    sessions: 1,
+    connections: 1,
+    watches: 1,
+    watch_events_total: 1,
+    'requests_total{op="create"}': 1,
+    'errors_total{code="NoNode"}': 1,
+    usage_ratio: (500 + '//zookeeper/zookeeper/config/zookeeper/quota/lock'.length + 23) / 1000,
+  }
+  const actual = Object.keys(expected).map(name => [
+    name,
+    valueOf(page, `logloom_zookeeper_${name}`),
+  ])
+  expect(Object.fromEntries(actual)).toEqual(expected)
+  expect(valueOf(page, 'logloom_zookeeper_request_seconds_total')).toBeGreaterThan(0)
+  expect(running.broker.health().problems.join()).not.toContain('zookeeperBytesMax')
+  await zk.call(op.setData('/lock', 'x'.repeat(400)))
+  expect(running.broker.health().problems.join()).toContain('raise zookeeperBytesMax')
+})
+
+it('lists its connections, and keeps the session of one that an operator closes', async () => {
+  const { running, port } = await start()
+  const zk = await ZooKeeperClient.connect({ port })
+  await connected(running.url, async connection => {
+    const { connections } = await connection.call('listConnections')
+    const own = (connections as { id: number; protocol: string }[]).find(
+      each => each.protocol === 'zookeeper',
+    )
+    expect(own).toMatchObject({ client: `session 0x${zk.session.id.toString(16)}` })
+    await connection.call('closeConnection', { connection: own?.id })
+  })
+  await zk.closed
+  expect((await ZooKeeperClient.connect({ port, session: zk.session })).session).toEqual(zk.session)
+})
