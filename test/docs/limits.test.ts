@@ -15,6 +15,7 @@ import { portalsMax, statementsMax } from '../../broker/applications/sql/postgre
 import { sqlStatementsMax } from '../../broker/applications/sql/query.ts'
 import { treeLevels } from '../../broker/applications/verifiable/state/tree.ts'
 import { treesPerPartitionMax } from '../../broker/applications/verifiable/state/verifiable-machine.ts'
+import { limits as zookeeperLimits } from '../../broker/applications/zookeeper/state/limits.ts'
 import { sqlFrameBytesMax } from '../../broker/sql/confinement.ts'
 import * as groups from '../../broker/state/group-limits.ts'
 import { groupMembersMax } from '../../broker/state/groups/group-machine.ts'
@@ -108,4 +109,11 @@ it('docs/limits.md has each limit of tables, searches and SQL, by its name', () 
     treeLevels,
     treesPerPartitionMax,
   })
+})
+
+it('docs/limits.md has the limits of the ZooKeeper port', () => {
+  const section = page.split('## ZooKeeper clients')[1]?.split('\n## ')[0] ?? ''
+  const rows = [...section.matchAll(/^\| (.+\(`(\w+)`\)) \|/gm)]
+  const values = rows.map(([, label = '', name]) => [name, documented[label]])
+  expect(Object.fromEntries(values)).toEqual(zookeeperLimits)
 })

@@ -158,6 +158,45 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
   )
 
   .withRow(
+    new RowBuilder('ZooKeeper (requires --zookeeper-port)')
+      .collapsed(true)
+      .withPanel(
+        graph('ZooKeeper requests', 'Completed requests, and watch events sent.', 'reqps', {
+          '{{op}}': rate(ofBrokers('logloom_zookeeper_requests_total'), 'op'),
+          events: rate(ofBrokers('logloom_zookeeper_watch_events_total')),
+        }),
+      )
+      .withPanel(
+        graph('ZooKeeper latency', 'Mean time from arrival to response.', 's', {
+          mean: `${rate(ofBrokers('logloom_zookeeper_request_seconds_total'))} / ${rate(ofBrokers('logloom_zookeeper_requests_total'))}`,
+        }),
+      )
+      .withPanel(
+        eventGraph('ZooKeeper errors', 'NoNode and NodeExists are often normal.', 'reqps', {
+          '{{code}}': rate(ofBrokers('logloom_zookeeper_errors_total'), 'code'),
+        }),
+      )
+      .withPanel(
+        graph('Sessions and watches', 'A session without a connection is moving or will expire.', 'short', {
+          sessions: `max(${ofBrokers('logloom_zookeeper_sessions')})`,
+          connections: `sum(${ofBrokers('logloom_zookeeper_connections')})`,
+          watches: `sum(${ofBrokers('logloom_zookeeper_watches')})`,
+        }),
+      )
+      .withPanel(
+        graph('ZooKeeper nodes', 'Each broker stores a copy.', 'short', {
+          all: `max(${ofBrokers('logloom_zookeeper_nodes')})`,
+          ephemeral: `max(${ofBrokers('logloom_zookeeper_ephemeral_nodes')})`,
+        }),
+      )
+      .withPanel(
+        usageGraph('ZooKeeper capacity', 'All nodes as a fraction of zookeeperBytesMax.', 0.9, {
+          '{{instance}}': ofBrokers('logloom_zookeeper_usage_ratio'),
+        }),
+      ),
+  )
+
+  .withRow(
     new RowBuilder('Partitions (requires --metrics-per-partition)')
       .collapsed(true)
       .withPanel(

@@ -42,7 +42,7 @@ async function startedServices(): Promise<readonly ApplicationService[]> {
       },
     }),
   )
-  const running = await startBrokerWith(observed, { loglet: 'memory', port: 0 })
+  const running = await startBrokerWith(observed, { loglet: 'memory', port: 0, zookeeperPort: 0 })
   onTestFinished(() => running.close())
   return services
 }
