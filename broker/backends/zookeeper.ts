@@ -29,8 +29,8 @@ export function zookeeperBackend(
 ): Backend {
   const logThrottle = new LogThrottle(nodeClock)
   const sessions = new Map<ZooKeeperSession, BackendMonitor>()
-  const connect = ({ hosts, options }: BackendAddress): ZooKeeperSession => {
-    const monitor = new BackendMonitor(`ZooKeeper at ${hosts.join(', ')}`, nodeClock)
+  const connect = (address: BackendAddress): ZooKeeperSession => {
+    const monitor = new BackendMonitor(`ZooKeeper at ${address.hosts.join(', ')}`, nodeClock)
     const onEvent = ({ type, host, message = type }: ZooKeeperEvent): void => {
       if (type === 'connected') {
         logThrottle.reset()
@@ -41,14 +41,7 @@ export function zookeeperBackend(
       if (logThrottle.isDue)
         logger.warn({ host, error: message }, `ZooKeeper: the session is ${type}`)
     }
-    const session = openZooKeeper({
-      hosts,
-      clock: nodeClock,
-      random: nodeRandom,
-      auth: () => readAuth(settings, 'zookeeper'),
-      ...(options.tls === 'true' ? { tls: () => readTls(settings, 'zookeeper') } : {}),
-      onEvent,
-    })
+    const session = openSession(settings, address, onEvent)
     for (const existing of sessions.keys())
       if (existing.state === 'closed') sessions.delete(existing)
     sessions.set(session, monitor)
@@ -83,4 +76,20 @@ export function zookeeperBackend(
       await Promise.all([loglets.close(), ...metastoreSessions.map(session => session.close())])
     },
   }
+}
+
+/** Connects with this broker's credentials. */
+export function openSession(
+  settings: Settings,
+  { hosts, options }: BackendAddress,
+  onEvent: (event: ZooKeeperEvent) => void = () => {},
+): ZooKeeperSession {
+  return openZooKeeper({
+    hosts,
+    clock: nodeClock,
+    random: nodeRandom,
+    auth: () => readAuth(settings, 'zookeeper'),
+    ...(options.tls === 'true' ? { tls: () => readTls(settings, 'zookeeper') } : {}),
+    onEvent,
+  })
 }

@@ -38,7 +38,7 @@ export async function switchLog(
   { broker, applications }: GatewayContext,
   { spec, expectedIndex }: Requests['switchLog'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) rules.checkLoglet(spec)
+  for (const rules of applications.rules) await rules.checkLoglet(spec)
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
 
@@ -46,7 +46,7 @@ export async function checkSwitch(
   { broker, applications }: GatewayContext,
   { spec }: Requests['checkSwitch'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) rules.checkLoglet(spec)
+  for (const rules of applications.rules) await rules.checkLoglet(spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
 
@@ -65,7 +65,7 @@ export async function moveSegment(
   { broker, applications }: GatewayContext,
   { index, spec }: Requests['moveSegment'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) rules.checkLoglet(spec)
+  for (const rules of applications.rules) await rules.checkLoglet(spec)
   return { ...(await broker.moveSegment(index, spec)) }
 }
 

@@ -27,9 +27,9 @@ export interface TopicServiceHooks {
 }
 
 /** For an application that restricts changes, but owns no topics. Each throws the reason to reject the change. */
-export interface ServiceRules extends Pick<TopicServiceHooks, 'checkChange'> {
+export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
-  checkLoglet(spec: string): void
+  checkLoglet(spec: string): void | Promise<void>
 }
 
 interface WithHooks {
@@ -56,7 +56,7 @@ export function checkTopicChange(
   topic?: TopicState,
 ): void {
   for (const hooks of [...applications.topics, ...applications.rules])
-    hooks.checkChange(command, topic)
+    hooks.checkChange?.(command, topic)
 }
 
 /** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */

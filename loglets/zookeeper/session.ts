@@ -62,6 +62,8 @@ export interface ZooKeeperEvent {
 
 export interface ZooKeeperSession extends ZooKeeper {
   readonly state: 'connecting' | 'connected' | 'closed'
+  /** 0 while there is no session. */
+  readonly id: bigint
   /** Waits up to 2 s for in-flight requests, then closes the session. Unsent requests fail with UNAVAILABLE. */
   close(): Promise<void>
 }
@@ -113,6 +115,10 @@ class Session implements ZooKeeperSession {
 
   start(): void {
     this.#running = this.#run()
+  }
+
+  get id(): bigint {
+    return (this.#connection?.sessionKey ?? this.#sessionKey).sessionId
   }
 
   get state(): ZooKeeperSession['state'] {

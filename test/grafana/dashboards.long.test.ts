@@ -10,6 +10,7 @@ import { connect } from '../../client/index.ts'
 import { files } from '../../grafana/source/write.ts'
 import { withDirectory } from '../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../acceptance/cluster.ts'
+import { ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { until } from '../until.ts'
 import { DashboardView, panelsOf, readDashboard } from './dashboard.ts'
@@ -81,6 +82,7 @@ describe.skipIf(!hasPrometheus)(
         over = withDirectory(async directory => {
           cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
             args: ['--canary-interval-ms', '300', '--metrics-per-partition'],
+            zookeeper: true,
           })
           const targets = cluster.urls.map(url => url.replace('ws://', ''))
           prometheus = await Prometheus.start(join(directory, 'prometheus'), () => ({
@@ -90,8 +92,12 @@ describe.skipIf(!hasPrometheus)(
             // A broker's first scrape loads prom-client, which can be slow on a busy machine.
             await until(async () => (await prometheus.query('logloom_build_info')).length === 3)
             stopLoad = await load(cluster.urls)
+            // Its pings are the requests that the latency panel needs.
+            const port = cluster.zookeeperPorts[0] as number
+            const zk = await ZooKeeperClient.connect({ port, timeoutMs: 20_000 })
             ready()
             await finished
+            await zk.disconnect()
             await stopLoad()
           } finally {
             await prometheus.close()

@@ -49,7 +49,7 @@ export class Connection implements ClientConnection, Channel {
     this.address = socket.remoteAddress
     this.output = new Output(socket, context.settings, context.load.budget)
     this.processor = new RequestProcessor(this, dependencies)
-    stats.connections++
+    stats.connections.add(this)
     socket.onMessage = bytes => {
       this.hasRequests = true
       this.processor.receive(bytes)
@@ -62,7 +62,7 @@ export class Connection implements ClientConnection, Channel {
     socket.onClose = code => {
       this.close(code)
       this.output.onSocketClosed()
-      stats.connections--
+      stats.connections.delete(this)
       port.unregister(this)
     }
   }
@@ -77,6 +77,10 @@ export class Connection implements ClientConnection, Channel {
 
   get isFull(): boolean {
     return this.output.isFull
+  }
+
+  get summary(): string {
+    return ` /${this.address}:${this.socket.remotePort}[1](queued=${this.processor.queued})`
   }
 
   onAttached(): void {

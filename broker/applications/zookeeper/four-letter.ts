@@ -57,7 +57,7 @@ function report(command: string, context: GatewayContext, stats: Stats): readonl
       max_latency: maxMs,
       packets_received: received,
       packets_sent: sent,
-      num_alive_connections: stats.connections,
+      num_alive_connections: stats.connections.size,
       outstanding_requests: stats.outstanding,
       znode_count: totals.nodes,
       watch_count: stats.watches,
@@ -68,24 +68,14 @@ function report(command: string, context: GatewayContext, stats: Stats): readonl
     }).map(([name, value]) => `zk_${name}\t${value}`)
   return [
     `Zookeeper version: ${version}`,
-    ...(command === 'stat' ? ['Clients:', ...clients(context), ''] : []),
+    ...(command === 'stat' ? ['Clients:', ...[...stats.connections].map(each => each.summary), ''] : []),
     `Latency min/avg/max: ${minMs}/${averageMs}/${maxMs}`,
     `Received: ${received}`,
     `Sent: ${sent}`,
-    `Connections: ${stats.connections}`,
+    `Connections: ${stats.connections.size}`,
     `Outstanding: ${stats.outstanding}`,
     `Zxid: 0x${machine.zxid.toString(16)}`,
     `Mode: ${mode}`,
     `Node count: ${totals.nodes}`,
   ]
-}
-
-function clients({ connections }: GatewayContext): readonly string[] {
-  return [...connections()]
-    .map(connection => connection.describe())
-    .filter(({ protocol }) => protocol === 'zookeeper')
-    .map(
-      ({ remoteAddress, requestsInFlight }) =>
-        ` /${String(remoteAddress)}(queued=${Number(requestsInFlight)})`,
-    )
 }

@@ -3,12 +3,13 @@
 
 import type { Broker } from '../../broker.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
-import type { Application } from '../../gateway/application.ts'
+import type { Application, ApplicationService } from '../../gateway/application.ts'
 import type { Job } from '../../host/background-jobs.ts'
 import { degraded, type Finding } from '../../host/health.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
+import { rejectOwnCluster } from './own-cluster.ts'
 import { propose } from './propose.ts'
 import { restorePage } from './restore.ts'
 import type { Server } from './server.ts'
@@ -21,8 +22,13 @@ export const zookeeper: Application = {
   state: zookeeperState,
   start: context => {
     const { broker, settings } = context
-    // A snapshot can be restored before the port is opened.
-    const common = { restorePage: restorePage.bind(undefined, context) }
+    // Other brokers may have the port, and a snapshot can be restored before it is opened.
+    const isInUse = (): boolean =>
+      settings.zookeeperPort >= 0 || broker.machineOf(zookeeperState).nodes.totals.nodes > 0
+    const common: ApplicationService = {
+      restorePage: (restore, page) => restorePage(context, restore, page),
+      rules: { checkLoglet: spec => (isInUse() ? rejectOwnCluster(context, spec) : undefined) },
+    }
     if (settings.zookeeperPort < 0) return common
     if (broker.isReadOnly)
       throw invalidConfig(

@@ -11,7 +11,8 @@ export class Stats {
   readonly requests = new Map<number, number>(Object.values(opCodes).map(code => [code, 0]))
   /** By error name. */
   readonly errors = new Map(Object.values(failures).map(({ name }) => [name, 0]))
-  connections = 0
+  /** `summary` is the connection's line in the response to `stat`. */
+  readonly connections = new Set<{ readonly summary: string }>()
   outstanding = 0
   responses = 0
   events = 0
@@ -47,7 +48,7 @@ export function zookeeperMetrics(
     'Size of all nodes as a fraction of zookeeperBytesMax',
     () => totals.bytes / settings.zookeeperBytesMax,
   )
-  gauge('connections', 'Open connections on the ZooKeeper port', () => stats.connections)
+  gauge('connections', 'Open connections on the ZooKeeper port', () => stats.connections.size)
   gauge('watches', 'Watched paths of the open connections', () => stats.watches)
   registry.counterBy('logloom_zookeeper_requests_total', 'Completed requests', 'op', () =>
     Object.entries(opCodes).map(([name, code]) => [name, stats.requests.get(code) ?? 0]),

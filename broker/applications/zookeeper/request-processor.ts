@@ -3,7 +3,7 @@
 //   queue:  write write write │ read │ write write
 //           proposed together   waits for them, and holds up the rest
 //
-// A read therefore sees the session's earlier writes and none of its later ones. If the outcome of a write is not known,
+// A read therefore sees the session's earlier writes and none of its later ones. If a write's outcome is unknown,
 // the connection is closed, which clients report as ConnectionLoss.
 
 import { JuteError, JuteReader } from '../../../loglets/zookeeper/jute.ts'

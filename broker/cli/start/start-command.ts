@@ -23,6 +23,7 @@ const common: ReadonlySet<string> = new Set<SettingName>([
   'loglet',
   'numPartitions',
   'logRetentionMs',
+  'zookeeperPort',
 ])
 
 export function addStartCommand(program: Command): void {

@@ -177,11 +177,16 @@ export const topics = baseDashboard('logloom-topic', 'Topics', 'Throughput and s
         }),
       )
       .withPanel(
-        graph('Sessions and watches', 'A session without a connection is moving or will expire.', 'short', {
-          sessions: `max(${ofBrokers('logloom_zookeeper_sessions')})`,
-          connections: `sum(${ofBrokers('logloom_zookeeper_connections')})`,
-          watches: `sum(${ofBrokers('logloom_zookeeper_watches')})`,
-        }),
+        graph(
+          'Sessions and watches',
+          'A session without a connection is moving or will expire.',
+          'short',
+          {
+            sessions: `max(${ofBrokers('logloom_zookeeper_sessions')})`,
+            connections: `sum(${ofBrokers('logloom_zookeeper_connections')})`,
+            watches: `sum(${ofBrokers('logloom_zookeeper_watches')})`,
+          },
+        ),
       )
       .withPanel(
         graph('ZooKeeper nodes', 'Each broker stores a copy.', 'short', {

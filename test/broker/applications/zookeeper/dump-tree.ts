@@ -13,5 +13,8 @@ export async function dumpTree(zk: ZooKeeperClient, path = '/'): Promise<TreeDum
   ])
   const prefix = path === '/' ? '' : path
   const below = await Promise.all(children.map(name => dumpTree(zk, `${prefix}/${name}`)))
-  return Object.assign({ [path]: { data: data && Buffer.from(data).toString('latin1'), acl, stat } }, ...below)
+  return Object.assign(
+    { [path]: { data: data && Buffer.from(data).toString('latin1'), acl, stat } },
+    ...below,
+  )
 }

@@ -4,6 +4,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
 import { checkAddress } from '../../../../broker/gateway/listen-on.ts'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
+import { withDirectory } from '../../../acceptance/broker-process.ts'
 import { scrape, valueOf } from '../../../metrics-page.ts'
 import { connected } from '../../snapshot/dump.ts'
 import { ZooKeeperClient } from './client.ts'
@@ -76,3 +77,21 @@ it('lists its connections, and keeps the session of one that an operator closes'
   await zk.closed
   expect((await ZooKeeperClient.connect({ port, session: zk.session })).session).toEqual(zk.session)
 })
+
+it("rejects its own port as a loglet, but stores another broker's log", () =>
+  withDirectory(async data => {
+    const own = await start()
+    const spec = `zookeeper://localhost:${own.port}/log`
+    await connected(own.running.url, async connection => {
+      for (const each of [spec, `striped:2:${spec}`])
+        await expect(connection.call('switchLog', { spec: each })).rejects.toMatchObject({
+          code: 'INVALID_SPEC',
+          message: expect.stringContaining('cannot store its own log'),
+        })
+    })
+    const other = await start({ data, loglet: 'file' })
+    await connected(other.running.url, connection => connection.call('switchLog', { spec }))
+    const zk = await ZooKeeperClient.connect(other)
+    expect(await zk.call(op.create('/stored-twice'))).toBe('/stored-twice')
+    await other.running.close()
+  }))

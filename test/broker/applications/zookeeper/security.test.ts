@@ -39,7 +39,10 @@ it('serves only pings before authentication, and writes nothing to the log', asy
     const zk = await connect()
     expect(await zk.send(op.ping())).toMatchObject({ error: 'Ok', zxid: 0n })
     await zk.call(op.auth('digest', 'user:no token'))
-    expect(await zk.send<unknown>(request)).toMatchObject({ error: 'SessionClosedRequireAuth', zxid: 0n })
+    expect(await zk.send<unknown>(request)).toMatchObject({
+      error: 'SessionClosedRequireAuth',
+      zxid: 0n,
+    })
     await zk.closed
     await expect(connect({ session: zk.session })).rejects.toMatchObject({ code: 'SessionExpired' })
   }
