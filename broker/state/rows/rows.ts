@@ -16,14 +16,17 @@ export interface RowsRange extends KeyRange {
   readonly limit: number
 }
 
+/** A string stands for one byte per character. It saves two conversions, but is hashed differently. */
+export type RowKey = Uint8Array | string
+
 /** Only apply may write. Arguments are copied. Results stay valid, and must not be modified. */
 export interface Rows {
-  get(key: Uint8Array): Uint8Array | undefined
+  get(key: RowKey): Uint8Array | undefined
   /** Its amortized cost depends on the size of the result, not on the number of uncommitted changes. */
   range(range: RowsRange): readonly StorePair[]
   /** @throws RangeError for a key above {@link rowsKeyBytesMax}, which stops the broker: validate input first */
-  put(key: Uint8Array, value: Uint8Array): void
-  delete(key: Uint8Array): void
+  put(key: RowKey, value: Uint8Array): void
+  delete(key: RowKey): void
   /** Its cost does not depend on the number of stored rows. */
   deleteRange(range: KeyRange): void
 }
@@ -56,7 +59,7 @@ export class StoredRows implements Rows {
     this.top = new Memtable(this.stored)
   }
 
-  get(key: Uint8Array): Uint8Array | undefined {
+  get(key: RowKey): Uint8Array | undefined {
     const value = key.length > rowsKeyBytesMax ? undefined : this.top.get(this.keyOf(key))
     return value === undefined ? undefined : bytesOf(value)
   }
@@ -70,16 +73,17 @@ export class StoredRows implements Rows {
     return rows
   }
 
-  put(key: Uint8Array, value: Uint8Array): void {
+  put(key: RowKey, value: Uint8Array): void {
     if (key.length > rowsKeyBytesMax)
       throw new RangeError(`a row key has ${key.length} bytes (rowsKeyBytesMax)`)
     this.top.put(this.keyOf(key), textOf(value))
-    this.hash.bytes(key)
+    if (typeof key === 'string') this.hash.string(key)
+    else this.hash.bytes(key)
     this.hash.bytes(value)
     this.writtenBytes += key.length + value.length + changeOverheadBytes
   }
 
-  delete(key: Uint8Array): void {
+  delete(key: RowKey): void {
     const from = this.keyOf(key)
     this.deleteBetween(from, `${from}\0`)
   }
@@ -122,7 +126,8 @@ export class StoredRows implements Rows {
   }
 
   /** Truncates a bound that is longer than any key, which does not change how it compares with keys. */
-  private keyOf(key: Uint8Array): string {
+  private keyOf(key: RowKey): string {
+    if (typeof key === 'string') return this.prefix + key.slice(0, rowsKeyBytesMax + 1)
     const isLong = key.length > rowsKeyBytesMax
     return this.prefix + textOf(isLong ? key.subarray(0, rowsKeyBytesMax + 1) : key)
   }

@@ -2,7 +2,7 @@
 //
 //   m                     → the zxid and the totals
 //   n parent \0 name      → the node (node.ts); the parent of a top-level node is empty
-//   d path                → its data, unless that is null
+//   d path                → its data, if that is large
 //   c path                → nothing: a container that has lost its last child
 //   s session             → the session
 //   e session path        → nothing: an ephemeral node

@@ -16,7 +16,7 @@ import { zookeeperLevel } from '../../../state/feature-level.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 import { type LeaseMachine, leaseState } from '../../leases/state/lease-machine.ts'
 import { type Identities, openAcl } from './acl.ts'
-import { bytesOf, containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'
+import { containerPrefix, ephemeralPrefix, metaKey, sessionPrefix } from './keys.ts'
 import { type Node, newNode } from './node.ts'
 import { NodeStore, pageRows, type Totals } from './node-store.ts'
 import { parentOf, rootPath, systemPaths } from './paths.ts'
@@ -107,7 +107,7 @@ export class ZooKeeperMachine implements ApplicationMachine {
   private readonly meta: Meta
 
   constructor(rows: Rows, leases: LeaseMachine) {
-    const row = rows.get(bytesOf(metaKey))
+    const row = rows.get(metaKey)
     const totals = { nodes: 0, bytes: 0, ephemerals: 0 }
     this.meta = row ? (unpackTrusted(row) as Meta) : { zxid: 0, sessions: 0, totals, restore: null }
     this.rows = rows
@@ -319,7 +319,7 @@ export class ZooKeeperMachine implements ApplicationMachine {
 
   private save(): void {
     this.nodes.flush()
-    this.rows.put(bytesOf(metaKey), packFrame(this.meta))
+    this.rows.put(metaKey, packFrame(this.meta))
   }
 }
 

@@ -19,7 +19,7 @@ import {
   nodeKey,
   textOf,
 } from './keys.ts'
-import { decodeNode, encodeNode, isEmptiedContainer, type Node, sizeOf } from './node.ts'
+import { decodeNode, encodeNode, isEmptiedContainer, largeDataOf, type Node, sizeOf } from './node.ts'
 
 export type Totals = { nodes: number; bytes: number; ephemerals: number }
 
@@ -29,8 +29,7 @@ interface Change {
 }
 
 interface Cached {
-  readonly node: Node
-  /** Valid as long as `node` is, because a change of children replaces the parent. */
+  node: Node
   children: readonly string[] | undefined
 }
 
@@ -66,10 +65,8 @@ export class NodeStore {
 
   /** Reads a stored node without caching it. */
   load(path: string): Node | undefined {
-    const row = path.startsWith('/') ? this.rows.get(bytesOf(nodeKey(path))) : undefined
-    if (row === undefined) return undefined
-    const data = this.rows.get(bytesOf(dataKey(path)))
-    return decodeNode(row, data === undefined ? null : textOf(data))
+    const row = path.startsWith('/') ? this.rows.get(nodeKey(path)) : undefined
+    return row && decodeNode(row, () => textOf(this.rows.get(dataKey(path)) as Uint8Array))
   }
 
   /** Creates, replaces or deletes a node. */
@@ -107,7 +104,7 @@ export class NodeStore {
   ephemeralCount(session: number): number {
     const changed = this.ephemeralCounts.get(session)
     if (changed !== undefined) return changed
-    const row = this.rows.get(bytesOf(ephemeralCountKey(session)))
+    const row = this.rows.get(ephemeralCountKey(session))
     return row === undefined ? 0 : (unpackTrusted(row).count as number)
   }
 
@@ -166,9 +163,9 @@ export class NodeStore {
   private store(path: string, { before, after }: Change): void {
     for (const listener of this.onFlush) listener(path, before)
     this.write(nodeKey(path), after && encodeNode(after))
-    const data = after?.data ?? null
-    if (data !== (before?.data ?? null))
-      this.write(dataKey(path), data === null ? undefined : bytesOf(data))
+    const data = largeDataOf(after)
+    if (data !== largeDataOf(before))
+      this.write(dataKey(path), data === undefined ? undefined : bytesOf(data))
     if (before?.owner !== after?.owner) {
       if (before?.owner) this.write(ephemeralPrefix(before.owner) + path, undefined)
       if (after?.owner) this.write(ephemeralPrefix(after.owner) + path, nothing)
@@ -176,28 +173,30 @@ export class NodeStore {
     if (isEmptiedContainer(before) !== isEmptiedContainer(after))
       this.write(containerPrefix + path, isEmptiedContainer(after) ? nothing : undefined)
     // A new node is cached when it is first read.
-    if (!this.cache.delete(path)) return
-    this.cacheBytes -= sizeOf(path, before) + cachedNodeBytes
-    if (after !== undefined) this.remember(path, after)
+    const cached = this.cache.get(path)
+    if (cached === undefined) return
+    if (after === undefined) this.cache.delete(path)
+    else {
+      cached.node = after
+      cached.children = undefined
+    }
+    this.reserve(sizeOf(path, after) - sizeOf(path, before))
   }
 
   private write(key: string, value: Uint8Array | undefined): void {
-    if (value === undefined) this.rows.delete(bytesOf(key))
-    else this.rows.put(bytesOf(key), value)
+    if (value === undefined) this.rows.delete(key)
+    else this.rows.put(key, value)
   }
 
   private cached(path: string): Cached | undefined {
     const cached = this.cache.get(path)
     if (cached !== undefined) return cached
     const node = this.load(path)
-    return node && this.remember(path, node)
-  }
-
-  private remember(path: string, node: Node): Cached {
-    const cached = { node, children: undefined }
+    if (node === undefined) return undefined
+    const loaded = { node, children: undefined }
     this.reserve(sizeOf(path, node) + cachedNodeBytes)
-    this.cache.set(path, cached)
-    return cached
+    this.cache.set(path, loaded)
+    return loaded
   }
 
   private reserve(bytes: number): void {

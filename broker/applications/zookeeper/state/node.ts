@@ -1,7 +1,8 @@
-// A node of the tree, and its stored form in Jute. The data is stored separately.
+// A node of the tree, and its stored form in Jute. Large data is stored separately, so that listing a node or changing
+// its children does not copy it.
 //
 //   czxid, mzxid, pzxid, ctime, mtime, owner (longs) · version, aversion, childrenCreated, numChildren (ints) ·
-//   isContainer, isOpen (bools) · the ACL, unless it is the open one
+//   isContainer · isOpen · the ACL, unless it is the open one · isLarge · the data, unless it is large
 
 import { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
 import { type Acl, aclBytes, openAcl, readAcl, writeAcl } from './acl.ts'
@@ -28,6 +29,7 @@ export interface Node {
 
 /** What a node costs besides its path, ACL and data, so that the size limit also bounds their number. */
 const nodeOverheadBytes = 100
+const inlineBytesMax = 256
 
 export function newNode(zxid: number, time: number, acl: Acl, data: string | null): Node {
   return {
@@ -47,6 +49,27 @@ export function newNode(zxid: number, time: number, acl: Acl, data: string | nul
   }
 }
 
+/** For a change. Spread syntax is several times slower for an object with non-integer numbers. */
+export function copyOf(node: Node): Node {
+  const copy = newNode(node.czxid, node.ctime, node.acl, node.data)
+  copy.mzxid = node.mzxid
+  copy.pzxid = node.pzxid
+  copy.mtime = node.mtime
+  copy.owner = node.owner
+  copy.version = node.version
+  copy.aversion = node.aversion
+  copy.childrenCreated = node.childrenCreated
+  copy.numChildren = node.numChildren
+  copy.isContainer = node.isContainer
+  return copy
+}
+
+/** The data that {@link encodeNode} leaves out. */
+export function largeDataOf(node: Node | undefined): string | undefined {
+  const data = node?.data ?? ''
+  return data.length > inlineBytesMax ? data : undefined
+}
+
 /** What the node counts toward `zookeeperBytesMax`. */
 export function sizeOf(path: string, node: Node | undefined): number {
   if (node === undefined) return 0
@@ -59,7 +82,8 @@ export function isEmptiedContainer(node: Node | undefined): boolean {
 }
 
 export function encodeNode(node: Node): Uint8Array {
-  const writer = new JuteWriter(72)
+  const isLarge = largeDataOf(node) !== undefined
+  const writer = new JuteWriter(72 + (isLarge ? 0 : (node.data?.length ?? 0)))
     .safeLong(node.czxid)
     .safeLong(node.mzxid)
     .safeLong(node.pzxid)
@@ -72,11 +96,13 @@ export function encodeNode(node: Node): Uint8Array {
     .int(node.numChildren)
     .bool(node.isContainer)
     .bool(node.acl === openAcl)
-  return (node.acl === openAcl ? writer : writeAcl(writer, node.acl)).body()
+  if (node.acl !== openAcl) writeAcl(writer, node.acl)
+  writer.bool(isLarge)
+  return (isLarge ? writer : writer.latin1(node.data)).body()
 }
 
 /** @throws {JuteError} */
-export function decodeNode(row: Uint8Array, data: string | null): Node {
+export function decodeNode(row: Uint8Array, largeData: () => string | null): Node {
   const reader = new JuteReader(row)
   return {
     czxid: reader.safeLong(),
@@ -91,6 +117,6 @@ export function decodeNode(row: Uint8Array, data: string | null): Node {
     numChildren: reader.int(),
     isContainer: reader.bool(),
     acl: reader.bool() ? openAcl : readAcl(reader),
-    data,
+    data: reader.bool() ? largeData() : reader.latin1(),
   }
 }

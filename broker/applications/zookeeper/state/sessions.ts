@@ -3,7 +3,7 @@
 import { packFrame } from '../../../../wire/frames/frame.ts'
 import type { Rows } from '../../../state/application.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
-import { bytesOf, sessionName, sessionPrefix } from './keys.ts'
+import { sessionName, sessionPrefix } from './keys.ts'
 
 export type Session = {
   /** SHA-256, in hexadecimal. */
@@ -54,4 +54,4 @@ export class Sessions {
   }
 }
 
-const keyOf = (id: number): Uint8Array => bytesOf(sessionPrefix + sessionName(id))
+const keyOf = (id: number): string => sessionPrefix + sessionName(id)

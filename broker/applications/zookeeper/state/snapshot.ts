@@ -1,6 +1,6 @@
 // The persistent nodes as pages of a snapshot archive, parents before children.
 //
-//   page:  { zxid, index, nodes: [[path, node (node.ts), data]…] }
+//   page:  { zxid, index, items: [[path, node (node.ts), its data if that is large]…] }
 
 import { JuteError } from '../../../../loglets/zookeeper/jute.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
@@ -9,7 +9,7 @@ import { SortedMap } from '../../../state/sorted-map.ts'
 import { openAcl, resolveAcl } from './acl.ts'
 import { bytesOf, nodeKey, nodePrefix, pathOfNodeKey, textOf } from './keys.ts'
 import { limits } from './limits.ts'
-import { decodeNode, encodeNode, type Node, sizeOf } from './node.ts'
+import { decodeNode, encodeNode, largeDataOf, type Node, sizeOf } from './node.ts'
 import type { NodeStore } from './node-store.ts'
 import { isValidPath, parentOf, rootPath } from './paths.ts'
 import { Failure } from './protocol.ts'
@@ -49,7 +49,8 @@ export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot 
     let [index, bytes, items] = [0, 0, [] as NodeRow[]]
     for (const [path, node] of scan()) {
       if (node === undefined || node.owner !== 0) continue
-      items.push([bytesOf(path), encodeNode(node), node.data === null ? null : bytesOf(node.data)])
+      const data = largeDataOf(node)
+      items.push([bytesOf(path), encodeNode(node), data === undefined ? null : bytesOf(data)])
       bytes += sizeOf(path, node)
       if (items.length < pageNodesMax && bytes < pageBytes) continue
       yield { zxid, index: index++, items }
@@ -79,12 +80,12 @@ export function restoreNode(nodes: NodeStore, row: NodeRow, zxid: number): strin
 
 function decodeChecked([, encoded, data]: NodeRow, zxid: number): Node | undefined {
   try {
-    const node = decodeNode(encoded, data && textOf(data))
+    const node = decodeNode(encoded, () => data && textOf(data))
     const isValid =
       node.owner === 0 &&
       [node.czxid, node.mzxid, node.pzxid].every(each => each >= 0 && each <= zxid) &&
       [node.ctime, node.mtime].every(Number.isSafeInteger) &&
-      (data?.length ?? 0) <= limits.requestBytesMax &&
+      (node.data?.length ?? 0) <= limits.requestBytesMax &&
       (node.acl === openAcl || !(resolveAcl(node.acl, []) instanceof Failure))
     return isValid ? node : undefined
   } catch (error) {

@@ -3,7 +3,7 @@
 
 import { type Acl, allows, type Identities, resolveAcl } from './acl.ts'
 import { limits, overLimit } from './limits.ts'
-import { type Node, newNode, sizeOf } from './node.ts'
+import { copyOf, type Node, newNode, sizeOf } from './node.ts'
 import type { NodeStore } from './node-store.ts'
 import { isValidPath, parentOf, systemPaths } from './paths.ts'
 import { type EventType, eventTypes, Failure, failures, opCodes, permissions } from './protocol.ts'
@@ -67,9 +67,12 @@ export class Tree {
   /** Deletes a node that exists and has no children, whatever its ACL. */
   remove(path: string, { zxid, events }: Transaction): void {
     const parentPath = parentOf(path)
-    const [node, parent] = [this.nodes.get(path) as Node, this.nodes.get(parentPath) as Node]
+    const node = this.nodes.get(path) as Node
+    const parent = copyOf(this.nodes.get(parentPath) as Node)
+    parent.pzxid = zxid
+    parent.numChildren--
     this.nodes.set(path, undefined)
-    this.nodes.set(parentPath, { ...parent, pzxid: zxid, numChildren: parent.numChildren - 1 })
+    this.nodes.set(parentPath, parent)
     events.push(
       { type: eventTypes.deleted, path, acl: node.acl },
       { type: eventTypes.childrenChanged, path: parentPath, acl: parent.acl },
@@ -99,13 +102,12 @@ export class Tree {
     if (!node.isContainer && (flags & createFlags.ephemeral) !== 0) node.owner = by.session
     const failure = this.checkEphemerals(node.owner) ?? this.checkGrowth(sizeOf(path, node), by)
     if (failure !== undefined) return failure
+    const changed = copyOf(parent)
+    changed.pzxid = txn.zxid
+    changed.childrenCreated = (parent.childrenCreated + 1) | 0
+    changed.numChildren++
     this.nodes.set(path, node)
-    this.nodes.set(parentPath, {
-      ...parent,
-      pzxid: txn.zxid,
-      childrenCreated: (parent.childrenCreated + 1) | 0,
-      numChildren: parent.numChildren + 1,
-    })
+    this.nodes.set(parentPath, changed)
     txn.events.push(
       { type: eventTypes.created, path, acl },
       { type: eventTypes.childrenChanged, path: parentPath, acl: parent.acl },
@@ -132,9 +134,13 @@ export class Tree {
     const old = this.find(path, permissions.write, by)
     if (old instanceof Failure) return old
     if (!isExpected(old.version, argument)) return failures.badVersion
-    const version = nextVersion(old.version)
+    const node = copyOf(old)
+    node.data = data
+    node.version = nextVersion(old.version)
+    node.mzxid = txn.zxid
+    node.mtime = by.time
     txn.events.push({ type: eventTypes.dataChanged, path, acl: old.acl })
-    return this.replace(operation, by, { ...old, data, version, mzxid: txn.zxid, mtime: by.time })
+    return this.replace(operation, by, old, node)
   }
 
   private setAcl(operation: Operation, by: Writer): OperationResult | Failure {
@@ -144,7 +150,7 @@ export class Tree {
     const old = this.find(operation.path, permissions.admin, by)
     if (old instanceof Failure) return old
     if (!isExpected(old.aversion, operation.argument)) return failures.badVersion
-    return this.replace(operation, by, { ...old, acl, aversion: nextVersion(old.aversion) })
+    return this.replace(operation, by, old, { ...old, acl, aversion: nextVersion(old.aversion) })
   }
 
   private check({ type, path, argument }: Operation, by: Writer): OperationResult | Failure {
@@ -160,8 +166,8 @@ export class Tree {
     return allows(node.acl, permission, identities) ? node : failures.noAuth
   }
 
-  private replace({ type, path }: Operation, by: Writer, node: Node): OperationResult | Failure {
-    const failure = this.checkGrowth(sizeOf(path, node) - sizeOf(path, this.nodes.get(path)), by)
+  private replace({ type, path }: Operation, by: Writer, old: Node, node: Node): OperationResult | Failure {
+    const failure = this.checkGrowth(sizeOf(path, node) - sizeOf(path, old), by)
     if (failure !== undefined) return failure
     this.nodes.set(path, node)
     return { type, path, node }

@@ -61,7 +61,7 @@ class World {
 const path = fc
   .array(fc.constantFrom('a', 'b'), { minLength: 1, maxLength: 3 })
   .map(names => `/${names.join('/')}`)
-const data = fc.constantFrom(null, '', 'x')
+const data = fc.constantFrom(null, '', 'x', 'large'.repeat(100))
 const change = fc.oneof(
   fc.tuple(path, data, fc.nat(3)).map(([at, value, mode]) => op.create(at, value, { mode })),
   path.map((at): Request => op.createContainer(at)),
