@@ -22,7 +22,10 @@ export interface ApplicationFixture {
   readonly session: { readonly id: string; readonly password: string }
 }
 
-export async function applicationStateOf(url: string, zk: ZooKeeperClient): Promise<ApplicationState> {
+export async function applicationStateOf(
+  url: string,
+  zk: ZooKeeperClient,
+): Promise<ApplicationState> {
   const { checkpoint } = await connected(url, connection =>
     connection.call('fetchCheckpoint', { topic: 'audit', partition: 0 }),
   )

@@ -25,13 +25,14 @@ import { groupConfigs, shareConsumers } from './share-gates.ts'
 import { declaredColumns } from './sql-gates.ts'
 import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
+import { zookeeperSessions } from './zookeeper-gates.ts'
 
 it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   async version => {
     await withRelease(version, before =>
       withDirectory(async directory => {
-        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, before)
+        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, { ...before, zookeeper: true })
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
@@ -39,7 +40,7 @@ it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as co
             '0.2.0': [tables, ...storageGates(directory)],
             '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
             '0.7.0': [declaredColumns],
-            [lastRelease]: [verifiableTopics(directory)],
+            [lastRelease]: [verifiableTopics(directory), zookeeperSessions(cluster)],
           }[version]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)

@@ -10,10 +10,16 @@ import { ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../broker/applications/zookeeper/requests.ts'
 import { connected } from '../broker/snapshot/dump.ts'
 import { useSnapshotFixture } from '../broker/snapshot/fixture.ts'
-import { type ApplicationFixture, applicationStateOf, writeFixtureKey } from './application-state.ts'
+import {
+  type ApplicationFixture,
+  applicationStateOf,
+  writeFixtureKey,
+} from './application-state.ts'
 
 const fixtures = fileURLToPath(new URL('../fixtures/', import.meta.url))
-const formats = readdirSync(fixtures).filter(name => existsSync(join(fixtures, name, 'applications.json')))
+const formats = readdirSync(fixtures).filter(name =>
+  existsSync(join(fixtures, name, 'applications.json')),
+)
 const scene = useSnapshotFixture()
 
 describe.each(formats)('applications of %s', format => {
@@ -39,7 +45,9 @@ describe.each(formats)('applications of %s', format => {
     expect(await next.call(op.getChildren('/locks'))).toEqual([])
     const sequential = { mode: createModes.sequential }
     expect(await next.call(op.create('/jobs/', '', sequential))).toBe('/jobs/0000000003')
-    await connected(url, each => each.call('publish', { records: [{ topic: 'audit', value: 'new' }] }))
+    await connected(url, each =>
+      each.call('publish', { records: [{ topic: 'audit', value: 'new' }] }),
+    )
     await expect.poll(async () => (await applicationStateOf(url, next)).tree[0]).toBe('311')
   })
 

@@ -23,19 +23,31 @@ import { releaseIn } from './release.ts'
 
 const [folder, target] = process.argv.slice(2)
 if (folder === undefined || target === undefined)
-  throw new Error('usage: write-application-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE')
+  throw new Error(
+    'usage: write-application-fixtures.js FOLDER-OF-THE-BUILT-RELEASE FOLDER-OF-THE-FIXTURE',
+  )
 const { cli, client } = await releaseIn(folder)
 
 await withDirectory(async directory => {
   const [data, port] = [join(directory, 'data'), await freePort()]
   const start = async (...more: string[]) => {
     const args = ['--zookeeper-port', `${port}`, '--proof-key-file', writeFixtureKey(directory)]
-    const started = await startBrokerProcess({ data, cli, env: pastClock, args: [...args, ...more] })
+    const started = await startBrokerProcess({
+      data,
+      cli,
+      env: pastClock,
+      args: [...args, ...more],
+    })
     process.once('exit', () => started.child.kill('SIGKILL'))
     return started
   }
   /** Appends records up to offset `end`. @returns the state once they are hashed */
-  const append = async (url: string, zk: ZooKeeperClient, from: number, end: number): Promise<ApplicationState> => {
+  const append = async (
+    url: string,
+    zk: ZooKeeperClient,
+    from: number,
+    end: number,
+  ): Promise<ApplicationState> => {
     const sdk = await client.connect(url)
     const config = { [verifiableConfigKey]: 'true', 'retention.ms': '-1' }
     if (from === 0) await sdk.admin().createTopic('audit', { partitions: 1, config })
@@ -59,7 +71,8 @@ await withDirectory(async directory => {
   await zk.call(op.auth('digest', 'user:password'))
   await zk.call(op.create('/größe', null, { acl }))
   await zk.call(op.multi(op.createContainer('/locks', Uint8Array.of(0, 255)), op.create('/jobs')))
-  for (let i = 0; i < 3; i++) await zk.call(op.create('/jobs/', 'job', { mode: createModes.sequential }))
+  for (let i = 0; i < 3; i++)
+    await zk.call(op.create('/jobs/', 'job', { mode: createModes.sequential }))
   await zk.call(op.delete('/jobs/0000000001'))
   const snapshot = await append(broker.url, zk, 0, 300)
   const path = resolve(target, 'applications.snapshot')
@@ -75,7 +88,14 @@ await withDirectory(async directory => {
   const killed = await append(broker.url, zk, 300, 310)
   await broker.kill('SIGKILL')
   await forgetMachine(data)
-  execFileSync('tar', [...tarOptions, '-czf', resolve(target, 'applications.tar.gz'), '-C', data, '.'])
+  execFileSync('tar', [
+    ...tarOptions,
+    '-czf',
+    resolve(target, 'applications.tar.gz'),
+    '-C',
+    data,
+    '.',
+  ])
   const { id, password } = zk.session
   const session = { id: String(id), password: Buffer.from(password).toString('hex') }
   const fixture: ApplicationFixture = { snapshot, killed, session }

@@ -2,7 +2,11 @@
 
 import { expect } from 'vitest'
 import type { ClusterOfProcesses } from '../acceptance/cluster.ts'
-import { type Endpoint, fourLetterCommand, ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
+import {
+  type Endpoint,
+  fourLetterCommand,
+  ZooKeeperClient,
+} from '../broker/applications/zookeeper/client.ts'
 import { createModes, op } from '../broker/applications/zookeeper/requests.ts'
 
 export function zookeeperSessions({ zookeeperPorts }: ClusterOfProcesses) {

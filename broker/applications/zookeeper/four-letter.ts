@@ -68,7 +68,9 @@ function report(command: string, context: GatewayContext, stats: Stats): readonl
     }).map(([name, value]) => `zk_${name}\t${value}`)
   return [
     `Zookeeper version: ${version}`,
-    ...(command === 'stat' ? ['Clients:', ...[...stats.connections].map(each => each.summary), ''] : []),
+    ...(command === 'stat'
+      ? ['Clients:', ...[...stats.connections].map(each => each.summary), '']
+      : []),
     `Latency min/avg/max: ${minMs}/${averageMs}/${maxMs}`,
     `Received: ${received}`,
     `Sent: ${sent}`,

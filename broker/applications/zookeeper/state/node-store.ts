@@ -19,7 +19,14 @@ import {
   nodeKey,
   textOf,
 } from './keys.ts'
-import { decodeNode, encodeNode, isEmptiedContainer, largeDataOf, type Node, sizeOf } from './node.ts'
+import {
+  decodeNode,
+  encodeNode,
+  isEmptiedContainer,
+  largeDataOf,
+  type Node,
+  sizeOf,
+} from './node.ts'
 
 export type Totals = { nodes: number; bytes: number; ephemerals: number }
 

@@ -166,7 +166,12 @@ export class Tree {
     return allows(node.acl, permission, identities) ? node : failures.noAuth
   }
 
-  private replace({ type, path }: Operation, by: Writer, old: Node, node: Node): OperationResult | Failure {
+  private replace(
+    { type, path }: Operation,
+    by: Writer,
+    old: Node,
+    node: Node,
+  ): OperationResult | Failure {
     const failure = this.checkGrowth(sizeOf(path, node) - sizeOf(path, old), by)
     if (failure !== undefined) return failure
     this.nodes.set(path, node)
