@@ -18,7 +18,7 @@ export interface ClusterProcessOptions {
   readonly cli?: string
   /** Extra `logloom start` flags for all nodes. */
   readonly args?: readonly string[]
-  /** Gives each node a ZooKeeper port. */
+  /** Gives a ZooKeeper port to each node that runs this build. */
   readonly zookeeper?: boolean
 }
 
@@ -114,7 +114,7 @@ export class ClusterOfProcesses {
       const port = to === i ? this.peerPorts[i] : this.links.get(`${i}>${to}`)?.port
       return `${name}=ws://127.0.0.1:${port}`
     })
-    const zookeeperPort = this.zookeeperPorts[i]
+    const zookeeperPort = cli === cliPath ? this.zookeeperPorts[i] : undefined
     this.processes[i] = await startBrokerProcess({
       data: join(this.directory, this.names[i] as string, 'data'),
       port: this.ports[i] as number,

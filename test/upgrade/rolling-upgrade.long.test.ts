@@ -32,7 +32,10 @@ it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as co
   async version => {
     await withRelease(version, before =>
       withDirectory(async directory => {
-        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, { ...before, zookeeper: true })
+        const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
+          ...before,
+          zookeeper: true,
+        })
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
         try {
