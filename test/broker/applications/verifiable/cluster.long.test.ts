@@ -42,10 +42,11 @@ it('checkpoints agree across kills, failover, log switches and retention', async
   writeFileSync(keyFile(2), privateKey)
 
   const checkpoints = new Set<string>()
-  let [written, signedSize, isWriting] = [0, 0, true]
+  let [written, signedSize] = [0, 0]
+  const stop = new AbortController()
   const producer = client.producer()
   const writing = (async () => {
-    for (; isWriting; written += 20)
+    for (; !stop.signal.aborted; written += 20)
       await Promise.all(
         numbered(written, written + 20).map(record => producer.send('audit', record)),
       )
@@ -86,7 +87,7 @@ it('checkpoints agree across kills, failover, log switches and retention', async
   }
   await expectError(admin.switchLog('native,sync=100ms'), 'INVALID_SPEC', 'needs a durable log')
   await collect()
-  isWriting = false
+  stop.abort()
   await writing
   await Promise.all(nodes.map(node => cluster.kill(node)))
   await Promise.all(nodes.map(node => cluster.startNode(node)))
