@@ -19,6 +19,7 @@ interface Side {
 }
 
 const value = Buffer.alloc(valueBytes, 'v')
+const maxInflightBytes = 8 << 20
 const pollMs = 50
 const stallMsMax = 120_000
 
@@ -106,10 +107,10 @@ async function otherRate(side: Side, isBusy: boolean, seconds: number): Promise<
 }
 
 async function write(side: Side, records: number): Promise<void> {
-  const producer = side.client.producer()
+  const producer = side.client.producer({ maxInflightBytes })
   for (let i = 0; i < records; i++) {
     producer.enqueue('ledger', { key: `user-${side.written++ % 10_000}`, value })
-    if (i % 1000 === 999) await producer.ready()
+    if (producer.inflightBytes >= maxInflightBytes) await producer.ready()
   }
   await producer.flush()
   await producer.close()
