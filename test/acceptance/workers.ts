@@ -32,6 +32,16 @@ export class Workers {
     }, stallMs)
   }
 
+  /** Settles like `work`, unless a step throws or `work` stalls. */
+  async wait(work: Promise<unknown>): Promise<void> {
+    let isSettled = false
+    void Promise.allSettled([work]).then(() => {
+      isSettled = true
+    })
+    await this.until(() => isSettled)
+    await work
+  }
+
   /** Waits until the tally has `steps` more of each kind, so a slow machine checks as much as a fast one. */
   async progress(kinds: readonly string[], steps: number, phase: string): Promise<void> {
     const before = { ...this.tally.counts }

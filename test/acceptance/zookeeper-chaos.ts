@@ -73,19 +73,21 @@ class ZooKeeperChaosRun {
     const deadline = performance.now() + seconds * 1000
     const history = new ZooKeeperHistory(tally, new Rng(this.rng.u32()))
     try {
-      await this.startWorkloads(history)
+      await workers.wait(this.startWorkloads(history))
       for (let round = 0; round < rounds || performance.now() < deadline; round++)
         for (const fault of faults) {
           // Sessions do not return to a node by themselves.
           const ports = cluster.zookeeperPorts
-          await Promise.all(sessions.map((session, i) => session.move(ports[i % ports.length])))
+          await workers.wait(
+            Promise.all(sessions.map((session, i) => session.move(ports[i % ports.length]))),
+          )
           await this.progress(`before ${fault}`)
           await this[fault](this.rng.int(ports.length))
           await this.progress(`after ${fault}`)
           tally.count(`fault: ${fault}`)
           // A segment that was opened during the fault has two replicas, and would not survive the next one.
           await workers.until(() => cluster.isHealthy())
-          await this.checkMembers()
+          await workers.wait(this.checkMembers())
         }
       await workers.stop()
     } finally {
@@ -194,13 +196,16 @@ class ZooKeeperChaosRun {
       resume()
       this.unusablePort = undefined
     }
+    await workers.wait(late)
     const errors = (await late).map(({ error }) => error)
     const areRejected = errors.every(error => ['SessionMoved', 'ConnectionLoss'].includes(error))
     tally.check(areRejected, 'late write acknowledged', errors)
     await workers.until(() => cluster.isHealthy())
-    const [, read] = await moved.pipeline([op.sync(), op.delete(path, 0)])
-    tally.check(read?.error === 'Ok', 'late write applied', read?.error)
-    await Promise.all([old.disconnect(), moved.close()])
+    // The resumed node proposes this attach after the late writes.
+    const observer = await ZooKeeperClient.connect({ port })
+    const { error, value } = await observer.send(op.exists(path))
+    tally.check(value?.version === 0, 'late write applied', [error, value?.version])
+    await Promise.all([old.disconnect(), moved.disconnect(), observer.close()])
   }
 
   /** Makes a node unresponsive and moves its sessions, as the read timeout of real clients would. */
