@@ -2,6 +2,7 @@
 
 import { rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { expect, it, onTestFinished } from 'vitest'
 import { parseSignedTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import { newSigningKey } from '../../../../broker/tlog/checkpoint.ts'
@@ -13,6 +14,9 @@ import { temporaryDirectory } from '../../data-copies.ts'
 import { connected } from '../../snapshot/dump.ts'
 import { config, expectError, expectTree, numbered } from './ledger.ts'
 import { verifyWithGo } from './sumdb.ts'
+
+/** Keeps the writer and the auditor from using a whole core each. */
+const paceMs = 50
 
 it('checkpoints agree across kills, failover, log switches and retention', async () => {
   const directory = temporaryDirectory()
@@ -47,13 +51,15 @@ it('checkpoints agree across kills, failover, log switches and retention', async
   const producer = client.producer()
   const writing = (async () => {
     for (; !stop.signal.aborted; written += 20)
-      await Promise.all(
-        numbered(written, written + 20).map(record => producer.send('audit', record)),
-      )
+      await Promise.all([
+        sleep(paceMs),
+        ...numbered(written, written + 20).map(record => producer.send('audit', record)),
+      ])
   })()
   /** Collects checkpoints from all nodes that respond, until they cover `size` records. */
   const collect = (size = written + 1): Promise<boolean> =>
     until(async () => {
+      await sleep(paceMs)
       for (const node of nodes.filter(each => cluster.isUp(each))) {
         const response = await fetch(
           httpUrl(brokerAt(node), '/topics/audit/partitions/0/checkpoint'),
