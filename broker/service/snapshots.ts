@@ -40,6 +40,8 @@ import { checkTopicChange, hooksOf, type TopicServiceHooks } from './topic-hooks
 /** Default and maximum duration of a hold. The client renews it. */
 const holdMsDefault = 60_000
 const holdMsMax = 600_000
+const renewalsPerHold = 4
+const renewalMsMin = 100
 const restoreIdLengthMax = 64
 const restoreRowsMax = 1000
 /** Records per command for an application's topic. Apply opens them all without yielding. */
@@ -56,6 +58,9 @@ export async function openSnapshot(
   const { snapshotHoldMsMax: maxMs } = settings
   const hold = { type: 'holdSnapshot', hold: id, ms, maxMs, begins: true } as const
   const decision = await proposeOrThrow(context, hold)
+  // The client cannot renew before it has the id, and a large image takes long. Its own renewal reports a lost hold.
+  const renew = (): void => void broker.propose({ ...hold, begins: false }).catch(() => {})
+  const renewals = setInterval(renew, Math.max(ms / renewalsPerHold, renewalMsMin))
   try {
     // Include everything that any broker acknowledged before the request.
     await broker.fresh()
@@ -78,6 +83,8 @@ export async function openSnapshot(
   } catch (error) {
     await broker.propose({ type: 'releaseSnapshot', hold: id }).catch(() => {})
     throw error
+  } finally {
+    clearInterval(renewals)
   }
 }
 
