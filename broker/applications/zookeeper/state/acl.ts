@@ -31,8 +31,7 @@ export function readAcl(reader: JuteReader): Acl {
     scheme: reader.latin1() ?? '',
     id: reader.latin1() ?? '',
   }))
-  const [first] = acl
-  return acl.length === 1 && first?.perms === permissions.all && isWorld(first) ? openAcl : acl
+  return canonical(acl)
 }
 
 export function writeAcl(writer: JuteWriter, acl: Acl): JuteWriter {
@@ -62,7 +61,7 @@ export function resolveAcl(requested: Acl, identities: Identities): Acl | Failur
     if (bytes > limits.aclBytesMax)
       return overLimit(failures.invalidAcl, 'aclBytesMax', bytes, 'bytes in an ACL')
   }
-  return acl.length === 0 ? failures.invalidAcl : acl
+  return acl.length === 0 ? failures.invalidAcl : canonical(acl)
 }
 
 /** Whether the ACL grants one of the permissions in the bit mask `perms`. */
@@ -79,6 +78,12 @@ export function idsOf(identities: Identities, scheme: string): readonly string[]
   return identities
     .filter(identity => identity.startsWith(`${scheme}:`))
     .map(identity => identity.slice(scheme.length + 1))
+}
+
+/** A node's size and encoding depend on whether it has the shared instance, so they must not change on a reload. */
+function canonical(acl: Acl): Acl {
+  const [first] = acl
+  return acl.length === 1 && first?.perms === permissions.all && isWorld(first) ? openAcl : acl
 }
 
 function isWorld({ scheme, id }: AclEntry): boolean {

@@ -108,6 +108,22 @@ it('has the same hash with and without restarts, and totals that match its rows'
   await fc.assert(property, { numRuns: 25 })
 })
 
+it('stores an open ACL with duplicate entries alike, whether or not the node was cached', async () => {
+  const [running, restarted] = [new World(), new World()]
+  const empty = new World()
+  empty.attach(1)
+  for (const world of [running, restarted]) {
+    world.attach(1)
+    world.write(1, [op.create('/a')])
+    world.write(1, [op.setAcl('/a', [...openAcl, ...openAcl])])
+    if (world === restarted) await world.state.restart()
+    world.write(1, [op.setData('/a', 'x'), op.create('/a/b')])
+    world.write(1, [op.delete('/a/b'), op.delete('/a')])
+  }
+  expect(restarted.state.machine.digest()).toBe(running.state.machine.digest())
+  expect(running.zk.nodes.totals).toEqual(empty.zk.nodes.totals)
+})
+
 it("ignores the writes of a session's previous connection", () => {
   const world = new World()
   world.attach(1)
