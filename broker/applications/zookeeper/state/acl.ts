@@ -1,7 +1,7 @@
 // The access control lists of nodes, with ZooKeeper's schemes `world`, `auth`, `digest` and `ip`.
 
 import type { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
-import { isInRange, parseAddress, parseRange } from '../../../security/ip-range.ts'
+import { type IpRange, isInRange, parseAddress, parseRange } from '../../../security/ip-range.ts'
 import { limits, overLimit } from './limits.ts'
 import { type Failure, failures, permissions } from './protocol.ts'
 
@@ -22,8 +22,11 @@ export const superIdentity = 'super:'
 /** Most nodes share this instance, which lets them skip decoding and checking. */
 export const openAcl: Acl = [{ perms: permissions.all, scheme: 'world', id: 'anyone' }]
 
-/** A `multi` may test one long ACL thousands of times. */
-let lastCheck = { acl: openAcl, identities: [] as Identities, granted: 0 }
+/** The last check of each ACL, because a `multi` may test long ones thousands of times. */
+const lastChecks = new WeakMap<Acl, { readonly identities: Identities; readonly granted: number }>()
+/** Parsing is slow, and many nodes name the same ranges. It is cleared when it is full. */
+const parsedRanges = new Map<string, IpRange | undefined>()
+const parsedRangesMax = 10_000
 
 export function readAcl(reader: JuteReader): Acl {
   const acl = reader.list(() => ({
@@ -67,11 +70,12 @@ export function resolveAcl(requested: Acl, identities: Identities): Acl | Failur
 /** Whether the ACL grants one of the permissions in the bit mask `perms`. */
 export function allows(acl: Acl, perms: number, identities: Identities): boolean {
   if (acl === openAcl || identities.includes(superIdentity)) return true
-  if (lastCheck.acl !== acl || lastCheck.identities !== identities) {
-    const matching = acl.filter(entry => matches(entry, identities))
-    lastCheck = { acl, identities, granted: matching.reduce((all, entry) => all | entry.perms, 0) }
+  let check = lastChecks.get(acl)
+  if (check?.identities !== identities) {
+    check = { identities, granted: grantedBy(acl, identities) }
+    lastChecks.set(acl, check)
   }
-  return (lastCheck.granted & perms) !== 0
+  return (check.granted & perms) !== 0
 }
 
 export function idsOf(identities: Identities, scheme: string): readonly string[] {
@@ -95,10 +99,20 @@ function isValid(entry: AclEntry): boolean {
   return entry.scheme === 'ip' ? parseRange(entry.id) !== undefined : isWorld(entry)
 }
 
-function matches(entry: AclEntry, identities: Identities): boolean {
-  if (entry.scheme !== 'ip')
-    return isWorld(entry) || identities.includes(`${entry.scheme}:${entry.id}`)
-  const range = parseRange(entry.id)
-  const address = parseAddress(idsOf(identities, 'ip')[0] ?? '')
-  return range !== undefined && address !== undefined && isInRange(address, range)
+function grantedBy(acl: Acl, identities: Identities): number {
+  const hasRanges = acl.some(({ scheme }) => scheme === 'ip')
+  const address = hasRanges ? parseAddress(idsOf(identities, 'ip')[0] ?? '') : undefined
+  const matches = (entry: AclEntry): boolean => {
+    if (entry.scheme !== 'ip')
+      return isWorld(entry) || identities.includes(`${entry.scheme}:${entry.id}`)
+    const range = rangeOf(entry.id)
+    return range !== undefined && address !== undefined && isInRange(address, range)
+  }
+  return acl.filter(matches).reduce((all, entry) => all | entry.perms, 0)
+}
+
+function rangeOf(id: string): IpRange | undefined {
+  if (parsedRanges.size >= parsedRangesMax) parsedRanges.clear()
+  if (!parsedRanges.has(id)) parsedRanges.set(id, parseRange(id))
+  return parsedRanges.get(id)
 }
