@@ -40,6 +40,8 @@ export class Watches {
   }
 
   add(watcher: Watcher, path: string, kind: number): Failure | undefined {
+    // It could never fire, and V8 gives very long strings of one length the same hash.
+    if (path.length > limits.pathBytesMax) return undefined
     const kinds = watcher.watches.get(path) ?? 0
     if (kinds === 0) {
       const [count, bytes] = [watcher.watches.size + 1, this.bytes + costOf(path)]
