@@ -284,8 +284,9 @@ export class ZooKeeperMachine implements ApplicationMachine {
 
   private beginRestore({ restore, zxid }: Of<'zkBeginRestore'>): Outcome {
     const { meta } = this
-    if (meta.restore?.id === restore) return done
     const nodes = meta.totals.nodes - meta.totals.ephemerals - systemPaths.length
+    // The same archive has the same id. Once its nodes were deleted, this is a new restore and not a retry.
+    if (meta.restore?.id === restore && (nodes > 0 || !meta.restore.isFinished)) return done
     if (nodes > 0 && this.unfinishedRestore === undefined)
       return rejected(
         'INVALID_REQUEST',

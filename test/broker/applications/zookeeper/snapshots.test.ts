@@ -71,6 +71,19 @@ it('restores the persistent nodes with their stats, ends all sessions, and never
     expect(await zk.call(op.exists(next.path))).toEqual(next.stat)
   }))
 
+it('restores the same archive again after its nodes and topics were deleted', () =>
+  withSnapshot(async path => {
+    const target = await start()
+    await target.restore(path)
+    const zk = await target.connect()
+    const children = await zk.call(op.getChildren('/queue'))
+    const paths = [...children.map(name => `/queue/${name}`), '/queue', '/größe']
+    await zk.call(op.multi(...paths.map(each => op.delete(each))))
+    await connected(target.running.url, each => each.call('deleteTopic', { topic: 'orders' }))
+    expect(await target.restore(path)).toMatchObject({ outcome: 'restored' })
+    expect(await (await target.connect()).call(op.getChildren('/queue'))).toEqual(children)
+  }))
+
 it('rejects a cluster that has nodes before it writes anything, unless the nodes are left out', () =>
   withSnapshot(async path => {
     const target = await start()
