@@ -133,7 +133,9 @@ export class RequestProcessor implements Reader {
   /** Handles requests until one must wait. */
   run(): void {
     const { channel, queue } = this
-    if (queue.length > 0 && this.lease?.admits(performance.now()) === false) return
+    // Requests that wait for the client to read are no sign of life, so they must not renew its session.
+    if (queue.length === 0 || channel.isFull) return
+    if (this.lease?.admits(performance.now()) === false) return
     while (queue.length > 0 && this.isIdle && !this.isDraining && !channel.isFull) {
       const request = queue[0] as Request
       if (request.type === opCodes.auth) this.waitFor(this.authenticate(request))
