@@ -171,10 +171,10 @@ export class RequestProcessor implements Reader {
   end(): void {
     const { attached, watches, machine } = this.dependencies
     for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
-    watches.removeAll(this)
     if (attached.get(this.session) === this) attached.delete(this.session)
-    // After apply, which may be ending the session or moving it right now.
+    // After the caller: apply may be ending or moving the session, and `setWatches` may still be adding watches.
     queueMicrotask(() => {
+      watches.removeAll(this)
       if (machine.sessions.get(this.session)?.epoch === this.epoch)
         this.lease?.renewIfDue(performance.now(), true)
     })

@@ -3,6 +3,7 @@
 import { expect, it } from 'vitest'
 import { range } from '../../../client/table/setup.ts'
 import { until } from '../../../until.ts'
+import { fourLetterCommand } from './client.ts'
 import { addWatchModes, createModes, op, watcherTypes } from './requests.ts'
 import { startZooKeeperBroker } from './start.ts'
 
@@ -121,4 +122,15 @@ it('expires the session of a client that froze while its responses were waiting'
   void frozen.pipeline(range(100).map(() => op.getData('/large')))
   await until(async () => (await other.send(op.exists('/lock'))).error === 'NoNode')
   await expect(connect({ session: frozen.session })).rejects.toThrow('SessionExpired')
+})
+
+it('keeps no watches of a connection that is closed in the middle of setWatches', async () => {
+  const { connect, port } = await startZooKeeperBroker({
+    outputBytesMax: 512 << 10,
+    fetchBytesMax: 256 << 10,
+  })
+  const missed = range(20_000).map(() => '/deleted')
+  const response = await (await connect()).send(op.setWatches(0n, { data: missed, exists: ['/a'] }))
+  expect(response.error).toBe('ConnectionLoss')
+  expect(await fourLetterCommand({ port }, 'mntr')).toContain('zk_watch_count\t0\n')
 })
