@@ -7,6 +7,7 @@
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
+import { setup as bundleCli } from '../broker/cli/one-file.ts'
 import { run } from '../kafka/process.ts'
 import { rotated } from '../rotation.ts'
 import { curatorFramework, curatorRecipes } from './curator/suite.ts'
@@ -62,7 +63,10 @@ if (values.short && process.env['LOGLOOM_TEST_ROTATION'] === undefined) {
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
   process.once(signal, () => process.exit(1))
 
-const env: Environment = { kind, tools: resolve(folder) }
+// Curator starts a server for each test, and the bundle starts in a third of the time.
+if (kind === 'logloom') process.once('exit', await bundleCli())
+const logloom = [process.execPath, process.env['LOGLOOM_TEST_CLI'] ?? '']
+const env: Environment = { kind, tools: resolve(folder), logloom }
 const setup = fileURLToPath(new URL('../../../test/zookeeper/setup.sh', import.meta.url))
 const installed = await run([setup, env.tools], { timeoutMs: 600_000 })
 if (installed.code !== 0) {

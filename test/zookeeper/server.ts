@@ -5,7 +5,6 @@ import { connect } from 'node:net'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { connect as connectTls } from 'node:tls'
-import { fileURLToPath } from 'node:url'
 import { freePort } from '../../bench/free-port.ts'
 import { type Issued, writeCertificate } from '../broker/security/certificates.ts'
 import { run } from '../kafka/process.ts'
@@ -18,6 +17,8 @@ export interface Environment {
   readonly kind: (typeof serverKinds)[number]
   /** The directory of setup.sh. */
   readonly tools: string
+  /** The command that runs Logloom's CLI. */
+  readonly logloom: readonly string[]
 }
 
 export interface ServerOptions {
@@ -36,10 +37,6 @@ export interface Server {
   switchLog(spec: string): Promise<void>
 }
 
-const logloom = [
-  process.execPath,
-  fileURLToPath(new URL('../../../broker/cli/logloom.cjs', import.meta.url)),
-]
 const startMsMax = 120_000
 
 /** Resolves once the server accepts sessions. */
@@ -49,7 +46,9 @@ export async function startServer(env: Environment, options: ServerOptions): Pro
   const complete = { ...options, directory, containerCheckMs }
   const mainPort = await freePort()
   const program = startProgram(
-    env.kind === 'logloom' ? logloomCommand(complete, mainPort) : zookeeperCommand(complete, env),
+    env.kind === 'logloom'
+      ? [...env.logloom, 'start', ...logloomFlags(complete, mainPort)]
+      : zookeeperCommand(complete, env),
   )
   await until(async () => {
     program.assertRunning()
@@ -62,7 +61,7 @@ export async function startServer(env: Environment, options: ServerOptions): Pro
     },
     switchLog: async spec => {
       const url = `ws://127.0.0.1:${mainPort}`
-      const { code, err } = await run([...logloom, 'log', 'switch', spec, '--url', url])
+      const { code, err } = await run([...env.logloom, 'log', 'switch', spec, '--url', url])
       if (code !== 0) throw new Error(`logloom log switch ${spec} exited with ${code}: ${err}`)
     },
   }
@@ -73,7 +72,7 @@ type CompleteOptions = ServerOptions & {
   readonly containerCheckMs: number
 }
 
-function logloomCommand(o: CompleteOptions, mainPort: number): readonly string[] {
+function logloomFlags(o: CompleteOptions, mainPort: number): readonly string[] {
   const files = o.tls && writeCertificate(o.directory, 'server', o.tls)
   const settings = {
     data: join(o.directory, 'logloom'),
@@ -83,8 +82,7 @@ function logloomCommand(o: CompleteOptions, mainPort: number): readonly string[]
     'log-level': 'warn',
     ...(files && { 'tls-cert-file': files.certFile, 'tls-key-file': files.keyFile }),
   }
-  const flags = Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])
-  return [...logloom, 'start', ...flags]
+  return Object.entries(settings).flatMap(([name, value]) => [`--${name}`, String(value)])
 }
 
 function zookeeperCommand(o: CompleteOptions, { tools }: Environment): readonly string[] {

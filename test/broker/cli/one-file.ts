@@ -13,7 +13,10 @@ import { fileURLToPath, pathToFileURL } from 'node:url'
 import { build, type Plugin } from 'esbuild'
 import { nodeFlags } from '../../../broker/cli/start/node-flags.ts'
 
-const root = fileURLToPath(new URL('../../../', import.meta.url))
+/** Vitest loads this file from its source, and other programs from `dist/`. */
+const root = fileURLToPath(
+  new URL(import.meta.url.endsWith('.ts') ? '../../../' : '../../../../', import.meta.url),
+)
 const launcher = join(root, 'broker/cli/logloom.cjs')
 const main = join(root, 'dist/broker/cli/main.js')
 /** Native addons, packages that load their own files, and one that few commands load. */
