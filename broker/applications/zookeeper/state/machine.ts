@@ -94,7 +94,7 @@ export const zookeeperState: StateApplication<ZooKeeperMachine> = {
     zkBeginRestore: { code: 147, level: zookeeperLevel },
     zkRestore: { code: 148, level: zookeeperLevel },
   },
-  open: ({ rows, machine }) => new ZooKeeperMachine(rows, machine(leaseState)),
+  open: host => new ZooKeeperMachine(host.rows, host.machine(leaseState)),
 }
 
 export class ZooKeeperMachine implements ApplicationMachine {
@@ -183,8 +183,9 @@ export class ZooKeeperMachine implements ApplicationMachine {
       case 'zkBeginRestore':
         return this.beginRestore(command)
       case 'zkRestore':
-        return this.restorePage(command)
+        break
     }
+    return this.restorePage(command)
   }
 
   private attach({ session, isNew, passwordHash, timeoutMs }: Of<'zkAttach'>): Outcome {
@@ -263,7 +264,7 @@ export class ZooKeeperMachine implements ApplicationMachine {
   }
 
   private endAllSessions(): void {
-    for (const name of [...this.nodes.keys(sessionPrefix)])
+    for (const name of this.nodes.keys(sessionPrefix))
       this.leases.apply({ type: 'endLease', id: leaseOf(Number.parseInt(name, 16)) })
   }
 

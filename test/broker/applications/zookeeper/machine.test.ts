@@ -1,6 +1,6 @@
 // The replicated state: it does not depend on its caches, survives lost positions, and is copied consistently.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
 import { openAcl } from '../../../../broker/applications/zookeeper/state/acl.ts'
