@@ -1,17 +1,21 @@
 // The short run of hostile-frames.ts: each attack once, and the quick ones twice.
 
 import { expect, it } from 'vitest'
+import { rotated } from '../rotation.ts'
 import { run } from './hostile-frames.ts'
 import { run as runKafka } from './hostile-kafka.ts'
 
-it('a broker with a 512 MB heap survives each attack and keeps serving other clients', async () => {
-  const result = await run({ form: 'short', seed: 1 })
-  expect(result).toMatchObject({ passed: true, counts: { failed: 0, othersRefused: 0 } })
-  expect(result.counts['othersPings']).toBeGreaterThan(0)
-}, 180_000)
+const protocols = [
+  { name: 'WebSocket and HTTP', run },
+  { name: 'Kafka', run: runKafka },
+]
 
-it('it also survives the Kafka protocol attacks', async () => {
-  const result = await runKafka({ form: 'short', seed: 1 })
-  expect(result).toMatchObject({ passed: true, counts: { failed: 0, othersRefused: 0 } })
-  expect(result.counts['othersPings']).toBeGreaterThan(0)
-}, 600_000)
+it.each(rotated(protocols, 2))(
+  'a broker with a 512 MB heap survives each attack over $name and keeps serving other clients',
+  async protocol => {
+    const result = await protocol.run({ form: 'short', seed: 1 })
+    expect(result).toMatchObject({ passed: true, counts: { failed: 0, othersRefused: 0 } })
+    expect(result.counts['othersPings']).toBeGreaterThan(0)
+  },
+  600_000,
+)

@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest'
+import { rotated } from '../rotation.ts'
 import type { RunResult } from './log-scenario.ts'
 import { runSeeds, scenarios } from './run.ts'
 
@@ -210,7 +211,7 @@ it.each(keptSeeds)(
   },
 )
 
-describe.each(Object.entries(scenarios))('the %s scenario', (name, run) => {
+describe.each(rotated(Object.entries(scenarios), 2))('the %s scenario', (name, run) => {
   const results = new Map<number, RunResult>()
 
   it('keeps every invariant through the first seeds, and reaches the required states', async () => {
