@@ -201,6 +201,7 @@ export class RequestGenerator {
   }
 
   #data(): Data {
+    if (this.#random.oneIn(5)) return `${this.#random.u32()}é`.repeat(this.#random.size(250))
     return this.#random.pick([null, '', 'x', '\0', `value ${this.#random.below(100)}`])
   }
 
