@@ -98,7 +98,8 @@ function entryAt<V>({ keys, values }: Leaf<V>, at: number): Entry<V> | undefined
   return at < 0 || at >= keys.length ? undefined : [keys[at] as string, values[at] as V]
 }
 
-function lowerBound(keys: readonly string[], key: string): number {
+/** The index of the first of the sorted keys that is not below `key`. */
+export function lowerBound(keys: readonly string[], key: string): number {
   let low = 0
   let high = keys.length
   while (low < high) {

@@ -16,6 +16,7 @@ import { type Failure, failures } from './state/protocol.ts'
 
 /** Three base64url parts, of which the first is a JSON object. */
 const jwtPattern = /^eyJ[\w-]*\.[\w-]+\.[\w-]+$/
+const isToken = (text: string): boolean => kindOf(text) !== 'jwt' || jwtPattern.test(text)
 
 export class Credentials {
   /** Replaced on each change. */
@@ -42,14 +43,13 @@ export class Credentials {
   async add(scheme: string | null, secret: string): Promise<Failure | undefined> {
     if (scheme === 'ip') return undefined
     if (scheme !== 'digest') return failures.authFailed
-    const colon = secret.indexOf(':')
-    const password = secret.slice(colon + 1)
+    const password = secret.slice(secret.indexOf(':') + 1)
     // Clients resend their credentials in any order, so other passwords may come before the token.
-    const isToken = kindOf(password) !== 'jwt' || jwtPattern.test(password)
-    if (!this.isAdmitted && isToken && !(await this.authenticate(password)))
+    if (!this.isAdmitted && isToken(password) && !(await this.authenticate(password)))
       return failures.authFailed
-    // ZooKeeper takes a secret without a colon as the user name too. That would put it into the log.
-    const user = colon < 0 && isToken ? '' : (secret.split(':', 1)[0] as string)
+    // The user name goes into the log, and is the whole secret if that has no colon.
+    const [name = ''] = secret.split(':', 1)
+    const user = isToken(name) ? '' : name
     const identity = `digest:${user}:${createHash('sha1').update(secret, 'latin1').digest('base64')}`
     if (this.identities.includes(identity)) return undefined
     const bytes = this.identities.join('').length + identity.length

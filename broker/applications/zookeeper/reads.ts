@@ -17,7 +17,7 @@ import { allows, superIdentity, writeAcl } from './state/acl.ts'
 import { childrenPrefix, ephemeralPrefix, grandchildrenPrefix } from './state/keys.ts'
 import { limits } from './state/limits.ts'
 import type { ZooKeeperMachine } from './state/machine.ts'
-import type { Node } from './state/node.ts'
+import { dataLengthOf, type Node } from './state/node.ts'
 import { rootPath } from './state/paths.ts'
 import {
   type EventType,
@@ -143,9 +143,11 @@ export class Reads {
     if (names === undefined) return tooLarge
     const failure = isWatched && this.watches.add(by, path, isData ? data : children)
     if (failure) return failure
-    if (isData) return writeStat(begin(node.data?.length).latin1(node.data), node)
-    const writer = writeNames(begin(), names)
-    return type === opCodes.getChildren2 ? writeStat(writer, node) : writer
+    const writer = begin(isData ? dataLengthOf(node) : 0)
+    if (!isData) writeNames(writer, names)
+    else if (typeof node.data !== 'number') writer.latin1(node.data)
+    else writer.buffer(this.machine.nodes.largeData(path || rootPath))
+    return type === opCodes.getChildren ? writer : writeStat(writer, node)
   }
 
   private multiRead(by: Reader, xid: number, body: JuteReader): ReadResult {

@@ -5,7 +5,7 @@
 
 import { JuteWriter } from '../../../loglets/zookeeper/jute.ts'
 import type { WriteResult } from './state/machine.ts'
-import type { Node } from './state/node.ts'
+import { dataLengthOf, type Node } from './state/node.ts'
 import { type EventType, type Failure, failures, opCodes } from './state/protocol.ts'
 import type { OperationResult } from './state/tree.ts'
 
@@ -41,7 +41,7 @@ export function writeStat(writer: JuteWriter, node: Node): JuteWriter {
       .int((node.childrenCreated * 2 - node.numChildren) | 0)
       .int(node.aversion)
       .safeLong(node.owner)
-      .int(node.data?.length ?? 0)
+      .int(dataLengthOf(node))
       .int(node.numChildren)
       .safeLong(node.pzxid)
   )

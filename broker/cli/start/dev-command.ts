@@ -19,6 +19,11 @@ export function addDevCommand(program: Command): void {
       integer(0, portMax),
       5640,
     )
+    .option(
+      '--zookeeper-port <n>',
+      'ZooKeeper port of the first node; the others follow it',
+      integer(1, portMax),
+    )
     .option('--loglet <spec>', 'loglet spec for a new log', 'native')
     .addHelpText(
       'after',

@@ -23,6 +23,7 @@ export interface DevOptions {
   readonly nodes: number
   readonly data: string
   readonly port: number
+  readonly zookeeperPort?: number
   readonly loglet: string
 }
 
@@ -37,7 +38,7 @@ export async function dev(flags: DevOptions, command: Command): Promise<void> {
     // Otherwise every node would repeat the warning.
     delete process.env[name]
   }
-  const { nodes: count, port, loglet } = flags
+  const { nodes: count, port, zookeeperPort, loglet } = flags
   const data = makeDirectory(flags.data)
   const secretFile = join(data, 'cluster-secret')
   if (!existsSync(secretFile))
@@ -64,6 +65,7 @@ export async function dev(flags: DevOptions, command: Command): Promise<void> {
         'proof-key-file': proofKeyFile,
         data: join(data, node),
         port: String(port === 0 ? 0 : port + i),
+        ...(zookeeperPort !== undefined && { 'zookeeper-port': String(zookeeperPort + i) }),
         loglet,
       },
       format,

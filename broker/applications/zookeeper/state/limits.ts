@@ -9,7 +9,7 @@ export const limits = {
   multiOperationsMax: 20_000,
   ephemeralsPerSessionMax: 10_000,
   /** All sessions may expire in one command, and apply cannot yield. */
-  ephemeralsMax: 250_000,
+  ephemeralsMax: 100_000,
 
   requestBytesMax: 1 << 20,
   responseBytesMax: 16 << 20,

@@ -20,13 +20,15 @@ import {
   textOf,
 } from './keys.ts'
 import {
+  copyOf,
   decodeNode,
   encodeNode,
   isEmptiedContainer,
-  largeDataOf,
+  isLarge,
   type Node,
   sizeOf,
 } from './node.ts'
+import { NodeCache } from './node-cache.ts'
 
 export type Totals = { nodes: number; bytes: number; ephemerals: number }
 
@@ -35,16 +37,6 @@ interface Change {
   after: Node | undefined
 }
 
-interface Cached {
-  node: Node
-  children: readonly string[] | undefined
-}
-
-/** The cache is cleared when it is full. */
-const cacheBytesMax = 64 << 20
-/** Heap bytes per cached node and per child's name, besides what `sizeOf` counts. */
-const cachedNodeBytes = 300
-const cachedNameBytes = 32
 export const pageRows = 500
 const nothing = new Uint8Array()
 
@@ -53,8 +45,7 @@ export class NodeStore {
   /** Called before a stored node changes. */
   readonly onFlush = new Set<(path: string, before: Node | undefined) => void>()
   private readonly rows: Rows
-  private readonly cache = new Map<string, Cached>()
-  private cacheBytes = 0
+  private readonly cache = new NodeCache()
   private readonly changes = new Map<string, Change>()
   /** The changed numbers of ephemeral nodes, by session. */
   private readonly ephemeralCounts = new Map<number, number>()
@@ -67,13 +58,18 @@ export class NodeStore {
 
   get(path: string): Node | undefined {
     const change = this.changes.get(path)
-    return change === undefined ? this.cached(path)?.node : change.after
+    return change === undefined ? this.stored(path) : change.after
   }
 
   /** Reads a stored node without caching it. */
   load(path: string): Node | undefined {
     const row = path.startsWith('/') ? this.rows.get(nodeKey(path)) : undefined
-    return row && decodeNode(row, () => textOf(this.rows.get(dataKey(path)) as Uint8Array))
+    return row && decodeNode(row)
+  }
+
+  /** The data of a stored node that {@link isLarge}. */
+  largeData(path: string): Uint8Array {
+    return this.rows.get(dataKey(path)) as Uint8Array
   }
 
   /** Creates, replaces or deletes a node. */
@@ -104,7 +100,7 @@ export class NodeStore {
   /** Deletes all rows of the application. */
   clear(): void {
     this.rows.deleteRange({ from: nothing })
-    this.clearCache()
+    this.cache.clear()
     Object.assign(this.totals, { nodes: 0, bytes: 0, ephemerals: 0 })
   }
 
@@ -115,21 +111,18 @@ export class NodeStore {
     return row === undefined ? 0 : (unpackTrusted(row).count as number)
   }
 
-  /** The sorted names of a node's children, or undefined if they have more than `bytesMax` bytes in Jute. */
+  /** The sorted names of a stored node's children, valid until a change. Undefined above `bytesMax` in Jute. */
   children(path: string, bytesMax: number): readonly string[] | undefined {
-    const cached = this.cached(path)
-    if (cached === undefined || cached.node.numChildren === 0) return []
-    if (cached.children !== undefined) return cached.children
+    const cached = this.cache.children(path)
     const names: string[] = []
     let bytes = 0
-    for (const name of this.keys(childrenPrefix(path))) {
-      names.push(name)
+    for (const name of cached ?? this.keys(childrenPrefix(path))) {
+      if (cached === undefined) names.push(name)
       bytes += 4 + name.length
       if (bytes > bytesMax) return undefined
     }
-    this.reserve(bytes + names.length * cachedNameBytes)
-    cached.children = names
-    return names
+    if (cached === undefined) this.cache.setChildren(path, names)
+    return cached ?? names
   }
 
   /** The stored keys that extend a prefix, without it. Rows may change between two steps. */
@@ -170,24 +163,18 @@ export class NodeStore {
   private store(path: string, { before, after }: Change): void {
     for (const listener of this.onFlush) listener(path, before)
     this.write(nodeKey(path), after && encodeNode(after))
-    const data = largeDataOf(after)
-    if (data !== largeDataOf(before))
-      this.write(dataKey(path), data === undefined ? undefined : bytesOf(data))
+    let stored = after
+    if (isLarge(after) && typeof after?.data === 'string') {
+      this.write(dataKey(path), bytesOf(after.data))
+      stored = Object.assign(copyOf(after), { data: after.data.length })
+    } else if (isLarge(before) && !isLarge(after)) this.write(dataKey(path), undefined)
     if (before?.owner !== after?.owner) {
       if (before?.owner) this.write(ephemeralPrefix(before.owner) + path, undefined)
       if (after?.owner) this.write(ephemeralPrefix(after.owner) + path, nothing)
     }
     if (isEmptiedContainer(before) !== isEmptiedContainer(after))
       this.write(containerPrefix + path, isEmptiedContainer(after) ? nothing : undefined)
-    // A new node is cached when it is first read.
-    const cached = this.cache.get(path)
-    if (cached === undefined) return
-    if (after === undefined) this.cache.delete(path)
-    else {
-      cached.node = after
-      cached.children = undefined
-    }
-    this.reserve(sizeOf(path, after) - sizeOf(path, before))
+    this.cache.update(path, before, stored)
   }
 
   private write(key: string, value: Uint8Array | undefined): void {
@@ -195,24 +182,11 @@ export class NodeStore {
     else this.rows.put(key, value)
   }
 
-  private cached(path: string): Cached | undefined {
+  private stored(path: string): Node | undefined {
     const cached = this.cache.get(path)
-    if (cached !== undefined) return cached
+    if (cached !== undefined || this.cache.isAbsent(path)) return cached
     const node = this.load(path)
-    if (node === undefined) return undefined
-    const loaded = { node, children: undefined }
-    this.reserve(sizeOf(path, node) + cachedNodeBytes)
-    this.cache.set(path, loaded)
-    return loaded
-  }
-
-  private reserve(bytes: number): void {
-    if (this.cacheBytes + bytes > cacheBytesMax) this.clearCache()
-    this.cacheBytes += bytes
-  }
-
-  private clearCache(): void {
-    this.cache.clear()
-    this.cacheBytes = 0
+    if (node !== undefined) this.cache.add(path, node)
+    return node
   }
 }

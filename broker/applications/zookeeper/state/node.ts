@@ -2,7 +2,7 @@
 // its children does not copy it.
 //
 //   czxid, mzxid, pzxid, ctime, mtime, owner (longs) · version, aversion, childrenCreated, numChildren (ints) ·
-//   isContainer · isOpen · the ACL, unless it is the open one · isLarge · the data, unless it is large
+//   isContainer · isOpen · the ACL, unless it is the open one · isLarge · the data, or its length if it is large
 
 import { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
 import { type Acl, aclBytes, openAcl, readAcl, writeAcl } from './acl.ts'
@@ -23,15 +23,15 @@ export interface Node {
   numChildren: number
   isContainer: boolean
   acl: Acl
-  /** One character per byte. Null differs from empty. */
-  data: string | null
+  /** One character per byte. Null differs from empty. Once large data is stored, this is only its length. */
+  data: string | null | number
 }
 
 /** What a node costs besides its path, ACL and data, so that the size limit also bounds their number. */
 const nodeOverheadBytes = 100
 const inlineBytesMax = 256
 
-export function newNode(zxid: number, time: number, acl: Acl, data: string | null): Node {
+export function newNode(zxid: number, time: number, acl: Acl, data: Node['data']): Node {
   return {
     czxid: zxid,
     mzxid: zxid,
@@ -64,16 +64,19 @@ export function copyOf(node: Node): Node {
   return copy
 }
 
-/** The data that {@link encodeNode} leaves out. */
-export function largeDataOf(node: Node | undefined): string | undefined {
-  const data = node?.data ?? ''
-  return data.length > inlineBytesMax ? data : undefined
+export function dataLengthOf({ data }: Node): number {
+  return typeof data === 'number' ? data : (data?.length ?? 0)
+}
+
+/** Whether its data is stored separately. */
+export function isLarge(node: Node | undefined): boolean {
+  return node !== undefined && dataLengthOf(node) > inlineBytesMax
 }
 
 /** What the node counts toward `zookeeperBytesMax`. */
 export function sizeOf(path: string, node: Node | undefined): number {
   if (node === undefined) return 0
-  return nodeOverheadBytes + path.length + aclBytes(node.acl) + (node.data?.length ?? 0)
+  return nodeOverheadBytes + path.length + aclBytes(node.acl) + dataLengthOf(node)
 }
 
 /** A container is deleted once it has lost its last child, but not before it has had one. */
@@ -82,8 +85,7 @@ export function isEmptiedContainer(node: Node | undefined): boolean {
 }
 
 export function encodeNode(node: Node): Uint8Array {
-  const isLarge = largeDataOf(node) !== undefined
-  const writer = new JuteWriter(72 + (isLarge ? 0 : (node.data?.length ?? 0)))
+  const writer = new JuteWriter(72 + Math.min(dataLengthOf(node), inlineBytesMax))
     .safeLong(node.czxid)
     .safeLong(node.mzxid)
     .safeLong(node.pzxid)
@@ -97,12 +99,15 @@ export function encodeNode(node: Node): Uint8Array {
     .bool(node.isContainer)
     .bool(node.acl === openAcl)
   if (node.acl !== openAcl) writeAcl(writer, node.acl)
-  writer.bool(isLarge)
-  return (isLarge ? writer : writer.latin1(node.data)).body()
+  if (isLarge(node)) return writer.bool(true).int(dataLengthOf(node)).body()
+  return writer
+    .bool(false)
+    .latin1(node.data as string | null)
+    .body()
 }
 
 /** @throws {JuteError} */
-export function decodeNode(row: Uint8Array, largeData: () => string | null): Node {
+export function decodeNode(row: Uint8Array): Node {
   const reader = new JuteReader(row)
   return {
     czxid: reader.safeLong(),
@@ -117,6 +122,6 @@ export function decodeNode(row: Uint8Array, largeData: () => string | null): Nod
     numChildren: reader.int(),
     isContainer: reader.bool(),
     acl: reader.bool() ? openAcl : readAcl(reader),
-    data: reader.bool() ? largeData() : reader.latin1(),
+    data: reader.bool() ? reader.int() : reader.latin1(),
   }
 }

@@ -9,7 +9,7 @@ import { SortedMap } from '../../../state/sorted-map.ts'
 import { openAcl, resolveAcl } from './acl.ts'
 import { bytesOf, nodeKey, nodePrefix, pathOfNodeKey, textOf } from './keys.ts'
 import { limits } from './limits.ts'
-import { decodeNode, encodeNode, largeDataOf, type Node, sizeOf } from './node.ts'
+import { dataLengthOf, decodeNode, encodeNode, isLarge, type Node } from './node.ts'
 import type { NodeStore } from './node-store.ts'
 import { isValidPath, parentOf, rootPath } from './paths.ts'
 import { Failure } from './protocol.ts'
@@ -24,14 +24,19 @@ const lastKey = '\u0100'
 
 /** The tree as it is now. Apply may continue during the scan: a node that changes first is preserved as it was. */
 export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot {
-  const preserved = new SortedMap<{ readonly node: Node | undefined }>()
+  const preserved = new SortedMap<NodeRow | null>()
+  /** Null for a node that is absent or ephemeral. */
+  const rowOf = (path: string, node: Node | undefined): NodeRow | null =>
+    node?.owner === 0
+      ? [bytesOf(path), encodeNode(node), isLarge(node) ? nodes.largeData(path) : null]
+      : null
   const preserve = (path: string, node: Node | undefined): void => {
     const key = nodeKey(path)
-    if (preserved.get(key) === undefined) preserved.set(key, { node })
+    if (preserved.get(key) === undefined) preserved.set(key, rowOf(path, node))
   }
   nodes.onFlush.add(preserve)
 
-  function* scan(): Generator<readonly [string, Node | undefined]> {
+  function* scan(): Generator<NodeRow | null> {
     for (let after = nodePrefix; after !== lastKey; ) {
       const stored = nodes.page(nodePrefix, after.slice(1)).map(key => nodePrefix + key)
       const last = stored.at(-1) ?? lastKey
@@ -39,7 +44,7 @@ export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot 
       for (const key of [...new Set([...stored, ...changed])].sort()) {
         const path = pathOfNodeKey(key)
         const old = preserved.get(key)
-        yield [path, old === undefined ? nodes.load(path) : old.node]
+        yield old === undefined ? rowOf(path, nodes.load(path)) : old
       }
       after = last
     }
@@ -47,11 +52,10 @@ export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot 
 
   function* pages(): Generator<Frame & { readonly items: readonly NodeRow[] }> {
     let [index, bytes, items] = [0, 0, [] as NodeRow[]]
-    for (const [path, node] of scan()) {
-      if (node === undefined || node.owner !== 0) continue
-      const data = largeDataOf(node)
-      items.push([bytesOf(path), encodeNode(node), data === undefined ? null : bytesOf(data)])
-      bytes += sizeOf(path, node)
+    for (const row of scan()) {
+      if (row === null) continue
+      items.push(row)
+      for (const field of row) bytes += field?.length ?? 0
       if (items.length < pageNodesMax && bytes < pageBytes) continue
       yield { zxid, index: index++, items }
       ;[bytes, items] = [0, []]
@@ -80,12 +84,13 @@ export function restoreNode(nodes: NodeStore, row: NodeRow, zxid: number): strin
 
 function decodeChecked([, encoded, data]: NodeRow, zxid: number): Node | undefined {
   try {
-    const node = decodeNode(encoded, () => data && textOf(data))
+    const node = decodeNode(encoded)
+    if (typeof node.data === 'number') node.data = data && textOf(data)
     const isValid =
       node.owner === 0 &&
       [node.czxid, node.mzxid, node.pzxid].every(each => each >= 0 && each <= zxid) &&
       [node.ctime, node.mtime].every(Number.isSafeInteger) &&
-      (node.data?.length ?? 0) <= limits.requestBytesMax &&
+      dataLengthOf(node) <= limits.requestBytesMax &&
       (node.acl === openAcl || !(resolveAcl(node.acl, []) instanceof Failure))
     return isValid ? node : undefined
   } catch (error) {

@@ -4,7 +4,11 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
 import { openAcl } from '../../../../broker/applications/zookeeper/state/acl.ts'
-import { bytesOf, textOf } from '../../../../broker/applications/zookeeper/state/keys.ts'
+import {
+  bytesOf,
+  childrenPrefix,
+  textOf,
+} from '../../../../broker/applications/zookeeper/state/keys.ts'
 import {
   type ZooKeeperCommand,
   type ZooKeeperMachine,
@@ -12,6 +16,7 @@ import {
 } from '../../../../broker/applications/zookeeper/state/machine.ts'
 import {
   encodeNode,
+  isLarge,
   newNode,
   sizeOf,
 } from '../../../../broker/applications/zookeeper/state/node.ts'
@@ -95,7 +100,9 @@ it('has the same hash with and without restarts, and totals that match its rows'
     const all = running.paths().map(each => [each, nodes.load(each)] as const)
     for (const [each, node] of all) {
       expect(nodes.get(each)).toEqual(node)
+      expect(nodes.children(each, 1 << 20)).toEqual([...nodes.keys(childrenPrefix(each))])
       expect(nodes.children(each, 1 << 20)).toHaveLength(node?.numChildren as number)
+      if (isLarge(node)) expect(nodes.largeData(each)).toHaveLength(500)
       if (node?.owner !== 0) expect(sessions.get(node?.owner as number)).toBeDefined()
     }
     expect(nodes.totals).toEqual({
@@ -103,6 +110,7 @@ it('has the same hash with and without restarts, and totals that match its rows'
       bytes: all.reduce((sum, [each, node]) => sum + sizeOf(each, node), 0),
       ephemerals: nodes.ephemeralCount(1) + nodes.ephemeralCount(2),
     })
+    expect([...nodes.keys('d')]).toHaveLength(all.filter(([, node]) => isLarge(node)).length)
     expect([...nodes.keys('e')]).toHaveLength(nodes.totals.ephemerals)
   })
   await fc.assert(property, { numRuns: 25 })
@@ -151,7 +159,7 @@ it('copies the tree as it was when the snapshot began, whatever is written betwe
   const names = Array.from({ length: 1600 }, (_, i) => `/n${String(i).padStart(4, '0')}`)
   world.write(
     1,
-    names.map(name => op.create(name, 'old')),
+    names.map(name => op.create(name, name.endsWith('7') ? 'old'.repeat(100) : 'old')),
   )
   await world.state.persist()
   const open = (): ApplicationSnapshot => world.zk.snapshot() as ApplicationSnapshot

@@ -111,7 +111,7 @@ it('applies the ACLs of nodes to all but administrators, and stores no secret', 
   const { secure, keyOf, signIn } = await start({ loglet: 'file' })
   const [one, other] = [await keyOf('alice'), await keyOf('alice')]
   const zk = await signIn(one.token)
-  await zk.call(op.auth('digest', other.token))
+  for (const secret of [other.token, `${other.token}:`]) await zk.call(op.auth('digest', secret))
   await zk.call(
     op.create('/own', 'the data', { acl: [{ perms: perms.all, scheme: 'auth', id: '' }] }),
   )
