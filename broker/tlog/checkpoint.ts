@@ -23,6 +23,7 @@ export interface VerifierKey {
 const ed25519 = 0x01
 const keyIdBytes = 4
 const signaturesMax = 100
+const notePattern = /^(\S+)\n(0|[1-9]\d{0,14})\n(\S+)\n\n(?:— \S+ \S+\n)+$/
 
 /** A new private key in PEM format. */
 export function newSigningKey(): string {
@@ -72,11 +73,14 @@ export function parseHash(text: string): Hash | undefined {
     : undefined
 }
 
-/** Parses a signed checkpoint without verifying it. Undefined if it is malformed. */
+/**
+ * Parses a signed checkpoint without verifying it. Undefined if it is malformed. Only complete signature lines may
+ * follow the root: they are not signed, and other text could pass for the next checkpoint of a state file.
+ */
 export function parseCheckpoint(note: string): Checkpoint | undefined {
-  const [origin = '', size = '', encodedRoot = ''] = note.split('\n', 3)
+  const [, origin, size, encodedRoot = ''] = notePattern.exec(note) ?? []
   const root = parseHash(encodedRoot)
-  if (origin === '' || root === undefined || !/^(0|[1-9]\d{0,14})$/.test(size)) return undefined
+  if (origin === undefined || root === undefined) return undefined
   return { origin, size: Number(size), root }
 }
 

@@ -1,0 +1,33 @@
+// An audit of a broker that edits its responses.
+
+import { expect, it } from 'vitest'
+import { RemoteTree } from '../../../../broker/cli/proof/remote-tree.ts'
+import type { Connection } from '../../../../client/connection/connection.ts'
+import type { Frame } from '../../../../wire/frames/frame.ts'
+import { expectError, type Ledger, ledgerWith } from './ledger.ts'
+
+type Edit = (response: Frame, request: Frame) => Frame | Promise<Frame>
+
+/** The ledger's tree, with the responses to one operation edited. */
+function editedTree({ connection }: Ledger, edited: string, edit: Edit): Promise<RemoteTree> {
+  const call = async (op: string, request: Frame): Promise<Frame> => {
+    const response = await connection.call(op, request)
+    return op === edited ? edit(response, request) : response
+  }
+  return RemoteTree.open({ call } as Connection, { topic: 'audit', partition: 0 })
+}
+
+it("a checkpoint cannot replace or hide the next partition's in the state file", async () => {
+  const ledger = await ledgerWith(1)
+  const { note, origin } = await ledger.signed()
+  const withNote = (checkpoint: string): Promise<RemoteTree> =>
+    editedTree(ledger, 'fetchCheckpoint', response => ({ ...response, checkpoint }))
+  const unsigned = `${origin.replace(/0$/, '1')}\n0\n${note.split('\n')[2]}\n`
+  for (const checkpoint of [
+    note + unsigned,
+    note.trimEnd(),
+    note.replace('\n\n', `\n${unsigned}\n`),
+  ])
+    await expectError(withNote(checkpoint), 'PROOF_INVALID', 'valid checkpoint')
+  expect((await withNote(`${note}— witness AAAAAAAA\n`)).signed.size).toBe(1)
+})
