@@ -166,6 +166,7 @@ async function* expectedEntries(
   to: number,
 ): AsyncGenerator<readonly (string | undefined)[], undefined> {
   const pageMax = 1 << 16
+  let deletedTo = tree.signed.first
   for (let next = from; next < to; )
     for (const item of await tree.read(next)) {
       const end = Math.min(to, endOfItem(item))
@@ -177,11 +178,27 @@ async function* expectedEntries(
           'LOG_LOST',
           `the records of ${tree.name} from offset ${next} to ${end} are unreadable`,
         )
+      if (isDeleted && next < end) {
+        await requireDeleted(tree, deletedTo, next)
+        deletedTo = end
+      }
       for (; next < end; next = Math.min(end, next + pageMax))
         yield Array.from(recordsIn(item, next, Math.min(end, next + pageMax)), record =>
           isDeleted ? undefined : entryOf(record),
         )
     }
+}
+
+/** Trims delete the oldest records, so `to` can be deleted only with `[from, to)`. @throws PROOF_INVALID */
+async function requireDeleted(tree: RemoteTree, from: number, to: number): Promise<void> {
+  for (let next = from; next < to; ) {
+    const [item] = await tree.read(next)
+    if (item === undefined || !('gap' in item) || item.gap !== 'trimmed' || item.next <= next)
+      throw proofInvalid(
+        `the record at offset ${to} of ${tree.name} is missing, but offset ${next} is not deleted`,
+      )
+    next = item.next
+  }
 }
 
 /** The file is the checkpoints, one after the other. @throws PROOF_INVALID, UsageError */

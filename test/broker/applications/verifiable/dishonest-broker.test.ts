@@ -1,10 +1,11 @@
 // An audit of a broker that edits its responses.
 
 import { expect, it } from 'vitest'
+import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import type { Connection } from '../../../../client/connection/connection.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import { expectError, type Ledger, ledgerWith } from './ledger.ts'
+import { expectError, type Ledger, ledgerWith, numbered } from './ledger.ts'
 
 type Edit = (response: Frame, request: Frame) => Frame | Promise<Frame>
 
@@ -30,4 +31,34 @@ it("a checkpoint cannot replace or hide the next partition's in the state file",
   ])
     await expectError(withNote(checkpoint), 'PROOF_INVALID', 'valid checkpoint')
   expect((await withNote(`${note}— witness AAAAAAAA\n`)).signed.size).toBe(1)
+})
+
+it('a record counts as deleted only if all earlier ones are deleted too', async () => {
+  const ledger = await ledgerWith(1)
+  const last = await ledger.signed()
+  for (const n of [1, 2]) await ledger.write(numbered(n, n + 1))
+  await ledger.hash()
+  const hidden = await editedTree(ledger, 'fetch', response => ({
+    items: (response['items'] as readonly Frame[]).map(item =>
+      item['offset'] === 1 ? { offset: 1, gap: 'trimmed', next: 2 } : item,
+    ),
+  }))
+  for (const saved of [undefined, last])
+    await expectError(
+      auditTree(hidden, saved, false),
+      'PROOF_INVALID',
+      'offset 1 of audit[0] is missing',
+    )
+
+  // Retention may overtake an audit.
+  const overtaken = await editedTree(ledger, 'fetch', async (response, { from }) => {
+    if (from !== 0) return response
+    await ledger.admin.deleteRecords('audit', 0, 2)
+    return { items: (response['items'] as readonly Frame[]).slice(0, 1) }
+  })
+  expect(await auditTree(overtaken, undefined, false)).toEqual({
+    compared: 2,
+    aborted: 0,
+    deleted: 1,
+  })
 })
