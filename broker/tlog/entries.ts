@@ -58,7 +58,9 @@ export function decodeRecord(bytes: Buffer): HashedRecord | undefined {
   for (let i = 2; i < fields.length; i += 2)
     headers.push([fields[i]?.toString() ?? '', fields[i + 1] ?? new Uint8Array()])
   const [key = null, value = null] = fields
-  return { timestamp: getU64(viewOf(bytes), 0), key, value, headers }
+  const record = { timestamp: getU64(viewOf(bytes), 0), key, value, headers }
+  // Otherwise a receipt could be verified as a record that differs from its bytes.
+  return encodeRecord(record).equals(bytes) ? record : undefined
 }
 
 /** The entry as a Latin-1 string. */

@@ -128,3 +128,11 @@ it('an encoded record keeps null apart from empty, and is rejected if it is trun
   expect(JSON.stringify(decodeRecord(bytes))).toBe(JSON.stringify(record))
   for (const end of [0, 12, 21, -1]) expect(decodeRecord(bytes.subarray(0, end))).toBeUndefined()
 })
+
+it('a record has only one encoding', () => {
+  const bytes = Buffer.from(encodeRecord({ timestamp: 0, key: null, value: null, headers: [] }))
+  expect(decodeRecord(bytes)).toBeDefined()
+  // The timestamp 2^64 − 1, which rounds to that of the record, and the length −2.
+  for (const edited of [Buffer.from(bytes).fill(0xff, 0, 8), Buffer.from(bytes).fill(0xfe, 11, 12)])
+    expect(decodeRecord(edited)).toBeUndefined()
+})
