@@ -40,6 +40,8 @@ export interface ValidationOptions {
   readonly hasTimestampLimit: boolean
   /** The topic is compacted. */
   readonly needsKeys: boolean
+  /** An application requires that the records can be decoded. */
+  readonly needsDecoding: boolean
   /** The remaining quota of record errors in the response, shared by all batches of a request. */
   readonly recordErrors: { remaining: number }
 }
@@ -123,7 +125,7 @@ export function validateProduced(
     timestamps.min > 0 ||
     header.maxTimestamp > timestamps.max ||
     (delta === undefined && options.hasTimestampLimit && timestamps.max < Number.MAX_SAFE_INTEGER)
-  const mustDecode = needsKeys || isSuspect || mayBeOutOfRange
+  const mustDecode = needsKeys || options.needsDecoding || isSuspect || mayBeOutOfRange
   return mustDecode ? checkRecords(batch, options) : { batch, header }
 }
 

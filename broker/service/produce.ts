@@ -11,9 +11,9 @@ import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { checkProducerOwner } from './producer-owner.ts'
 import { acceptedOrThrow } from './propose.ts'
-import { checkBatchFor, checkTimestamps } from './record-limits.ts'
+import { checkBatchFor, checkDecodable, checkTimestamps } from './record-limits.ts'
 import type { ProduceRequest } from './requests.ts'
-import { hooksOf, prepareBatch } from './topic-hooks.ts'
+import { hooksOf, needsDecoding, prepareBatch } from './topic-hooks.ts'
 
 export function produce(
   context: GatewayContext,
@@ -44,6 +44,7 @@ async function produceTo(
     const hooks = hooksOf(context, topic)
     const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck
+    if (needsDecoding(context, topic)) await checkDecodable(batch)
     const timestampCheck = checkTimestamps(topic, header, batch)
     if (timestampCheck !== undefined) await timestampCheck
     const ownerCheck =

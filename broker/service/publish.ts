@@ -28,6 +28,7 @@ import { acceptedOrThrow } from './propose.ts'
 import {
   batchTooLarge,
   checkBatchFor,
+  checkDecodable,
   checkTimestamps,
   messageBytesMax,
   requireTimestamp,
@@ -37,7 +38,7 @@ import type { ProduceRequest, PublishedRecord, PublishRequest } from './requests
 import { shareAckOf } from './share.ts'
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import type { Creator } from './topic-directory.ts'
-import { hooksOf, prepareOwned } from './topic-hooks.ts'
+import { hooksOf, needsDecoding, prepareOwned } from './topic-hooks.ts'
 
 interface Target {
   readonly topic: TopicState
@@ -268,6 +269,7 @@ async function prepareBatches(
       ])
     const header = checkBatchFor(context, topic, batch)
     if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
+    if (needsDecoding(context, topic)) await checkDecodable(batch)
     await checkTimestamps(topic, header, batch)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })

@@ -124,6 +124,11 @@ export function checkTimestamps(
   })
 }
 
+/** @throws BATCH_CORRUPT */
+export function checkDecodable(batch: Uint8Array): Promise<void> {
+  return walkBatch(batch, { from: 0, recordBytesMax: 0, visit: () => true })
+}
+
 /** @throws INVALID_RECORD */
 export function requireTimestamp(
   { name: topic }: TopicState,

@@ -30,6 +30,8 @@ export interface TopicServiceHooks {
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
   checkLoglet(spec: string): void | Promise<void>
+  /** Whether a batch for this topic is accepted only if its records can be decoded. */
+  needsDecoding?(topic: TopicState): boolean
 }
 
 interface WithHooks {
@@ -57,6 +59,12 @@ export function checkTopicChange(
 ): void {
   for (const hooks of [...applications.topics, ...applications.rules])
     hooks.checkChange?.(command, topic)
+}
+
+/** See {@link ServiceRules.needsDecoding}. */
+export function needsDecoding({ applications }: WithHooks, topic: TopicState): boolean {
+  for (const rules of applications.rules) if (rules.needsDecoding?.(topic) === true) return true
+  return false
 }
 
 /** {@link TopicServiceHooks.prepareBatches} for one batch, whose other fields are kept. */

@@ -67,6 +67,8 @@ function rulesOf(broker: Broker, signing: Signing): ServiceRules {
       requireDurableLog(broker)
       signing.key()
     },
+    // One undecodable batch would stop the hashing and retention of its partition.
+    needsDecoding: topic => machine.sources.has(topic),
     checkLoglet(spec) {
       const [first] = machine.sources
       if (first === undefined || !mayForget(spec)) return

@@ -13,7 +13,12 @@ import {
   messageBytesMax,
   timestampRange,
 } from '../../service/record-limits.ts'
-import { hooksOf, prepareBatch, type TopicServiceHooks } from '../../service/topic-hooks.ts'
+import {
+  hooksOf,
+  needsDecoding,
+  prepareBatch,
+  type TopicServiceHooks,
+} from '../../service/topic-hooks.ts'
 import type { Command, Decision } from '../../state/commands.ts'
 import { cleanupPolicy } from '../../state/topic-policy.ts'
 import type { TopicState } from '../../state/topics.ts'
@@ -194,6 +199,7 @@ function validate(
       timestamps: timestampRange(topic, now, timestampAfterMsDefault),
       hasTimestampLimit: hasTimestampLimit(topic),
       needsKeys,
+      needsDecoding: needsDecoding(ctx.context, topic),
       recordErrors,
     })
     const valid = read instanceof Promise ? read.then(accept) : accept(read)

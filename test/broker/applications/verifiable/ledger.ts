@@ -3,6 +3,7 @@
 import { expect, onTestFinished } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
 import { verifiable } from '../../../../broker/applications/verifiable/index.ts'
+import { readStoredHeader } from '../../../../broker/batches/stored-batch.ts'
 import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree, type SignedTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import type { Application } from '../../../../broker/gateway/application.ts'
@@ -113,4 +114,12 @@ export function undecodableBatch(): Uint8Array {
   const batch = builder.build().fill(0xc1, batchHeaderBytes)
   viewOf(batch).setUint32(4, crc32(batch.subarray(8)))
   return batch
+}
+
+/** Appends an {@link undecodableBatch} to `audit[0]` without the checks of `produce`. */
+export async function appendUndecodable({ running: { broker } }: Ledger): Promise<void> {
+  const batch = undecodableBatch()
+  const target = { topicId: broker.topicByName('audit')?.id as number, partition: 0 }
+  const command = { type: 'produce', ...target, batch, header: readStoredHeader(batch) } as const
+  expect(await broker.propose(command)).toMatchObject({ ok: true })
 }

@@ -20,13 +20,13 @@ import { packPage, topicRow } from '../../../../broker/snapshot/rows.ts'
 import { newSigningKey } from '../../../../broker/tlog/checkpoint.ts'
 import { temporaryDirectory } from '../../data-copies.ts'
 import {
+  appendUndecodable,
   expectError,
   expectTree,
   type Ledger,
   ledgerWith,
   numbered,
   startLedger,
-  undecodableBatch,
 } from './ledger.ts'
 
 const reset = ({ connection }: Ledger, discard = false): Promise<unknown> =>
@@ -135,12 +135,7 @@ describe('after a loss', () => {
     const ledger = await ledgerWith(2)
     const before = await ledger.signed()
     await ledger.admin.createPartitions('audit', 2)
-    for (const _ of [1, 2])
-      await ledger.connection.call('produce', {
-        topic: 'audit',
-        partition: 0,
-        batch: undecodableBatch(),
-      })
+    for (const _ of [1, 2]) await appendUndecodable(ledger)
     for (const partition of [0, 1]) await ledger.write(numbered(0, 3), 'audit', partition)
     await ledger.hash()
     expect(await ledger.signed()).toEqual(before)

@@ -9,6 +9,7 @@ import { metric } from '../../../metrics-page.ts'
 import { until } from '../../../until.ts'
 import { temporaryDirectory } from '../../data-copies.ts'
 import {
+  appendUndecodable,
   config,
   expectError,
   expectTree,
@@ -17,7 +18,6 @@ import {
   numbered,
   startLedger,
   timestamp,
-  undecodableBatch,
 } from './ledger.ts'
 
 const { CompressionTypes, Kafka, logLevel, Partitioners } = kafkajs
@@ -209,11 +209,7 @@ it('writes are not inline, and the job writes nothing without new records', asyn
   await ledger.hash()
   expect(broker.applied).toBe(applied)
   // An inline batch would have been decoded, and rejected.
-  await ledger.connection.call('produce', {
-    topic: 'audit',
-    partition: 0,
-    batch: undecodableBatch(),
-  })
+  await appendUndecodable(ledger)
   await ledger.write(numbered(2, 4))
   await ledger.hash()
   expect(ledger.problems()).toMatch(/stopped in audit\[0\], because offset 1 is corrupt/)

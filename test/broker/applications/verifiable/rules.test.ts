@@ -117,6 +117,30 @@ describe('loglets that acknowledge before they sync', () => {
   })
 })
 
+it('an undecodable batch is rejected through both protocols, but only by a verifiable topic', async () => {
+  const ledger = await ledgerWith(0)
+  const { admin, connection, running } = ledger
+  await admin.createTopic('plain')
+  const plain = { topic: 'plain', partition: 0, batch: undecodableBatch() }
+  const audit = { ...plain, topic: 'audit' }
+  await connection.call('produce', plain)
+  await connection.call('publish', { batches: [plain] })
+  await expectError(connection.call('produce', audit), 'BATCH_CORRUPT')
+  await expectError(connection.call('publish', { batches: [audit] }), 'BATCH_CORRUPT')
+  await withSide(running.url, async side => {
+    // Marked as gzip, but not compressed.
+    const records = batchOf({ codec: { id: 1, pack: bytes => bytes } })
+    const topics = ['plain', 'audit'].map(name => ({ name, partitions: [{ index: 0, records }] }))
+    const request = { transactionalId: null, acks: -1, timeoutMs: 60_000, topics }
+    const produced = await side.request(produce, request, 9)
+    const codes = produced.topics.map(({ partitions }) => partitions[0]?.errorCode)
+    expect(codes).toEqual([0, kafkaError.corruptMessage])
+  })
+  await ledger.write(numbered(0, 2))
+  await ledger.hash()
+  expectTree(await ledger.signed(), numbered(0, 2))
+})
+
 describe('the internal topic', () => {
   it('is not listed, and cannot be changed through any protocol', async () => {
     const ledger = await ledgerWith(3)
