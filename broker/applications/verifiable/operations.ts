@@ -58,6 +58,8 @@ export function verifiableOperations(
     signing.key()
     const tree = select(await signing.open(source, state.partition), request)
     const frontier = await reader.frontier(tree)
+    // A reset may have replaced the tree meanwhile, and the new origin must not sign the old root.
+    if (context.broker.internalTopic(tree.store.name) !== tree.store) return sign(context, request)
     requireDurableLog(context.broker)
     return { ...signing.sign(tree, frontier), end: lastStableOffset(state) }
   }

@@ -10,7 +10,8 @@ import {
   writeFileSync,
 } from 'node:fs'
 import { basename, join } from 'node:path'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { TreeReader } from '../../../../broker/applications/verifiable/tree-reader.ts'
 import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
@@ -128,6 +129,23 @@ it('a copied directory has its own origin, also after a takeover, and a renamed 
   expect([await originAt(copy), await originAt(claimed)]).toEqual(origins.slice(0, 2))
   renameSync(original.data, `${original.data}-renamed`)
   expect(await originAt(`${original.data}-renamed`)).toBe(before.origin)
+})
+
+it('a tree that is discarded while it is read is not signed under the new origin', async () => {
+  const ledger = await ledgerWith(2)
+  const spy = vi.spyOn(TreeReader.prototype, 'frontier')
+  onTestFinished(() => spy.mockRestore())
+  const interrupt = (change: () => Promise<unknown>): void => {
+    spy.mockImplementationOnce(async function (this: TreeReader, tree) {
+      const frontier = await this.frontier(tree)
+      await change()
+      return frontier
+    })
+  }
+  interrupt(() => reset(ledger, true))
+  expectTree(await ledger.signed(), [])
+  interrupt(() => ledger.admin.deleteTopic('audit'))
+  await expectError(ledger.signed(), 'UNKNOWN_TOPIC')
 })
 
 describe('after a loss', () => {
