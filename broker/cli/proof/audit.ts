@@ -100,13 +100,22 @@ async function frontierAt(tree: RemoteTree, last: SignedTree | undefined): Promi
       `${name} has a new tree from offset ${signed.first}, which cannot be compared with the last audit's`,
       'it was reset: if you expect that, keep the state file and continue with a new one',
     )
+  // The names may differ, because a restore can rename the topic.
+  const hint =
+    last.topic === signed.topic
+      ? undefined
+      : `the state file belongs to topic ${last.topic}: use one for each topic`
   if (signed.size < last.size)
     throw proofInvalid(
       `${name} has shrunk from ${last.size} to ${signed.size} entries since the last audit`,
+      hint,
     )
   const frontier = await tree.frontier([0, last.size])
   if (rootOf(frontier) === last.root) return frontier
-  throw proofInvalid(`the first ${last.size} entries of ${name} have changed since the last audit`)
+  throw proofInvalid(
+    `the first ${last.size} entries of ${name} have changed since the last audit`,
+    hint,
+  )
 }
 
 /** Checks a tree against the last audit's checkpoint and its records. @throws PROOF_INVALID, LOG_LOST */

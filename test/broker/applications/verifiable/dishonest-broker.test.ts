@@ -5,7 +5,7 @@ import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import type { Connection } from '../../../../client/connection/connection.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
-import { expectError, type Ledger, ledgerWith, numbered } from './ledger.ts'
+import { config, expectError, type Ledger, ledgerWith, numbered } from './ledger.ts'
 
 type Edit = (response: Frame, request: Frame) => Frame | Promise<Frame>
 
@@ -60,5 +60,14 @@ it('a record counts as deleted only if all earlier ones are deleted too', async 
     compared: 2,
     aborted: 0,
     deleted: 1,
+  })
+})
+
+it("names the topic of a state file that is another topic's", async () => {
+  const ledger = await ledgerWith(1)
+  await ledger.admin.createTopic('other', { config })
+  await expect(ledger.audit(await ledger.signed(), 'other')).rejects.toMatchObject({
+    code: 'PROOF_INVALID',
+    hint: expect.stringContaining('the state file belongs to topic audit'),
   })
 })
