@@ -27,9 +27,9 @@ interface Entry {
 }
 
 const suites: Readonly<Record<string, Entry>> = {
-  kazoo: { suite: kazoo, tests: 227, shards: 4 },
-  curator: { suite: curatorRecipes, tests: 262, shards: 40 },
-  'curator-framework': { suite: curatorFramework, tests: 137, shards: 40 },
+  kazoo: { suite: kazoo, tests: 227, shards: 6 },
+  curator: { suite: curatorRecipes, tests: 262, shards: 50 },
+  'curator-framework': { suite: curatorFramework, tests: 137, shards: 50 },
   zkcli: { suite: zkcli, tests: 2, shards: 2 },
   kafka: { suite: kafka, tests: 1, shards: 2 },
 }
