@@ -75,7 +75,8 @@ export function resolveSettings(sources: SettingSources = {}): Settings {
   checkLimits(settings)
   checkErasure(settings)
   checkSecurity(settings)
-  checkSqlPrincipals(settings)
+  checkPrincipals(settings, 'sqlPrincipals', 'run SQL')
+  checkPrincipals(settings, 'zookeeperPrincipals', 'use the ZooKeeper port')
   checkRegistryUrl(settings.schemaRegistryUrl)
   return settings
 }
@@ -208,15 +209,19 @@ function checkSecurity(settings: Settings): void {
 }
 
 /** @throws INVALID_CONFIG */
-function checkSqlPrincipals({ authentication, sqlPrincipals }: Settings): void {
-  const key = 'sqlPrincipals'
-  if (sqlPrincipals.length > 0 && authentication !== 'required')
+function checkPrincipals(
+  settings: Settings,
+  key: 'sqlPrincipals' | 'zookeeperPrincipals',
+  what: string,
+): void {
+  const { authentication, [key]: principals } = settings
+  if (principals.length > 0 && authentication !== 'required')
     throw invalidConfig(
-      `${key} is set, but with authentication=none every client may run SQL`,
+      `${key} is set, but with authentication=none every client may ${what}`,
       key,
       'add --authentication required',
     )
-  const wrong = sqlPrincipals.find(name => !/^User:./.test(name) || name === 'User:*')
+  const wrong = principals.find(name => !/^User:./.test(name) || name === 'User:*')
   if (wrong !== undefined)
     throw invalidConfig(`${key}: ${wrong} is not one principal`, key, 'list each as User:NAME')
 }

@@ -11,7 +11,7 @@ import {
   type UpgradeVerdict,
 } from '../../wire/transport/server.ts'
 import type { Broker } from '../broker.ts'
-import type { Settings } from '../config/settings.ts'
+import { flagName, type Settings } from '../config/settings.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { count } from '../load/count.ts'
 import { LoadControl } from '../load/load-control.ts'
@@ -291,7 +291,12 @@ export class Gateway {
       })
     })
     this.listeners.push(server)
-    this.ports[setting] = await listenOn(server, settings[setting], settings.host)
+    this.ports[setting] = await listenOn(
+      server,
+      settings[setting],
+      settings.host,
+      flagName(setting),
+    )
   }
 
   /** Revocation takes effect immediately; expiry is detected by polling. */

@@ -45,7 +45,7 @@ export class KafkaListener {
     if (kafkaPort === 0) return
     const limiter = context.load.connectionLimiter
     this.server = createProtocolServer(certificate, limiter, socket => this.accept(socket))
-    await listenOn(this.server, kafkaPort, host)
+    await listenOn(this.server, kafkaPort, host, 'kafka-port')
   }
 
   accept(socket: Socket): void {

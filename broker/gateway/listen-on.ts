@@ -22,20 +22,28 @@ export async function checkAddress(port: number, host: string): Promise<void> {
 }
 
 /** @throws PORT_IN_USE, INVALID_CONFIG @returns the port number */
-export async function listenOn(server: Server, port: number, host: string): Promise<number> {
+export async function listenOn(
+  server: Server,
+  port: number,
+  host: string,
+  flag = 'port',
+): Promise<number> {
   await new Promise<void>((resolve, reject) => {
     server.once('error', (cause: NodeJS.ErrnoException) => {
       const details = { host, port }
       reject(
         cause.code === 'EADDRINUSE'
-          ? new LogloomError('PORT_IN_USE', `port ${port} on ${host} is in use`, details, { cause })
+          ? new LogloomError('PORT_IN_USE', `port ${port} on ${host} is in use`, details, {
+              cause,
+              hint: `choose another --${flag}, or stop the process that holds it`,
+            })
           : new LogloomError(
               'INVALID_CONFIG',
               `cannot listen on ${host}:${port}: ${cause.message}`,
               details,
               {
                 cause,
-                hint: 'set --host to an address of this machine, and --port to a port that this user may bind',
+                hint: `set --host to an address of this machine, and --${flag} to a port that this user may bind`,
               },
             ),
       )

@@ -93,11 +93,12 @@ export function checkIdentity(settings: Settings, { path, clusterId }: DataDirec
       'clusterId',
       `pass --cluster-id ${clusterId}`,
     )
-  if (settings.authentication !== 'required') return
-  const secrets = [
+  const tokenSecrets = [
     ['adminTokenFile', 'admin.token', 'the admin token'],
     ['tokenKeyFile', 'token.key', 'the key of the tokens that were minted so far'],
   ] as const
+  const proofKey = ['proofKeyFile', 'proof.key', 'the signing key of verifiable topics'] as const
+  const secrets = [...(settings.authentication === 'required' ? tokenSecrets : []), proofKey]
   for (const [name, file, what] of secrets) {
     const old = join(path, file)
     const text = readOptional(old)?.trim()

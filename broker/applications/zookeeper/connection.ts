@@ -236,9 +236,8 @@ export class Connection implements ClientConnection, Channel {
       : fourLetterResponse(word.toString('latin1'), context, stats)
     if (response === undefined) {
       const limit = this.socket.requestBytesMax
-      return this.rejectInput(
-        `a request has ${length} bytes, the limit is ${limit} (requestBytesMax)`,
-      )
+      const name = this.isAuthenticated ? 'requestBytesMax' : 'before a session'
+      return this.rejectInput(`a request has ${length} bytes, the limit is ${limit} (${name})`)
     }
     this.send(Buffer.from(response))
     this.close(1000)
@@ -246,8 +245,9 @@ export class Connection implements ClientConnection, Channel {
 
   private rejectInput(reason: string): void {
     const { context } = this.dependencies
+    const hint = this.processor.session === 0 ? '; this port serves only ZooKeeper clients' : ''
     count(context.stats.rejected, 'BAD_FRAME')
-    context.onProtocolViolation(this.address, 'zookeeper', reason)
+    context.onProtocolViolation(this.address, 'zookeeper', reason + hint)
     this.close(closeCode.policy)
   }
 

@@ -45,8 +45,8 @@ export class Credentials {
     if (scheme !== 'digest') return failures.authFailed
     const password = secret.slice(secret.indexOf(':') + 1)
     // Clients resend their credentials in any order, so other passwords may come before the token.
-    if (!this.isAdmitted && isToken(password) && !(await this.authenticate(password)))
-      return failures.authFailed
+    const failure = !this.isAdmitted && isToken(password) && (await this.authenticate(password))
+    if (failure) return failure
     // The user name goes into the log, and is the whole secret if that has no colon.
     const [name = ''] = secret.split(':', 1)
     const user = isToken(name) ? '' : name
@@ -81,16 +81,19 @@ export class Credentials {
     return true
   }
 
-  private async authenticate(token: string): Promise<boolean> {
+  private async authenticate(token: string): Promise<Failure | undefined> {
     try {
       this.principal = await this.context.authenticator.authenticate(token, this.address)
     } catch (error) {
       // The authenticator has logged and counted it.
-      if (error instanceof LogloomError && !error.retriable) return false
+      if (error instanceof LogloomError && !error.retriable) return failures.authFailed
       throw error
     }
-    if (this.reauthorize()) return true
+    if (this.reauthorize()) return undefined
+    const { name, scope } = this.principal
     this.principal = undefined
-    return false
+    const remedy =
+      scope === undefined ? 'add it to zookeeperPrincipals' : 'use an API key, not a scoped token'
+    return failures.authFailed.because(`${name} may not use the ZooKeeper port: ${remedy}`)
   }
 }

@@ -241,7 +241,7 @@ export class RequestProcessor implements Reader {
     const failure =
       type === opCodes.ping || type === opCodes.closeSession ? undefined : unauthenticated
     this.complete(responseHeader(xid, 0, failure?.code).frame(), failure)
-    if (type !== opCodes.ping) this.channel.close(closeCode.policy)
+    if (type === opCodes.closeSession || isSetWatches(type)) this.channel.close(closeCode.policy)
   }
 
   private read({ xid, type, bytes }: Request): void {
@@ -255,9 +255,7 @@ export class RequestProcessor implements Reader {
     }
     if (result instanceof Promise) return this.waitFor(result.then(each => this.respond(xid, each)))
     this.respond(xid, result)
-    // Clients do not check the response to `setWatches`, and would wait for events that never come.
-    const lostWatches =
-      result instanceof Failure && (type === opCodes.setWatches || type === opCodes.setWatches2)
+    const lostWatches = result instanceof Failure && isSetWatches(type)
     if (lostWatches || !stats.requests.has(type)) this.channel.close(closeCode.policy)
   }
 
@@ -313,6 +311,12 @@ export class RequestProcessor implements Reader {
   }
 }
 
-const unauthenticated = failures.authRequired.because(
-  'authentication is required: send `addauth digest NAME:API_KEY` first',
+/** kazoo does not know ZooKeeper's own code for this, -124. */
+const unauthenticated = failures.noAuth.because(
+  'authentication is required: first send `addauth digest NAME:KEY`, where KEY is an API key (llk_…)',
 )
+
+/** Clients do not check the response. After an error they would wait for events that never come. */
+function isSetWatches(type: number): boolean {
+  return type === opCodes.setWatches || type === opCodes.setWatches2
+}

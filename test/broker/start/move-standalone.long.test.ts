@@ -18,6 +18,7 @@ import type { Expected } from '../../upgrade/fixture.ts'
 import { logDirNames } from '../../upgrade/layouts.ts'
 import { readAll, send, storageBrokers, withClient } from '../cluster/storage-brokers.ts'
 import { withAdmin } from '../kafka/start-kafka-broker.ts'
+import { connected } from '../snapshot/dump.ts'
 import { read } from './bucket.ts'
 import { keepWriting } from './keep-writing.ts'
 
@@ -142,6 +143,22 @@ describe('a standalone broker', () => {
       const empty = await start({ ...secure, adminTokenFile, tokenKeyFile, readOnly })
       for (const token of tokens) expect(await readAll(empty, token)).toEqual(['a'])
     }
+  })
+
+  it('does not leave the signing key of its verifiable topics in a cache', async () => {
+    const { start, root } = await storageBrokers()
+    const old = await start(standalone)
+    const { data } = old
+    const config = { 'logloom.verifiable': 'true' }
+    await withClient(old, client => client.admin().createTopic('audit', { config }))
+    await old.close()
+    await expect(start({ data })).rejects.toMatchObject({ details: { key: 'proofKeyFile' } })
+    const proofKeyFile = join(root, 'proof.key')
+    copyFileSync(join(data, 'proof.key'), proofKeyFile)
+    const { checkpoint } = await connected((await start({ data, proofKeyFile })).url, connection =>
+      connection.call('fetchCheckpoint', { topic: 'audit', partition: 0 }),
+    )
+    expect(checkpoint).toContain('/audit/0\n0\n')
   })
 
   it('is left unchanged if the prefix holds another log, or it has lost its metastore', async () => {

@@ -65,7 +65,6 @@ export const failures = {
   invalidAcl: new Failure(-114, 'InvalidACL'),
   authFailed: new Failure(-115, 'AuthFailed'),
   noWatcher: new Failure(-121, 'NoWatcher'),
-  authRequired: new Failure(-124, 'SessionClosedRequireAuth'),
   quotaExceeded: new Failure(-125, 'QuotaExceeded'),
 } as const
 

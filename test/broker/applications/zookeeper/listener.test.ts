@@ -28,6 +28,7 @@ it('releases the main port if its own is in use', async () => {
   await expect(start({ port, zookeeperPort })).rejects.toMatchObject({
     code: 'PORT_IN_USE',
     details: { port: zookeeperPort },
+    hint: expect.stringContaining('--zookeeper-port'),
   })
   await checkAddress(port, '127.0.0.1')
 })
@@ -95,3 +96,11 @@ it("rejects its own port as a loglet, but stores another broker's log", () =>
     expect(await zk.call(op.create('/stored-twice'))).toBe('/stored-twice')
     await other.running.close()
   }))
+
+it('rejects a list of principals that would have no effect', async () => {
+  for (const options of [
+    { zookeeperPrincipals: ['User:alice'] },
+    { zookeeperPrincipals: ['alice'], authentication: 'required' },
+  ])
+    await expect(start(options)).rejects.toMatchObject({ details: { key: 'zookeeperPrincipals' } })
+})

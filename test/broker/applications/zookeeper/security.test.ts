@@ -40,16 +40,17 @@ it('serves only pings before authentication, and writes nothing to the log', asy
     expect(await zk.send(op.ping())).toMatchObject({ error: 'Ok', zxid: 0n })
     await zk.call(op.auth('digest', 'user:no token'))
     expect(await zk.send<unknown>(request)).toMatchObject({
-      error: 'SessionClosedRequireAuth',
+      error: 'NoAuth',
       zxid: 0n,
     })
+    await zk.send(op.setWatches(0n, { data: ['/a'] }))
     await zk.closed
     await expect(connect({ session: zk.session })).rejects.toMatchObject({ code: 'SessionExpired' })
   }
   // Only the one further session has taken a zxid.
   const after = (await (await signIn(secure.adminToken)).call(op.create2('/b'))).stat.czxid
   expect(after).toBe(before + 2n)
-  expect(secure.logged.join()).toContain('addauth digest NAME:API_KEY')
+  expect(secure.logged.join()).toContain('addauth digest NAME:KEY')
 })
 
 it('admits administrators and listed principals, but no other key and no scoped token', async () => {
@@ -57,6 +58,9 @@ it('admits administrators and listed principals, but no other key and no scoped 
   const alice = await keyOf('alice')
   expect(await (await signIn(alice.token)).call(op.getChildren('/'))).toEqual(['zookeeper'])
   await expect(signIn((await keyOf('bob')).token)).rejects.toMatchObject(authFailed)
+  expect(secure.logged.join()).toContain(
+    'User:bob may not use the ZooKeeper port: add it to zookeeperP',
+  )
   await expect(signIn(`${alice.token}x`)).rejects.toMatchObject(authFailed)
   const grants = [
     { resource: 'cluster', pattern: 'literal', name: 'logloom', operations: ['alter'] },
