@@ -16,10 +16,19 @@ export interface StateApplication<M extends ApplicationMachine = ApplicationMach
   readonly name: string
   /** The first byte of its keys in the store, from 32 to 127. It never changes. */
   readonly prefix: number
-  /** By command type. Codes are from 128 to 255, and never change. `level` is the feature level that added it. */
-  readonly commands: Readonly<Record<string, { readonly code: number; readonly level: number }>>
+  /** By command type. */
+  readonly commands: Readonly<Record<string, CommandDefinition>>
   /** Called whenever a state has been loaded. It must not write rows. */
   open(host: ApplicationHost): M
+}
+
+export interface CommandDefinition {
+  /** From 128 to 255. It never changes. */
+  readonly code: number
+  /** The feature level that added it. */
+  readonly level: number
+  /** Its changes to rows then need no undo, which makes them cheaper. */
+  readonly isNeverRejected?: true
 }
 
 export interface ApplicationHost {

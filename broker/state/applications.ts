@@ -5,6 +5,7 @@ import { isInternalTopicName } from '../../wire/topic-name.ts'
 import {
   type ApplicationMachine,
   type ApplicationSnapshot,
+  type CommandDefinition,
   isTopicChange,
   type StateApplication,
   type TopicChange,
@@ -39,10 +40,9 @@ export interface ApplicationsDependencies {
   readonly level: () => number
 }
 
-interface CommandSpec {
+interface CommandSpec extends CommandDefinition {
   readonly application: StateApplication
   readonly type: string
-  readonly level: number
 }
 
 /** A batch that its topic's owner has accepted. Call it once the batch is appended. */
@@ -72,10 +72,11 @@ export class Applications {
       if (prefix < prefixMin || prefix > prefixMax || this.rows.has(prefix))
         throw new Error(`${name}: prefix ${prefix} is out of range or in use`)
       this.rows.set(prefix, new StoredRows(deps.store, prefix, deps.hash))
-      for (const [type, { code, level }] of Object.entries(commands)) {
+      for (const [type, definition] of Object.entries(commands)) {
+        const { code } = definition
         if (code < firstApplicationCode || code > 0xff || this.specs.has(code))
           throw new Error(`${name}: command code ${code} is out of range or in use`)
-        this.specs.set(code, { application, type, level })
+        this.specs.set(code, { ...definition, application, type })
       }
     }
   }
@@ -140,13 +141,15 @@ export class Applications {
   }
 
   apply(command: ApplicationCommand, context: ApplyContext): Outcome {
-    const { application, type } = this.specOf(command)
+    const { application, type, isNeverRejected } = this.specOf(command)
     const machine = this.machineOf(application)
     if (machine.apply === undefined) throw new Error(`${application.name} cannot apply ${type}`)
     this.hasChanges = true
+    const fields = Object.assign(unpackTrusted(command.payload), { type })
+    if (isNeverRejected === true) return machine.apply(fields, context)
     // A machine may call those that depend on it, and they write their own rows.
     for (const rows of this.rows.values()) rows.beginCommand()
-    const outcome = machine.apply({ ...unpackTrusted(command.payload), type }, context)
+    const outcome = machine.apply(fields, context)
     for (const rows of this.rows.values()) rows.endCommand(outcome.ok)
     return outcome
   }

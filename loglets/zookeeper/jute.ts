@@ -17,7 +17,12 @@ export class JuteWriter {
 
   int(value: number): this {
     const at = this.#take(4)
-    this.#bytes.writeInt32BE(value, at)
+    const bytes = this.#bytes
+    // Faster than writeInt32BE, which validates its arguments.
+    bytes[at] = value >> 24
+    bytes[at + 1] = value >> 16
+    bytes[at + 2] = value >> 8
+    bytes[at + 3] = value
     return this
   }
 

@@ -89,7 +89,7 @@ export const zookeeperState: StateApplication<ZooKeeperMachine> = {
   prefix: 34,
   commands: {
     zkAttach: { code: 144, level: zookeeperLevel },
-    zkWrite: { code: 145, level: zookeeperLevel },
+    zkWrite: { code: 145, level: zookeeperLevel, isNeverRejected: true },
     zkSweep: { code: 146, level: zookeeperLevel },
     zkBeginRestore: { code: 147, level: zookeeperLevel },
     zkRestore: { code: 148, level: zookeeperLevel },
