@@ -55,6 +55,7 @@ describe.each(formats)('applications of %s', format => {
     const { url, port } = await open(join(scene.directory, 'empty'))
     await connected(url, connection => restoreSnapshot(connection, pathOf('snapshot')))
     const zk = await ZooKeeperClient.connect({ port })
+    await zk.call(op.auth('digest', 'user:password'))
     expect(await applicationStateOf(url, zk)).toEqual(expected.snapshot)
   })
 })
