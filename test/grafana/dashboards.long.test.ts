@@ -13,6 +13,7 @@ import { ClusterOfProcesses } from '../acceptance/cluster.ts'
 import { ZooKeeperClient } from '../broker/applications/zookeeper/client.ts'
 import { rootDirectory } from '../repo/sources.ts'
 import { until } from '../until.ts'
+import { writeFixtureKey } from '../upgrade/application-state.ts'
 import { DashboardView, panelsOf, readDashboard } from './dashboard.ts'
 import { eventually, hasPrometheus, Prometheus, rulesPath, type Sample } from './prometheus.ts'
 import {
@@ -80,8 +81,9 @@ describe.skipIf(!hasPrometheus)(
       })
       await new Promise<void>((ready, failed) => {
         over = withDirectory(async directory => {
+          const key = ['--proof-key-file', writeFixtureKey(directory)]
           cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
-            args: ['--canary-interval-ms', '300', '--metrics-per-partition'],
+            args: ['--canary-interval-ms', '300', '--metrics-per-partition', ...key],
             zookeeper: true,
           })
           const targets = cluster.urls.map(url => url.replace('ws://', ''))
@@ -261,6 +263,7 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   await admin.createTopic({ topic: 'busy', partitions: 4 })
   await admin.createTopic('of-kafka')
   await admin.createTopic({ topic: 'keyed', config: { 'cleanup.policy': 'compact' } })
+  await admin.createTopic({ topic: 'audit', config: { 'logloom.verifiable': 'true' } })
   await admin.createTable('rows')
   const rows = client.table('rows')
   await rows.put('taken', 'first')

@@ -5,7 +5,7 @@ import type { Broker } from '../../broker.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
 import type { Application, ApplicationService } from '../../gateway/application.ts'
 import type { Job } from '../../host/background-jobs.ts'
-import { degraded, type Finding } from '../../host/health.ts'
+import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
@@ -74,8 +74,9 @@ function containerJob(broker: Broker, intervalMs: number): Job {
 
 function findingsOf({ broker, settings }: GatewayContext): readonly Finding[] {
   const { unfinishedRestore, nodes } = broker.machineOf(zookeeperState)
+  // Not degraded, because a rolling upgrade waits for each node to be healthy.
   if (!broker.levels.has(zookeeperLevel))
-    return [degraded(`upgrade all nodes: ZooKeeper sessions need feature level ${zookeeperLevel}`)]
+    return [noted(`the ZooKeeper port accepts no sessions before feature level ${zookeeperLevel}`)]
   if (unfinishedRestore !== undefined)
     return [
       degraded(
