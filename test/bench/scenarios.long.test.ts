@@ -61,7 +61,7 @@ describe('npm run bench', () => {
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     (name.startsWith('storage') && 'skip' in minio)
   const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
-  const groups = rotated([...new Set(standalone.map(({ group }) => group))], 4)
+  const groups = rotated([...new Set(standalone.map(({ group }) => group))], 6)
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
   const ordered = standalone
     .filter(({ group }) => groups.includes(group))

@@ -5,4 +5,4 @@ import { testSeed } from '../seed.ts'
 import { describeCases } from './runner.ts'
 import { allCases } from './table.ts'
 
-describeCases(rotated(allCases(testSeed), 2))
+describeCases(rotated(allCases(testSeed), 3))

@@ -211,7 +211,7 @@ it.each(keptSeeds)(
   },
 )
 
-describe.each(rotated(Object.entries(scenarios), 2))('the %s scenario', (name, run) => {
+describe.each(rotated(Object.entries(scenarios), 3))('the %s scenario', (name, run) => {
   const results = new Map<number, RunResult>()
 
   it('keeps every invariant through the first seeds, and reaches the required states', async () => {
