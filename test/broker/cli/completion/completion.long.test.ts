@@ -57,7 +57,7 @@ describe('completion', () => {
   it('completes commands, options, choices, files and broker names in bash', async () => {
     const broker = await withTopics()
     const offered = (line: string) => inBash(line, { LOGLOOM_URL: broker.url })
-    expect(await offered('logloom pro')).toEqual(['produce', 'profile'])
+    expect(await offered('logloom pro')).toEqual(['produce', 'proof', 'profile'])
     expect(await offered('logloom --url ws://x topic de')).toEqual(['describe', 'delete'])
     expect(await offered('logloom produce orders --key')).toEqual([
       '--key',
