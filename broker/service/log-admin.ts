@@ -8,6 +8,7 @@ import type { Caller } from './caller.ts'
 import type { ClusterChanges, GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
 import { locationOf } from './segment-location.ts'
+import type { ServiceRules } from './topic-hooks.ts'
 
 /** Bounded so that the response fits in a frame. */
 const degradedSegmentsListedMax = 1000
@@ -38,7 +39,7 @@ export async function switchLog(
   { broker, applications }: GatewayContext,
   { spec, expectedIndex }: Requests['switchLog'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) await rules.checkLoglet(spec)
+  await checkLoglet(applications.rules, spec)
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
 
@@ -46,7 +47,7 @@ export async function checkSwitch(
   { broker, applications }: GatewayContext,
   { spec }: Requests['checkSwitch'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) await rules.checkLoglet(spec)
+  await checkLoglet(applications.rules, spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
 
@@ -65,7 +66,7 @@ export async function moveSegment(
   { broker, applications }: GatewayContext,
   { index, spec }: Requests['moveSegment'],
 ): Promise<Frame> {
-  for (const rules of applications.rules) await rules.checkLoglet(spec)
+  await checkLoglet(applications.rules, spec)
   return { ...(await broker.moveSegment(index, spec)) }
 }
 
@@ -146,4 +147,9 @@ export function healthFor(context: GatewayContext, access: Access | undefined): 
     version: context.version,
     ...(mayDescribe ? { logDirs: context.logDirs() } : {}),
   }
+}
+
+/** @throws if an application rejects the loglet */
+async function checkLoglet(all: readonly ServiceRules[], spec: string): Promise<void> {
+  for (const rules of all) await rules.checkLoglet(spec)
 }

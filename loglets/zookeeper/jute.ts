@@ -44,7 +44,10 @@ export class JuteWriter {
   }
 
   buffer(value: Uint8Array): this {
-    return this.int(value.length).raw(value)
+    this.int(value.length)
+    const at = this.#take(value.length)
+    this.#bytes.set(value, at)
+    return this
   }
 
   string(value: string): this {
@@ -56,13 +59,6 @@ export class JuteWriter {
     if (value === null) return this.int(-1)
     const at = this.int(value.length).#take(value.length)
     this.#bytes.write(value, at, 'latin1')
-    return this
-  }
-
-  /** Appends bytes that are already encoded. */
-  raw(value: Uint8Array): this {
-    const at = this.#take(value.length)
-    this.#bytes.set(value, at)
     return this
   }
 
