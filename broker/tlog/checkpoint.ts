@@ -5,7 +5,8 @@
 //   key id        the first 4 bytes of SHA-256(ORIGIN · \n · 0x01 · public key)
 
 import { createPublicKey, generateKeyPairSync, type KeyObject, sign, verify } from 'node:crypto'
-import { fromBytes, type Hash, hashBytes, sha256, toBytes } from './merkle.ts'
+import { latin1Bytes, latin1Of } from '../batches/latin1.ts'
+import { type Hash, hashBytes, sha256 } from './merkle.ts'
 
 export interface Checkpoint {
   readonly origin: string
@@ -39,7 +40,7 @@ export function encodePublicKey(key: KeyObject): string {
 
 function keyIdOf(origin: string, encodedKey: string): Buffer {
   const input = Buffer.concat([Buffer.from(`${origin}\n`), Buffer.from(encodedKey, 'base64')])
-  return toBytes(sha256(input)).subarray(0, keyIdBytes)
+  return latin1Bytes(sha256(input)).subarray(0, keyIdBytes)
 }
 
 export function formatVerifierKey(origin: string, key: KeyObject): string {
@@ -59,7 +60,7 @@ export function parseVerifierKey(text: string): VerifierKey | undefined {
 }
 
 export function signCheckpoint({ origin, size, root }: Checkpoint, privateKey: KeyObject): string {
-  const text = `${origin}\n${size}\n${toBytes(root).toString('base64')}\n`
+  const text = `${origin}\n${size}\n${latin1Bytes(root).toString('base64')}\n`
   const id = keyIdOf(origin, encodePublicKey(privateKey))
   const signature = Buffer.concat([id, sign(null, Buffer.from(text), privateKey)])
   return `${text}\n— ${origin} ${signature.toString('base64')}\n`
@@ -69,7 +70,7 @@ export function signCheckpoint({ origin, size, root }: Checkpoint, privateKey: K
 export function parseHash(text: string): Hash | undefined {
   const bytes = Buffer.from(text, 'base64')
   return bytes.length === hashBytes && bytes.toString('base64') === text
-    ? fromBytes(bytes)
+    ? latin1Of(bytes)
     : undefined
 }
 

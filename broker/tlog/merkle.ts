@@ -4,6 +4,7 @@
 //   node   SHA-256(0x01 · left · right), where the left subtree has the largest power of two below the size
 
 import { hash } from 'node:crypto'
+import { latin1Bytes } from '../batches/latin1.ts'
 
 /** 32 bytes as a Latin-1 string, which costs much less than a Buffer and can be compared with `===`. */
 export type Hash = string
@@ -17,15 +18,9 @@ export function sha256(bytes: Uint8Array): Hash {
   return hash('sha256', bytes, 'binary')
 }
 
-/** The bytes of a Latin-1 string, such as a hash or an entry. */
-export const toBytes = (text: string): Buffer => Buffer.from(text, 'latin1')
-
-export const fromBytes = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
-
 /** `entry` is a Latin-1 string. */
 export function leafHash(entry: string): Hash {
-  if (entry.length !== leafInput.length - 1) return sha256(toBytes(`\0${entry}`))
+  if (entry.length !== leafInput.length - 1) return sha256(latin1Bytes(`\0${entry}`))
   leafInput.write(entry, 1, 'latin1')
   return sha256(leafInput)
 }

@@ -3,8 +3,9 @@
 import { parentPort } from 'node:worker_threads'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { latin1Bytes } from '../../batches/latin1.ts'
 import { endOfItem, entryOf, isAbortedGap, recordsIn, type SourceItem } from '../../tlog/entries.ts'
-import { appendLeaf, type Frontier, type Hash, leafHash, toBytes } from '../../tlog/merkle.ts'
+import { appendLeaf, type Frontier, type Hash, leafHash } from '../../tlog/merkle.ts'
 import { tileHeight, tileWidth } from '../../tlog/tiles.ts'
 
 export interface HashRequest {
@@ -65,7 +66,7 @@ function encode(values: readonly string[], offset: number, now: number): readonl
   for (let at = 0; at < values.length; ) {
     const end = at + tileWidth - ((offset + at) % tileWidth)
     const builder = new BatchBuilder({ bytesMax: Number.POSITIVE_INFINITY, now })
-    for (const value of values.slice(at, end)) builder.tryAppend({ value: toBytes(value) })
+    for (const value of values.slice(at, end)) builder.tryAppend({ value: latin1Bytes(value) })
     // A message would copy the builder's whole buffer.
     batches.push(builder.build().slice())
     at = end

@@ -5,6 +5,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { optBool, optUint, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { latin1Bytes } from '../../batches/latin1.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import { invalid, topicPartitionOf } from '../../gateway/parse/fields.ts'
 import type { Caller } from '../../service/caller.ts'
@@ -12,7 +13,6 @@ import type { GatewayContext } from '../../service/context.ts'
 import { existingTopic } from '../../service/fetch.ts'
 import { anyPrincipal, topic } from '../../service/permissions.ts'
 import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
-import { toBytes } from '../../tlog/merkle.ts'
 import { encodeTile, type Tile, tileIn, tileWidth } from '../../tlog/tiles.ts'
 import { requireDurableLog } from './durability.ts'
 import type { Hasher } from './hasher.ts'
@@ -81,7 +81,7 @@ export function verifiableOperations(
         const size = sizeOf(tree)
         if (tileIn(size, tile.level, tile.index).width < tile.width)
           throw unknownTile(request, `has ${size} leaves, so it has no such tile`)
-        const data = toBytes(encodeTile(tile, await reader.tile(tree, tile)))
+        const data = latin1Bytes(encodeTile(tile, await reader.tile(tree, tile)))
         call.readBytes = data.length
         return { data }
       },

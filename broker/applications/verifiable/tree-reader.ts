@@ -2,10 +2,11 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { latin1Of } from '../../batches/latin1.ts'
 import { decodeStoredSync } from '../../batches/stored-batch.ts'
 import type { Broker } from '../../broker.ts'
 import type { TopicState } from '../../state/topics.ts'
-import { type Frontier, fromBytes, leafHash } from '../../tlog/merkle.ts'
+import { type Frontier, leafHash } from '../../tlog/merkle.ts'
 import { frontierOf, type Tile, tileWidth } from '../../tlog/tiles.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
 
@@ -37,7 +38,7 @@ export class TreeReader {
         if (item.kind === 'gap') throw lostHashes(tree, partition, item.offset)
         for (const { offsetDelta, value } of decodeStoredSync(item.batch))
           if (item.offset + offsetDelta === from + values.length && values.length < width)
-            values.push(fromBytes(value ?? new Uint8Array()))
+            values.push(latin1Of(value ?? new Uint8Array()))
       }
     }
     return level === 0 ? values.map(leafHash) : values

@@ -6,6 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
+import { latin1Bytes } from '../../batches/latin1.ts'
 import { parseHash } from '../../tlog/checkpoint.ts'
 import {
   decodeRecord,
@@ -15,14 +16,7 @@ import {
   isAbortedGap,
   recordsIn,
 } from '../../tlog/entries.ts'
-import {
-  auditPath,
-  type Hash,
-  leafHash,
-  rootOf,
-  toBytes,
-  verifyInclusion,
-} from '../../tlog/merkle.ts'
+import { auditPath, type Hash, leafHash, rootOf, verifyInclusion } from '../../tlog/merkle.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'
@@ -54,7 +48,7 @@ export function createReceipt(topic: string, o: CreateOptions): Promise<void> {
     if (!verifyInclusion(leafHash(entryOf(record)), index, proof, tree.signed))
       throw proofInvalid(`the record at offset ${offset} of ${tree.name} is not in the signed tree`)
     const extra = encodeRecord(record).toString('base64')
-    const hashes = proof.map(hash => toBytes(hash).toString('base64'))
+    const hashes = proof.map(hash => latin1Bytes(hash).toString('base64'))
     const receipt = [formatLine, `extra ${extra}`, `index ${index}`, ...hashes, '', note].join('\n')
     await writeResult(o.format, { topic, partition, offset, receipt }, receipt)
   })

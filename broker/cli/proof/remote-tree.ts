@@ -4,9 +4,10 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bin, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { latin1Of } from '../../batches/latin1.ts'
 import { type Checkpoint, parseCheckpoint } from '../../tlog/checkpoint.ts'
 import type { SourceItem } from '../../tlog/entries.ts'
-import { type Frontier, fromBytes } from '../../tlog/merkle.ts'
+import { type Frontier } from '../../tlog/merkle.ts'
 import { type Origin, parseOrigin } from '../../tlog/origin.ts'
 import { decodeTile, frontierOf, type Tile } from '../../tlog/tiles.ts'
 
@@ -68,7 +69,7 @@ export class RemoteTree {
   async tile(tile: Tile): Promise<readonly string[]> {
     const { topic, partition, first: offset } = this.signed
     const response = await this.connection.call('fetchTile', { topic, partition, offset, ...tile })
-    const items = decodeTile(tile, fromBytes(bin(response, 'data')))
+    const items = decodeTile(tile, latin1Of(bin(response, 'data')))
     if (items !== undefined) return items
     throw proofInvalid(`${this.name}: tile ${tile.level}/${tile.index} is malformed`)
   }

@@ -6,6 +6,7 @@
 // or failed commit changes no read. Each write is mixed into the state hash.
 
 import type { KeyRange } from '../../../wire/bytes/key-range.ts'
+import { latin1Bytes, latin1Of } from '../../batches/latin1.ts'
 import type { StateHash } from '../state-hash.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
 import { isFull, type StateStore, type StoreOp, type StorePair } from '../store.ts'
@@ -76,7 +77,7 @@ export class StoredRows implements Rows {
   put(key: RowKey, value: Uint8Array): void {
     if (key.length > rowsKeyBytesMax)
       throw new RangeError(`a row key has ${key.length} bytes (rowsKeyBytesMax)`)
-    this.top.put(this.keyOf(key), textOf(value))
+    this.top.put(this.keyOf(key), latin1Of(value))
     if (typeof key === 'string') this.hash.string(key)
     else this.hash.bytes(key)
     this.hash.bytes(value)
@@ -129,7 +130,7 @@ export class StoredRows implements Rows {
   private keyOf(key: RowKey): string {
     if (typeof key === 'string') return this.prefix + key.slice(0, rowsKeyBytesMax + 1)
     const isLong = key.length > rowsKeyBytesMax
-    return this.prefix + textOf(isLong ? key.subarray(0, rowsKeyBytesMax + 1) : key)
+    return this.prefix + latin1Of(isLong ? key.subarray(0, rowsKeyBytesMax + 1) : key)
   }
 
   private boundsOf({ from, to }: KeyRange): readonly [from: string, to: string] {
@@ -152,7 +153,7 @@ function storeLevel(store: StateStore): Level {
         }
         const page = store.range(range)
         for (const [bytes, value] of page) {
-          const key = textOf(bytes)
+          const key = latin1Of(bytes)
           if (reverse) to = key
           else from = `${key}\0`
           yield [key, value]
@@ -187,11 +188,6 @@ function lastKeyBefore(to: string): string {
   return (rest + String.fromCharCode(last - 1)).padEnd(rowsKeyBytesMax + 2, '\xff')
 }
 
-function textOf(bytes: Uint8Array): string {
-  if (Buffer.isBuffer(bytes)) return bytes.toString('latin1')
-  return Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
-}
-
 function bytesOf(value: Value): Uint8Array {
-  return typeof value === 'string' ? Buffer.from(value, 'latin1') : value
+  return typeof value === 'string' ? latin1Bytes(value) : value
 }

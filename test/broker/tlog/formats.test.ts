@@ -2,6 +2,7 @@
 
 import { createPrivateKey } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
+import { latin1Of } from '../../../broker/batches/latin1.ts'
 import {
   formatVerifierKey,
   isSignedBy,
@@ -16,7 +17,6 @@ import {
   appendLeaf,
   auditPath,
   type Frontier,
-  fromBytes,
   leafHash,
   rootOf,
   verifyInclusion,
@@ -33,7 +33,7 @@ import { referenceRoot } from './reference.ts'
 
 const entries = Array.from({ length: 600 }, (_, i) => String(i).padEnd(i % 2 === 0 ? 33 : 1))
 const rootOver = (from: number, to: number): string =>
-  fromBytes(referenceRoot(entries.slice(from, to).map(entry => Buffer.from(entry))))
+  latin1Of(referenceRoot(entries.slice(from, to).map(entry => Buffer.from(entry))))
 const read = async ({ level, index, width }: Tile): Promise<string[]> => {
   const leaves = 256 ** Number(level)
   const at = (i: number): number => (index * 256 + i) * leaves

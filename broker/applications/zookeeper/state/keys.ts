@@ -9,11 +9,8 @@
 //   o session             → the number of its ephemeral nodes
 
 import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
+import { latin1Bytes } from '../../../batches/latin1.ts'
 import { rootPath } from './paths.ts'
-
-export const bytesOf = (text: string): Buffer => Buffer.from(text, 'latin1')
-export const textOf = (bytes: Uint8Array): string =>
-  Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length).toString('latin1')
 
 /** The name of a session in keys and in the id of its lease. */
 export const sessionName = (session: number): string => session.toString(16).padStart(14, '0')
@@ -40,5 +37,5 @@ export const ephemeralCountKey = (session: number): string => `o${sessionName(se
 
 /** The keys that extend `prefix` and sort after `prefix + after`. */
 export function keysAfter(prefix: string, after: string): KeyRange {
-  return { ...rangeOfPrefix(bytesOf(prefix)), from: bytesOf(`${prefix}${after}\0`) }
+  return { ...rangeOfPrefix(latin1Bytes(prefix)), from: latin1Bytes(`${prefix}${after}\0`) }
 }

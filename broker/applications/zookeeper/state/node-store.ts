@@ -6,10 +6,10 @@
 // they can be rolled back.
 
 import { packFrame } from '../../../../wire/frames/frame.ts'
+import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
 import type { Rows } from '../../../state/application.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 import {
-  bytesOf,
   childrenPrefix,
   containerPrefix,
   dataKey,
@@ -17,7 +17,6 @@ import {
   ephemeralPrefix,
   keysAfter,
   nodeKey,
-  textOf,
 } from './keys.ts'
 import {
   copyOf,
@@ -136,7 +135,7 @@ export class NodeStore {
   /** One page of {@link keys}. */
   page(prefix: string, after: string): readonly string[] {
     const rows = this.rows.range({ ...keysAfter(prefix, after), limit: pageRows })
-    return rows.map(([key]) => textOf(key.subarray(prefix.length)))
+    return rows.map(([key]) => latin1Of(key.subarray(prefix.length)))
   }
 
   /** @returns the previous node */
@@ -165,7 +164,7 @@ export class NodeStore {
     this.write(nodeKey(path), after && encodeNode(after))
     let stored = after
     if (isLarge(after) && typeof after?.data === 'string') {
-      this.write(dataKey(path), bytesOf(after.data))
+      this.write(dataKey(path), latin1Bytes(after.data))
       stored = Object.assign(copyOf(after), { data: after.data.length })
     } else if (isLarge(before) && !isLarge(after)) this.write(dataKey(path), undefined)
     if (before?.owner !== after?.owner) {

@@ -4,10 +4,11 @@
 
 import { JuteError } from '../../../../loglets/zookeeper/jute.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
+import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
 import type { ApplicationSnapshot } from '../../../state/application.ts'
 import { SortedMap } from '../../../state/sorted-map.ts'
 import { openAcl, resolveAcl } from './acl.ts'
-import { bytesOf, nodeKey, nodePrefix, pathOfNodeKey, textOf } from './keys.ts'
+import { nodeKey, nodePrefix, pathOfNodeKey } from './keys.ts'
 import { limits } from './limits.ts'
 import { dataLengthOf, decodeNode, encodeNode, isLarge, type Node } from './node.ts'
 import type { NodeStore } from './node-store.ts'
@@ -28,7 +29,7 @@ export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot 
   /** Null for a node that is absent or ephemeral. */
   const rowOf = (path: string, node: Node | undefined): NodeRow | null =>
     node?.owner === 0
-      ? [bytesOf(path), encodeNode(node), isLarge(node) ? nodes.largeData(path) : null]
+      ? [latin1Bytes(path), encodeNode(node), isLarge(node) ? nodes.largeData(path) : null]
       : null
   const preserve = (path: string, node: Node | undefined): void => {
     const key = nodeKey(path)
@@ -68,7 +69,7 @@ export function snapshotOf(nodes: NodeStore, zxid: number): ApplicationSnapshot 
 
 /** Adds a node from an archive, which is not trusted. @returns what is wrong with it, if anything */
 export function restoreNode(nodes: NodeStore, row: NodeRow, zxid: number): string | undefined {
-  const path = textOf(row[0])
+  const path = latin1Of(row[0])
   if (path.length > limits.pathBytesMax || !isValidPath(path)) return 'has an invalid path'
   const node = decodeChecked(row, zxid)
   if (node === undefined) return 'is malformed'
@@ -85,7 +86,7 @@ export function restoreNode(nodes: NodeStore, row: NodeRow, zxid: number): strin
 function decodeChecked([, encoded, data]: NodeRow, zxid: number): Node | undefined {
   try {
     const node = decodeNode(encoded)
-    if (typeof node.data === 'number') node.data = data && textOf(data)
+    if (typeof node.data === 'number') node.data = data && latin1Of(data)
     const isValid =
       node.owner === 0 &&
       [node.czxid, node.mzxid, node.pzxid].every(each => each >= 0 && each <= zxid) &&

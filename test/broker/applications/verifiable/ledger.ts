@@ -3,13 +3,13 @@
 import { expect, onTestFinished } from 'vitest'
 import { applications } from '../../../../broker/applications/index.ts'
 import { verifiable } from '../../../../broker/applications/verifiable/index.ts'
+import { latin1Of } from '../../../../broker/batches/latin1.ts'
 import { readStoredHeader } from '../../../../broker/batches/stored-batch.ts'
 import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree, type SignedTree } from '../../../../broker/cli/proof/remote-tree.ts'
 import type { Application } from '../../../../broker/gateway/application.ts'
 import type { Job } from '../../../../broker/host/background-jobs.ts'
 import { type StartBrokerOptions, startBrokerWith } from '../../../../broker/start/start-broker.ts'
-import { fromBytes } from '../../../../broker/tlog/merkle.ts'
 import { openConnection } from '../../../../client/connection/open-connection.ts'
 import { connect } from '../../../../client/index.ts'
 import { BatchBuilder, batchHeaderBytes } from '../../../../wire/batches/batch-builder.ts'
@@ -100,7 +100,7 @@ export function expectTree(
   signed: SignedTree,
   records: readonly (ReferenceRecord | undefined)[],
 ): void {
-  const root = fromBytes(referenceRoot(records.map(referenceEntry)))
+  const root = latin1Of(referenceRoot(records.map(referenceEntry)))
   expect(signed).toMatchObject({ size: records.length, root })
 }
 

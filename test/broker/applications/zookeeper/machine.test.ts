@@ -4,11 +4,7 @@ import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { leaseState } from '../../../../broker/applications/leases/state/lease-machine.ts'
 import { openAcl } from '../../../../broker/applications/zookeeper/state/acl.ts'
-import {
-  bytesOf,
-  childrenPrefix,
-  textOf,
-} from '../../../../broker/applications/zookeeper/state/keys.ts'
+import { childrenPrefix } from '../../../../broker/applications/zookeeper/state/keys.ts'
 import {
   type ZooKeeperCommand,
   type ZooKeeperMachine,
@@ -21,6 +17,7 @@ import {
   sizeOf,
 } from '../../../../broker/applications/zookeeper/state/node.ts'
 import type { NodeRow } from '../../../../broker/applications/zookeeper/state/snapshot.ts'
+import { latin1Bytes, latin1Of } from '../../../../broker/batches/latin1.ts'
 import { type ApplicationSnapshot, commandOf } from '../../../../broker/state/application.ts'
 import type { Decision } from '../../../../broker/state/commands.ts'
 import { zookeeperLevel } from '../../../../broker/state/feature-level.ts'
@@ -181,7 +178,7 @@ it('copies the tree as it was when the snapshot began, whatever is written betwe
     if (round++ === 1) await world.state.persist()
   }
   const text = (rows: NodeRow[]): string[] =>
-    rows.map(row => row.map(field => field && textOf(field)).join())
+    rows.map(row => row.map(field => field && latin1Of(field)).join())
   expect(expected).toHaveLength(1604)
   expect(text(copied)).toEqual(text(expected))
   for (const snapshot of [still, moving]) snapshot.close()
@@ -189,7 +186,7 @@ it('copies the tree as it was when the snapshot began, whatever is written betwe
 })
 
 const row = (at: string, fields: object = {}): NodeRow => [
-  bytesOf(at),
+  latin1Bytes(at),
   encodeNode({ ...newNode(1, 1, openAcl, null), ...fields }),
   null,
 ]
@@ -202,7 +199,7 @@ it.each<[string, NodeRow]>([
   ['is malformed', row('/a', { owner: 1 })],
   ['is malformed', row('/a', { mzxid: 11 })],
   ['is malformed', row('/a', { acl: [] })],
-  ['is malformed', [bytesOf('/a'), Uint8Array.of(1), null]],
+  ['is malformed', [latin1Bytes('/a'), Uint8Array.of(1), null]],
 ])('rejects a restored node that %s, with its whole page', (problem, bad) => {
   const world = new World()
   world.run({ type: 'zkBeginRestore', restore: 'r', zxid: 10 })
