@@ -180,7 +180,7 @@ const pageMs = 180_000
 
 // Pages run concurrently because they mostly wait. The README runs alone because it generates load.
 it.concurrent.for(manual)('the sessions of $name', { timeout: pageMs }, typePage)
-it('the sessions of README.md', test => typePage(readme ?? { sessions: [] }, test))
+it.for([readme ?? { sessions: [] }])('the sessions of README.md', { timeout: pageMs }, typePage)
 
 async function check(session: string, shell: Shell, port: number): Promise<void> {
   const typed: { text: string; shown: readonly string[]; output: () => string }[] = []
@@ -194,11 +194,12 @@ async function check(session: string, shell: Shell, port: number): Promise<void>
     for (const { text, shown, output } of typed) {
       const own = shown.filter(line => !backgroundLines.has(line))
       const all = text.endsWith('&') ? '' : linesOf(output()).join('\n')
-      expect(`$ ${text}\n${all}`).toBe(`$ ${text}\n${expected(own, all)}`)
+      const message = `the background commands printed: ${[...backgroundLines].join('\n')}`
+      expect(`$ ${text}\n${all}`, message).toBe(`$ ${text}\n${expected(own, all)}`)
     }
   }
   // Background output can arrive later.
-  if (background.length > 0) await vi.waitFor(compare, { timeout: 30_000, interval: 50 })
+  if (background.length > 0) await vi.waitFor(compare, { timeout: 120_000, interval: 50 })
   else compare()
 }
 

@@ -7,6 +7,7 @@
 
 import { fstatSync } from 'node:fs'
 import { type Client, connect, LogloomError, type Producer } from '../../../client/index.ts'
+import { nextSlice } from '../../../wire/async/time-slice.ts'
 import { checkTopicName } from '../../../wire/index.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { Utf8Transcoder } from '../../../wire/text/text-input.ts'
@@ -245,6 +246,8 @@ async function readLines(
     for await (const chunk of stdin as AsyncIterable<Buffer>) {
       await sendLineBatch(lines.split(text === undefined ? chunk : asBuffer(text.push(chunk))))
       if (stats.failure) return
+      // Node reads up to 32 chunks of a pipe in one event loop iteration, which would delay connecting and sending.
+      await nextSlice()
     }
   } catch (error) {
     // A rejection or a signal destroys stdin; rethrow only real read errors.
