@@ -8,7 +8,9 @@
 
 import { randomBytes } from 'node:crypto'
 import { JuteReader } from '../../../loglets/zookeeper/jute.ts'
+import type { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
+import { finalizeCheckMs } from '../../engine/level-gate.ts'
 import { hashOf } from '../../security/secrets.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { propose } from './propose.ts'
@@ -24,6 +26,7 @@ export interface SessionRequest {
 }
 
 export const passwordBytes = 16
+const levelWaitMsMax = 10_000
 
 /** @returns undefined if the session has expired or the password is wrong @throws {JuteError}, UNSUPPORTED_VERSION */
 export async function negotiate(
@@ -35,7 +38,7 @@ export async function negotiate(
   // The last zxid needs no check: attaching catches up with the log, and losing a part of that ends all sessions.
   reader.safeLong()
   const [requestedMs, session, given] = [reader.int(), reader.safeLong(), reader.buffer()]
-  broker.levels.require('a ZooKeeper session', zookeeperLevel)
+  await requireLevel(broker)
   const isNew = session === 0
   const password = isNew ? randomBytes(passwordBytes) : Buffer.from(given)
   const passwordHash = hashOf(password.toString('hex')).toString('hex')
@@ -58,6 +61,21 @@ export async function attach(broker: Broker, request: SessionRequest): Promise<n
   const command = { type: 'zkAttach', session, isNew, passwordHash, timeoutMs } as const
   const { epoch } = await propose(broker, command, { isUrgent: true })
   return epoch as number | undefined
+}
+
+/**
+ * With `storage`, the level is finalized shortly after the start. The protocol has no retriable error, so this waits.
+ * @throws UNSUPPORTED_VERSION
+ */
+async function requireLevel({ levels, clock }: Broker): Promise<void> {
+  for (let waitedMs = 0; ; waitedMs += finalizeCheckMs) {
+    try {
+      return levels.require('a ZooKeeper session', zookeeperLevel)
+    } catch (error) {
+      if (!(error as LogloomError).retriable || waitedMs >= levelWaitMsMax) throw error
+    }
+    await clock.sleep(finalizeCheckMs)
+  }
 }
 
 /** A safe integer with 52 random bits. */
