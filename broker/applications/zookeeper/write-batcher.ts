@@ -1,5 +1,9 @@
 // Proposes the writes that this broker's connections have sent in one event loop iteration as one command.
 //
+// Sessions that get their responses together usually send their next writes together, but those arrive over several
+// iterations. So the next command lingers until as many runs have arrived, because a log entry costs far more than a
+// write. A single caller never waits.
+//
 // A connection has at most one run of writes in flight. So if a command is refused, none of its later writes can have
 // overtaken it, and a throttled one can be retried.
 
@@ -20,6 +24,8 @@ export interface WriteRun {
 /** The size at which a run or a command is complete. */
 export const batchLimits = { bytes: 256 << 10, rows: entryRowsMax } as const
 const retryMs = 50
+/** A command lingers for at most half the latency of the previous one, and at most this long. */
+export const lingerMsMax = 4
 
 export class WriteBatcher {
   private readonly context: GatewayContext
@@ -27,6 +33,9 @@ export class WriteBatcher {
   private bytes = 0
   private rows = 0
   private isScheduled = false
+  /** The number of runs that the next command waits for. */
+  private expected = 0
+  private lingerTimer: NodeJS.Timeout | undefined
 
   constructor(context: GatewayContext) {
     this.context = context
@@ -39,6 +48,12 @@ export class WriteBatcher {
     this.runs.push(run)
     this.bytes += run.bytes
     this.rows += run.rows
+    if (--this.expected <= 0) this.schedule()
+  }
+
+  private schedule(): void {
+    this.expected = 0
+    clearTimeout(this.lingerTimer)
     if (this.isScheduled) return
     this.isScheduled = true
     setImmediate(() => {
@@ -57,12 +72,24 @@ export class WriteBatcher {
     const writes = runs.map(run => run.writes)
     const bytesMax = settings.zookeeperBytesMax
     const command = { type: 'zkWrite', time: broker.now, bytesMax, writes } as const
-    propose(broker, command, { rows, isBulk: true }).catch(error => {
-      if (error instanceof LogloomError && error.code === 'THROTTLED')
-        timers.after(retryMs, () => {
-          for (const run of runs) if (!run.connection.closed) this.add(run)
-        })
-      else for (const { connection } of runs) connection.fail(error)
-    })
+    const proposedAt = performance.now()
+    propose(broker, command, { rows, isBulk: true }).then(
+      () => this.linger(runs.length, performance.now() - proposedAt),
+      error => {
+        if (error instanceof LogloomError && error.code === 'THROTTLED')
+          timers.after(retryMs, () => {
+            for (const run of runs) if (!run.connection.closed) this.add(run)
+          })
+        else for (const { connection } of runs) connection.fail(error)
+      },
+    )
+  }
+
+  private linger(runs: number, latencyMs: number): void {
+    const ms = Math.min(latencyMs / 2, lingerMsMax)
+    // Timers have a resolution of 1 ms.
+    if (ms < 1) return
+    if (this.expected === 0) this.lingerTimer = setTimeout(() => this.schedule(), ms)
+    this.expected += runs
   }
 }
