@@ -1,5 +1,6 @@
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { rotated } from './test/rotation.ts'
 import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
@@ -16,6 +17,44 @@ const slowest = [
   'broker/snapshot/command',
 ]
 
+/**
+ * CI runs a third of these files, which take 30 s or more. They are sorted by duration, so that the thirds are similar.
+ * Tests of upgrades, crash recovery and security always run.
+ */
+const rotating = [
+  'reliability/supply-chain',
+  'reliability/load',
+  'broker/cli/produce-consume',
+  'broker/cluster/import-local',
+  'backends/kafka-cluster',
+  'acceptance/table-chaos',
+  'grafana/dashboards',
+  'backends/kafka-loglet',
+  'sql/writes',
+  'broker/maintenance/tiering/tiered-log',
+  'broker/cli/admin/topic-log',
+  'broker/start/move-standalone',
+  'broker/cluster/rotating',
+  'browser/console-admin',
+  'broker/maintenance/merging/storage-merge',
+  'backends/growth-path',
+  'broker/start/move-cluster',
+  'browser/console-records',
+  'broker/snapshot/command',
+  'sql/server',
+  'backends/zookeeper-loglet',
+  'backends/etcd-faults',
+  'client/producer/add-partitions',
+  'broker/gateway/http-clients',
+  'broker/schemas/decoding',
+  'broker/maintenance/merging/merged-log',
+  'sql/tpch',
+  'backends/zookeeper-session',
+  'browser/console',
+  'broker/engine/s3-cost',
+].map(name => `test/${name}.long.test.ts`)
+const selected = rotated(rotating, 3)
+
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
@@ -26,7 +65,7 @@ class SlowestFirst extends BaseSequencer {
   }
 }
 
-// Runs all tests.
+// Runs all tests, unless LOGLOOM_TEST_ROTATION is set.
 export default defineConfig({
   test: {
     sequence: { sequencer: SlowestFirst },
@@ -38,7 +77,10 @@ export default defineConfig({
           // Projects run in the order of their names.
           name: 'long',
           include: ['test/**/*.long.test.ts'],
-          exclude: configDefaults.exclude,
+          exclude: [
+            ...configDefaults.exclude,
+            ...rotating.filter(file => !selected.includes(file)),
+          ],
           isolate: true,
           globalSetup: ['test/broker/cli/one-file.ts'],
         },
