@@ -1,6 +1,7 @@
 // ZooKeeper's client protocol on `zookeeperPort` (docs/zookeeper.md). All brokers keep the state; the server is loaded
 // with the first client.
 
+import { backendOf } from '../../../loglets/durability.ts'
 import type { Broker } from '../../broker.ts'
 import { invalidConfig } from '../../config/setting-value.ts'
 import type { Application, ApplicationService } from '../../gateway/application.ts'
@@ -9,7 +10,6 @@ import { degraded, type Finding, noted } from '../../host/health.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
-import { rejectOwnCluster } from './own-cluster.ts'
 import { propose } from './propose.ts'
 import { restorePage } from './restore.ts'
 import type { Server } from './server.ts'
@@ -27,7 +27,11 @@ export const zookeeper: Application = {
       settings.zookeeperPort >= 0 || broker.machineOf(zookeeperState).nodes.totals.nodes > 0
     const common: ApplicationService = {
       restorePage: (restore, page) => restorePage(context, restore, page),
-      rules: { checkLoglet: spec => (isInUse() ? rejectOwnCluster(context, spec) : undefined) },
+      rules: {
+        checkLoglet: async spec => {
+          if (isInUse()) await (await import('./own-cluster.ts')).rejectOwnCluster(context, spec)
+        },
+      },
     }
     if (settings.zookeeperPort < 0) return common
     if (broker.isReadOnly)
@@ -35,6 +39,12 @@ export const zookeeper: Application = {
         'a read-only broker cannot serve zookeeperPort, because sessions are writes',
         'zookeeperPort',
         'remove zookeeperPort',
+      )
+    if (settings.tierTo !== '' && backendOf(settings.tierTo) === 'zookeeper')
+      throw invalidConfig(
+        `tierTo ${settings.tierTo} cannot be combined with zookeeperPort, because it could be this cluster`,
+        'tierTo',
+        'use another backend, such as s3://BUCKET/PREFIX',
       )
     const stats = new Stats()
     let server: Promise<Server> | undefined

@@ -97,6 +97,12 @@ it("rejects its own port as a loglet, but stores another broker's log", () =>
     await other.running.close()
   }))
 
+it('rejects tiering to a ZooKeeper', () =>
+  withDirectory(async data => {
+    const started = start({ data, loglet: 'file', tierTo: 'zookeeper://127.0.0.1:1/log' })
+    await expect(started).rejects.toThrow('cannot be combined with zookeeperPort')
+  }))
+
 it('rejects a list of principals that would have no effect', async () => {
   for (const options of [
     { zookeeperPrincipals: ['User:alice'] },
