@@ -74,8 +74,6 @@ export interface VirtualLogOptions extends OpenChainOptions {
 }
 
 const sealTakeoverMsDefault = 1000
-/** An abort without a reason would capture a stack trace for each advance of the tail. */
-const waitEnded = new Error('the wait for the tail has ended')
 
 export class VirtualLog {
   /** The checkpoints on a storage backend. */
@@ -89,6 +87,8 @@ export class VirtualLog {
   private readonly tasks = new Set<Promise<unknown>>()
   private trimmed: Lsn = lsn(0)
   private reconfiguring = 0
+  /** From a wait for the tail that needed no abort. A new one for each entry is a measurable part of its cost. */
+  private spareController: AbortController | undefined
   private closed: Promise<void> | undefined
 
   private constructor(options: VirtualLogOptions) {
@@ -487,21 +487,25 @@ export class VirtualLog {
     beyond: Lsn,
     signal?: AbortSignal,
   ): Promise<LsnTail | undefined> {
-    const controller = new AbortController()
     const loglet = this.logletOf(reader)
-    const tail = this.queryLast(reader, r => r.waitTail(loglet, beyond, controller.signal))
-    const { index } = reader.segment
-    const moved = this.view.waitFor(c => lastSegment(c).index > index, controller.signal)
+    const controller = this.spareController ?? new AbortController()
+    this.spareController = undefined
+    let unsubscribe = (): void => {}
+    const tailOrMove = new Promise<LsnTail | undefined>((resolve, reject) => {
+      unsubscribe = this.view.onChange(chain => {
+        if (lastSegment(chain).index > reader.segment.index) resolve(undefined)
+      })
+      const tail = this.queryLast(reader, r => r.waitTail(loglet, beyond, controller.signal))
+      tail.then(resolve, reject)
+    })
+    let state: LsnTail | undefined
     try {
-      return await abortable(
-        Promise.race([tail, moved.then(() => undefined)]),
-        signal,
-        this.view.closing.signal,
-      )
+      state = await abortable(tailOrMove, signal, this.view.closing.signal)
+      return state
     } finally {
-      controller.abort(waitEnded)
-      tail.catch(() => {})
-      moved.catch(() => {})
+      unsubscribe()
+      if (state === undefined) controller.abort()
+      else this.spareController = controller
     }
   }
 

@@ -333,6 +333,25 @@ describe('a VirtualLog', () => {
     expect(await parked).toBe(2)
   })
 
+  it("cancels the loglet's wait of an aborted caller, and no other", async () => {
+    const w = world()
+    const signals: (AbortSignal | undefined)[] = []
+    const recording = (loglet: Loglet) => (beyond: Position, signal?: AbortSignal) => {
+      signals.push(signal)
+      return loglet.waitTail(beyond, signal)
+    }
+    const log = await logIn({ ...w, registry: registryWith(w.memory, recording) })
+    await Promise.all([log.waitTail(lsn(0)), append(log, 'a')])
+    const abort = new AbortController()
+    const [aborted, other] = [log.waitTail(lsn(1), abort.signal), log.waitTail(lsn(1))]
+    abort.abort(new Error('enough'))
+    await expect(aborted).rejects.toThrow('enough')
+    const later = log.waitTail(lsn(1))
+    expect(signals.slice(1).map(signal => signal?.aborted)).toEqual([true, false, false])
+    await append(log, 'b')
+    expect(await Promise.all([other, later])).toEqual([2, 2])
+  })
+
   it('ends waits with the reason of their signal', async () => {
     const log = await logIn(world())
     const abort = new AbortController()
