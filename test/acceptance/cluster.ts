@@ -18,8 +18,8 @@ export interface ClusterProcessOptions {
   readonly cli?: string
   /** Extra `logloom start` flags for all nodes. */
   readonly args?: readonly string[]
-  /** Gives a ZooKeeper port to each node that runs this build. */
-  readonly zookeeper?: boolean
+  /** Gives each node a ZooKeeper port. With `upgraded`, only while it runs this build: `cli` lacks the flag. */
+  readonly zookeeper?: boolean | 'upgraded'
 }
 
 /** Runs `work` with three nodes and a client. */
@@ -43,6 +43,7 @@ export class ClusterOfProcesses {
   readonly urls: readonly string[]
   /** Empty without the `zookeeper` option. */
   zookeeperPorts: readonly number[] = []
+  private zookeeper: boolean | 'upgraded' = false
   private cli = cliPath
   private args: readonly string[] = []
   /** Mount point of the last node's small disk. */
@@ -85,6 +86,7 @@ export class ClusterOfProcesses {
     const cluster = new ClusterOfProcesses(directory, ports, peerPorts, links)
     cluster.cli = cli
     cluster.args = args
+    cluster.zookeeper = zookeeper
     if (zookeeper) cluster.zookeeperPorts = await freePorts(nodes)
     if (smallDisk) {
       const mount = join(directory, cluster.names.at(-1) as string)
@@ -114,7 +116,8 @@ export class ClusterOfProcesses {
       const port = to === i ? this.peerPorts[i] : this.links.get(`${i}>${to}`)?.port
       return `${name}=ws://127.0.0.1:${port}`
     })
-    const zookeeperPort = cli === cliPath ? this.zookeeperPorts[i] : undefined
+    const lacksFlag = this.zookeeper === 'upgraded' && cli !== cliPath
+    const zookeeperPort = lacksFlag ? undefined : this.zookeeperPorts[i]
     this.processes[i] = await startBrokerProcess({
       data: join(this.directory, this.names[i] as string, 'data'),
       port: this.ports[i] as number,

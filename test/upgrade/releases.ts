@@ -16,9 +16,10 @@ const commits = {
   '0.7.0': '3600e26331d4110d1069ed6b3a3a25b04277a51b',
   '0.8.0': 'b51fb0d746c1a52895823ee5f8ba988f4d18dc21',
   '0.8.1': '46418e04d06d3923adcdd6637b0378fdd3c1c175',
+  '0.9.0': 'fc8862d792fd16bc1b0856821a90e3931724b2af',
 } as const
 
-export const lastRelease = '0.8.1'
+export const lastRelease = '0.9.0'
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')

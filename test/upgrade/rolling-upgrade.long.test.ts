@@ -27,14 +27,14 @@ import { largeBatches } from './topic-gates.ts'
 import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
 
-it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as const)(
+it.each([...rotated(['0.2.0', '0.6.0', '0.7.0', '0.8.1'] as const, 4), lastRelease] as const)(
   'upgrades from %s under load, and can roll back until the last node',
   async version => {
     await withRelease(version, before =>
       withDirectory(async directory => {
         const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
           ...before,
-          zookeeper: true,
+          zookeeper: version === lastRelease ? true : 'upgraded',
         })
         const client = await thisClient.connect(cluster.urls)
         const clients = new Clients(cluster.urls)
@@ -43,7 +43,8 @@ it.each([...rotated(['0.2.0', '0.6.0', '0.7.0'] as const, 3), lastRelease] as co
             '0.2.0': [tables, ...storageGates(directory)],
             '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
             '0.7.0': [declaredColumns],
-            [lastRelease]: [verifiableTopics(directory), zookeeperSessions(cluster)],
+            '0.8.1': [verifiableTopics(directory), zookeeperSessions(cluster)],
+            [lastRelease]: [ungated(zookeeperSessions(cluster))],
           }[version]
           await upgrade(before, cluster, client, clients, gates)
           const { faults, found } = await clients.end(client)
@@ -120,6 +121,9 @@ interface Gate {
   expectClosed(urls: readonly string[]): Promise<void>
   expectOpen(urls: readonly string[]): Promise<void>
 }
+
+/** A feature that the earlier release has too, so it works while the releases are mixed. */
+const ungated = (gate: Gate): Gate => ({ ...gate, expectClosed: urls => gate.expectOpen(urls) })
 
 const unsupported = { code: 'UNSUPPORTED_VERSION' }
 
