@@ -57,6 +57,12 @@ export async function storageBrokers(): Promise<StorageBrokers> {
   }
 }
 
+/** Copies the objects of the default prefix. */
+export function copyPrefix({ s3 }: StorageBrokers, to: string): void {
+  for (const [key, value] of new Map(s3.objects))
+    s3.objects.set(key.replace(/^log\//, `${to}/`), value)
+}
+
 export async function withClient<T>(
   { url }: Pick<RunningBroker, 'url'>,
   use: (client: Client) => Promise<T>,

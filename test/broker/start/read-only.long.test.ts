@@ -13,6 +13,7 @@ import { httpUrl } from '../../metrics-page.ts'
 import { until } from '../../until.ts'
 import {
   clusterSecret,
+  copyPrefix,
   readAll,
   type StorageBrokers,
   send,
@@ -39,11 +40,6 @@ async function moveToTier({ spec }: StorageBrokers, { broker }: RunningBroker): 
   const sealed = () => broker.describeLog().segments.slice(0, -1)
   for (const { index } of sealed()) broker.moveSegment(index, spec('tier')).catch(() => {})
   await until(() => sealed().every(segment => segment.spec === spec('tier')))
-}
-
-function copyPrefix({ s3 }: StorageBrokers, to: string): void {
-  for (const [key, value] of new Map(s3.objects))
-    s3.objects.set(key.replace(/^log\//, `${to}/`), value)
 }
 
 const isIn = (prefix: string, { key, query }: FakeRequest): boolean =>

@@ -2,7 +2,7 @@
 
 import { expect, it } from 'vitest'
 import { newSigningKey } from '../../../../broker/tlog/checkpoint.ts'
-import { storageBrokers } from '../../cluster/storage-brokers.ts'
+import { copyPrefix, storageBrokers } from '../../cluster/storage-brokers.ts'
 import { expectTree, ledgerWith, numbered, startLedger } from './ledger.ts'
 
 it('continues a tree on an empty directory, and does not sign on a read-only broker', async () => {
@@ -26,4 +26,23 @@ it('continues a tree on an empty directory, and does not sign on a read-only bro
   const readOnly = await startLedger({ storage: spec(), loglet: spec(), readOnly: true })
   await expect(readOnly.signed()).rejects.toThrow('a read-only broker signs no checkpoints')
   expect(readOnly.problems()).not.toContain('proof')
+})
+
+it('continues a copied bucket under a new origin after a reset', async () => {
+  const brokers = await storageBrokers()
+  const proofKeyFile = await brokers.secretFile('key', newSigningKey())
+  const on = (storage: string) => ({ storage, loglet: storage, proofKeyFile })
+  const original = await ledgerWith(5, on(brokers.spec()))
+  const before = await original.signed()
+  await original.close()
+  copyPrefix(brokers, 'copy')
+
+  const copy = await startLedger(on(brokers.spec('copy')))
+  await copy.connection.call('resetOrigin', { topic: 'audit', partition: 0, discard: false })
+  await copy.write(numbered(5, 8))
+  await copy.hash()
+  const after = await copy.signed()
+  expect(after.origin).not.toBe(before.origin)
+  expectTree(after, numbered(0, 8))
+  expect(await copy.audit(before)).toMatchObject({ compared: 8 })
 })
