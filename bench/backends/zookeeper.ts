@@ -11,6 +11,7 @@ import { startProgram } from '../processes.ts'
 import { NotRunError } from '../scenario.ts'
 
 const startTimeoutMs = 60_000
+const probeTimeoutMs = 1000
 
 export interface Ensemble {
   /** The client port of each server, on the loopback address. */
@@ -78,6 +79,8 @@ function isServing(port: number): Promise<boolean> {
     socket.setEncoding('utf8').on('data', (text: string) => {
       response += text
     })
+    // A starting server can accept a connection, and then neither respond nor close it.
+    socket.setTimeout(probeTimeoutMs, () => socket.destroy())
     socket.on('error', () => {})
     socket.on('close', () => resolve(/^Mode: /m.test(response)))
   })
