@@ -1,4 +1,4 @@
-// Divides the slowest tables of cases among consecutive commits, so that `.ci/run` stays within its time limit.
+// Divides the slowest tables of cases among consecutive commits, to limit the duration of `.ci/run`.
 
 const rotation = process.env['LOGLOOM_TEST_ROTATION']
 

@@ -39,7 +39,7 @@ const method = [
   `- Unless noted, brokers use the \`file\` loglet and sync before each ack, records are 1 KiB and batches 64 KiB.
   With one log directory, the default \`striped:auto:file\` is the same loglet; "Peak throughput" compares the two.`,
   `- Figures are the median (min–max) of at least five interleaved rounds, and ratios are the median of the per-round
-  ratios. Compare figures only within a section, since sections come from [different runs](#runs).`,
+  ratios. Compare figures only within a section, because the machine's speed varies even within a [run](#runs).`,
   `- MB is 10⁶ bytes of record values. CPU is the broker's CPU time. At a fixed rate, latency counts from when a record
   was due.`,
   `- \`npm run bench -- --only NAME\` runs the scenario named in a heading and regenerates this page.
