@@ -136,6 +136,13 @@ export class JuteReader {
     return this.#bytes.toString('latin1', at, at + length)
   }
 
+  /** Skips a buffer or a string. @returns false if it is null */
+  skipBuffer(): boolean {
+    const length = this.int()
+    if (length !== -1) this.#take(length)
+    return length !== -1
+  }
+
   strings(): string[] {
     return this.list(() => this.string())
   }

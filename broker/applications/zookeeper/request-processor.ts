@@ -22,7 +22,7 @@ import type { Identities } from './state/acl.ts'
 import type { WriteResult, ZooKeeperMachine } from './state/machine.ts'
 import { Failure, failures, opCodes } from './state/protocol.ts'
 import { leaseOf } from './state/sessions.ts'
-import { decodeWrite, writeTypes } from './state/write-request.ts'
+import { countOperations, writeTypes } from './state/write-request.ts'
 import type { Watches } from './watches.ts'
 import { batchLimits, type WriteBatcher } from './write-batcher.ts'
 
@@ -265,14 +265,14 @@ export class RequestProcessor implements Reader {
     let [bytes, rows] = [this.identities.join('').length, 0]
     for (const request of this.queue) {
       if (!writeTypes.has(request.type)) break
-      const write = decodeWrite(request.bytes)
-      if (write instanceof Failure) {
-        if (requests.length === 0) return this.respond(request.xid, write)
+      const operations = countOperations(request.bytes)
+      if (operations instanceof Failure) {
+        if (requests.length === 0) return this.respond(request.xid, operations)
         break
       }
       requests.push(request.bytes)
       bytes += request.bytes.length
-      rows += rowsPerOperation * Math.max(1, write.operations.length)
+      rows += rowsPerOperation * Math.max(1, operations)
       const isComplete = bytes >= batchLimits.bytes || rows >= batchLimits.rows
       if (isComplete || request.type === opCodes.closeSession) break
     }

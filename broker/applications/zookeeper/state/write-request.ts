@@ -40,8 +40,23 @@ export const writeTypes: ReadonlySet<number> = new Set([
 
 /** The request's type must be one of {@link writeTypes}. */
 export function decodeWrite(bytes: Uint8Array): WriteRequest | Failure {
+  return readWrite(new JuteReader(bytes))
+}
+
+/** Fails exactly when {@link decodeWrite} does, but copies no strings. */
+export function countOperations(bytes: Uint8Array): number | Failure {
+  const request = readWrite(new SkippingReader(bytes))
+  return request instanceof Failure ? request : request.operations.length
+}
+
+class SkippingReader extends JuteReader {
+  override latin1(): string | null {
+    return this.skipBuffer() ? '' : null
+  }
+}
+
+function readWrite(reader: JuteReader): WriteRequest | Failure {
   try {
-    const reader = new JuteReader(bytes)
     reader.int()
     const type = reader.int()
     if (type === closeSession) return { type, operations: [] }
