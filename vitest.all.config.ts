@@ -55,6 +55,9 @@ const rotating = [
 ].map(name => `test/${name}.long.test.ts`)
 const selected = rotated(rotating, 3)
 
+/** Only detects hangs. Tests share the CPU, so one that takes 45 s alone can take several minutes on a slow machine. */
+const longTimeoutMs = 600_000
+
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
@@ -81,6 +84,8 @@ export default defineConfig({
             ...configDefaults.exclude,
             ...rotating.filter(file => !selected.includes(file)),
           ],
+          testTimeout: longTimeoutMs,
+          hookTimeout: longTimeoutMs,
           isolate: true,
           globalSetup: ['test/broker/cli/one-file.ts'],
         },

@@ -89,7 +89,7 @@ describe('Kafka clients while nodes are killed', () => {
     expect(report.transactions['commits']).toBeGreaterThan(0)
     expect(report.transactions['aborts']).toBeGreaterThan(0)
     expect(report.delivered).toBeGreaterThanOrEqual(report.acked)
-  }, 180_000)
+  })
 })
 
 describe.skipIf(!kcatWorks)('many requests in flight to three nodes (needs kcat)', () => {
@@ -98,7 +98,7 @@ describe.skipIf(!kcatWorks)('many requests in flight to three nodes (needs kcat)
     const good = { sent: 4000, lost: 0, duplicate: 0, reordered: 0, partitions: 6 }
     expect(steady).toEqual({ ...good, refused: 0, read: 4000 })
     expect(refused).toEqual({ ...good, refused: 23, read: 3977 })
-  }, 180_000)
+  })
 })
 
 describe('kill -9', () => {

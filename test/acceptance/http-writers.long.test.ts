@@ -10,7 +10,7 @@ const writers = 4
 const kills = 4
 const perLife = 100
 
-it('loses and duplicates nothing across kill -9', { timeout: 120_000 }, () =>
+it('loses and duplicates nothing across kill -9', () =>
   withDirectory(async directory => {
     const port = await freePort()
     const start = (): ReturnType<typeof startBrokerProcess> =>
@@ -48,5 +48,4 @@ it('loses and duplicates nothing across kill -9', { timeout: 120_000 }, () =>
     await broker.kill('SIGTERM')
     expect(new Set(values)).toEqual(new Set(written))
     expect(values).toHaveLength(written.length)
-  }),
-)
+  }))

@@ -12,42 +12,38 @@ import { startBrokerProcess } from './broker-process.ts'
 
 const hasStrace = spawnSync('strace', ['-V']).status === 0
 
-it.skipIf(!hasStrace)(
-  'syncs 16 directories at once, 12 of them added while it runs',
-  async () => {
-    const root = temporaryDirectory()
-    const [trace, config] = [join(root, 'trace'), join(root, 'logloom.json')]
-    const logDirs = Array.from({ length: 16 }, (_, i) => join(root, `disk-${i}`))
-    writeFileSync(config, JSON.stringify({ logDirs: logDirs.slice(0, 4) }))
-    const strace = ['strace', '-f', '-qq', '-y', '--seccomp-bpf', '-o', trace]
-    const slowSyncs = ['-e', 'trace=fdatasync', '-e', 'inject=fdatasync:delay_enter=100ms']
-    const broker = await startBrokerProcess({
-      data: join(root, 'data'),
-      wrapper: ['env', '-C', root, ...strace, ...slowSyncs],
-    })
-    const client = await connect(broker.url)
-    onTestFinished(async () => {
-      await client.close()
-      await broker.kill('SIGKILL')
-    })
-    await client.admin().createTopic({ topic: 't', partitions: 16 })
-    writeFileSync(config, JSON.stringify({ logDirs }))
-    process.kill(broker.pid, 'SIGHUP')
-    const stripes = async () => (await client.admin().describeLog()).segments.at(-1)?.stripes
-    await expect.poll(stripes, { timeout: 30_000 }).toBe(16)
+it.skipIf(!hasStrace)('syncs 16 directories at once, 12 of them added while it runs', async () => {
+  const root = temporaryDirectory()
+  const [trace, config] = [join(root, 'trace'), join(root, 'logloom.json')]
+  const logDirs = Array.from({ length: 16 }, (_, i) => join(root, `disk-${i}`))
+  writeFileSync(config, JSON.stringify({ logDirs: logDirs.slice(0, 4) }))
+  const strace = ['strace', '-f', '-qq', '-y', '--seccomp-bpf', '-o', trace]
+  const slowSyncs = ['-e', 'trace=fdatasync', '-e', 'inject=fdatasync:delay_enter=100ms']
+  const broker = await startBrokerProcess({
+    data: join(root, 'data'),
+    wrapper: ['env', '-C', root, ...strace, ...slowSyncs],
+  })
+  const client = await connect(broker.url)
+  onTestFinished(async () => {
+    await client.close()
+    await broker.kill('SIGKILL')
+  })
+  await client.admin().createTopic({ topic: 't', partitions: 16 })
+  writeFileSync(config, JSON.stringify({ logDirs }))
+  process.kill(broker.pid, 'SIGHUP')
+  const stripes = async () => (await client.admin().describeLog()).segments.at(-1)?.stripes
+  await expect.poll(stripes, { timeout: 30_000 }).toBe(16)
 
-    // Creating the stripes synced them too, so only what follows counts.
-    const skipped = readFileSync(trace, 'utf8').length
-    const producer = client.producer()
-    const value = 'x'.repeat(64_000)
-    const writeAndCount = async (): Promise<number> => {
-      await Promise.all(Array.from({ length: 64 }, () => producer.send('t', { value })))
-      return disksSyncingMax(readFileSync(trace, 'utf8').slice(skipped))
-    }
-    await expect.poll(writeAndCount, { timeout: 20_000 }).toBe(16)
-  },
-  60_000,
-)
+  // Creating the stripes synced them too, so only what follows counts.
+  const skipped = readFileSync(trace, 'utf8').length
+  const producer = client.producer()
+  const value = 'x'.repeat(64_000)
+  const writeAndCount = async (): Promise<number> => {
+    await Promise.all(Array.from({ length: 64 }, () => producer.send('t', { value })))
+    return disksSyncingMax(readFileSync(trace, 'utf8').slice(skipped))
+  }
+  await expect.poll(writeAndCount, { timeout: 20_000 }).toBe(16)
+})
 
 it.skipIf(!existsSync('/proc/self/task'))(
   'has its threads even if a module is preloaded',

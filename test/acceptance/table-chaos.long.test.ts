@@ -61,7 +61,7 @@ describe.skipIf(!goWorks)('the checks of table-chaos (need Go)', () => {
     )
     const rejected = await illegalGroups(history as Call[])
     expect(rejected.map(group => cases[group]?.[0])).toEqual(Object.keys(illegal))
-  }, 300_000)
+  })
 
   it.each([
     {

@@ -20,5 +20,4 @@ it.skipIf(spawnSync('go', ['version']).status !== 0)(
     expect(anomalies).toEqual({})
     await annotate(JSON.stringify(counts))
   },
-  600_000,
 )

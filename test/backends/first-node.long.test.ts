@@ -98,7 +98,7 @@ describe.skipIf('skip' in program)(
   () => {
     beforeAll(async () => {
       servers = await startZooKeeper()
-    }, 60_000)
+    })
     afterAll(() => servers.close())
 
     it.each(

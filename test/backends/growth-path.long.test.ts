@@ -152,5 +152,4 @@ it.skipIf('skip' in minio || 'skip' in backendProgram('zookeeper'))(
       }
     })
   },
-  420_000,
 )

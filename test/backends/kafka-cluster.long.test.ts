@@ -13,7 +13,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('on three Kafka nodes', () =>
   let servers: KafkaServers
   beforeAll(async () => {
     servers = await KafkaServers.start({ nodes: 3 })
-  }, 240_000)
+  })
   afterAll(() => servers.close())
 
   const fixtureOf = (path: string) =>
@@ -68,6 +68,5 @@ describe.skipIf('skip' in backendProgram('kafka'))('on three Kafka nodes', () =>
       await calls
       await expectEntries(checker, 2, [2])
     },
-    240_000,
   )
 })

@@ -139,7 +139,7 @@ describe.skipIf('skip' in backendProgram('kafka'))('one Kafka node', () => {
     })
     await provider.create('a', paramsOf(addressOf('ready')))
     await provider.close()
-  }, 300_000)
+  })
   afterAll(() => servers?.close())
 
   runLogletConformance(

@@ -83,5 +83,5 @@ describe.skipIf('skip' in minio)('tierTo on MinIO', () => {
     expect(await sizeOf()).toBeGreaterThan(records * 1000)
     await again.admin().deleteTopic('t')
     await until(async () => (await sizeOf()) < 100_000)
-  }, 90_000)
+  })
 })

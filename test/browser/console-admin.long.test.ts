@@ -36,7 +36,7 @@ describe.skipIf(isSkipped)(
       await admin.resetOffsets('report', { topics: ['flights'], to: 'beginning' })
       browser = await openBrowser()
       ui = new ConsolePage(browser.page)
-    }, 120_000)
+    })
 
     afterAll(async () => {
       await browser.close()

@@ -21,7 +21,7 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
     // Chromium treats a page that the test serves itself as public, and would block its connection to loopback.
     browser = await openBrowser(['--disable-features=LocalNetworkAccessChecks'])
-  }, 300_000)
+  })
 
   // Otherwise the page would keep reconnecting to the test's stopped broker.
   afterEach(() => browser.page.goto('about:blank'))

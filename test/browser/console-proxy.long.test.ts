@@ -78,7 +78,7 @@ describe.skipIf(isSkipped)(`the console behind a proxy (needs ${chromiumPath})`,
       '--host-resolver-rules=MAP *.example 127.0.0.1',
       '--disable-features=LocalNetworkAccessChecks,BlockInsecurePrivateNetworkRequests',
     ])
-  }, 60_000)
+  })
 
   afterAll(async () => {
     await browser?.close()

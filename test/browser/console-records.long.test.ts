@@ -105,7 +105,7 @@ describe.skipIf(isSkipped)(
         },
       ]
       await fill('odd', 1, odd.length, i => odd[i] as Record)
-    }, 300_000)
+    })
 
     afterAll(async () => {
       for (const cleanUp of cleanUps.reverse()) await cleanUp()

@@ -29,7 +29,7 @@ describe.skipIf(isSkipped)(`SQL in the console (needs ${chromiumPath})`, () => {
     browser = await openBrowser()
     ui = new ConsolePage(browser.page)
     await ui.open(broker.url, 'sql', broker.adminToken)
-  }, 120_000)
+  })
 
   afterAll(async () => {
     await browser.close()

@@ -19,7 +19,7 @@ describe.skipIf(isSkipped)(`tables in the console (needs ${chromiumPath})`, () =
     broker = await SecureBroker.start()
     client = await broker.connect()
     browser = await openBrowser()
-  }, 60_000)
+  })
 
   afterAll(async () => {
     await browser.close()

@@ -14,7 +14,7 @@ import { ConsolePage } from './console-page.ts'
 const views = ['overview', 'topics', 'groups', 'log', 'connections']
 const isSkipped = !hasChromium && process.env['CI'] !== 'true'
 
-describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, { timeout: 300_000 }, () => {
+describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, () => {
   const cleanUps: (() => unknown)[] = []
   let broker: RunningBroker
   let client: Client
@@ -55,7 +55,7 @@ describe.skipIf(isSkipped)(`the console (needs ${chromiumPath})`, { timeout: 300
       await Promise.all([group.close(), queue.close()])
       await Promise.allSettled([consuming, queueing])
     })
-  }, 60_000)
+  })
 
   afterAll(async () => {
     for (const cleanUp of cleanUps.reverse()) await cleanUp()

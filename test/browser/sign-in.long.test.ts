@@ -14,7 +14,7 @@ describe.skipIf(isSkipped)(`signing in to the console (needs ${chromiumPath})`, 
     expect(hasChromium, `${chromiumPath} is missing: apt-get install chromium`).toBe(true)
     broker = await SecureBroker.start()
     browser = await openBrowser()
-  }, 60_000)
+  })
 
   afterAll(async () => {
     await browser.close()

@@ -43,4 +43,4 @@ it('each writer and kind of record gives the specified entries', async () => {
       expectTree(await signed(), records)
     }
   })
-}, 180_000)
+})

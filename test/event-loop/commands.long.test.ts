@@ -29,7 +29,7 @@ let client: ThreadClient
 beforeAll(async () => {
   world = await World.make(sizes)
   client = await ThreadClient.connect(world.url)
-}, 120_000)
+})
 
 afterAll(async () => {
   await client.close()
@@ -41,15 +41,11 @@ describe('the largest request of each operation', () => {
     expect(Object.keys(commands).sort()).toEqual([...operations.keys()].sort())
   })
 
-  it.each(Object.keys(commands))(
-    '%s lets others in between',
-    async op => {
-      const limit = blockedMax * machineMs()
-      for (const { name, ms } of await measure(world, client, op, { tries, enoughMs: limit }))
-        expect(ms, name).toBeLessThan(limit)
-    },
-    60_000,
-  )
+  it.each(Object.keys(commands))('%s lets others in between', async op => {
+    const limit = blockedMax * machineMs()
+    for (const { name, ms } of await measure(world, client, op, { tries, enoughMs: limit }))
+      expect(ms, name).toBeLessThan(limit)
+  })
 })
 
 it('lets others in while it scans a long SQL statement', async () => {
@@ -63,4 +59,4 @@ it('lets others in while it scans a long SQL statement', async () => {
   let ms = Number.POSITIVE_INFINITY
   for (let i = 0; i < tries && ms >= limit; i++) ms = await longestIteration(run)
   expect(ms).toBeLessThan(limit)
-}, 60_000)
+})

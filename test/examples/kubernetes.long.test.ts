@@ -53,7 +53,7 @@ it('a cluster started from the manifest passes its probes and survives the loss 
   expect(await logloom('produce orders', 'three\n')).toMatchObject({ code: 0 })
   const { stdout } = await logloom('consume orders -e')
   expect(stdout.trim().split('\n').sort()).toEqual(['one', 'three', 'two'])
-}, 180_000)
+})
 
 it('brokers without volumes use their role, and keep all records when all pods are replaced', async () => {
   const directory = temporaryDirectory()
@@ -110,7 +110,7 @@ it('brokers without volumes use their role, and keep all records when all pods a
   expect(await logloom('produce orders', 'three\n')).toMatchObject({ code: 0 })
   const { stdout } = await logloom('consume orders -e')
   expect(stdout.trim().split('\n').sort()).toEqual(['one', 'three', 'two'])
-}, 180_000)
+})
 
 /** Like a Service, forwards each connection to the next of the ports. Returns its own. */
 async function startService(ports: readonly number[]): Promise<number> {

@@ -108,12 +108,12 @@ describe.skipIf(!hasPrometheus)(
         })
         over.catch(failed)
       })
-    }, 150_000)
+    })
 
     afterAll(async () => {
       finish()
       await over
-    }, 60_000)
+    })
 
     /** Waits until each query has returned data, not necessarily from the same scrape. */
     async function expectData(

@@ -61,13 +61,13 @@ describe.skipIf(!hasPrometheus)(
         staging: [new URL(neighbor.url).host],
       }))
       await until(async () => (await prometheus.query('up == 1')).length === 3)
-    }, 90_000)
+    })
 
     afterAll(async () => {
       await client.close()
       await Promise.all([prometheus.close(), broker.kill('SIGTERM'), neighbor.kill('SIGTERM')])
       await rm(directory, { recursive: true })
-    }, 60_000)
+    })
 
     it('show neither another program nor another cluster', async () => {
       const process = view('process')

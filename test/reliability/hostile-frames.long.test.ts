@@ -17,5 +17,4 @@ it.each(rotated(protocols, 2))(
     expect(result).toMatchObject({ passed: true, counts: { failed: 0, othersRefused: 0 } })
     expect(result.counts['othersPings']).toBeGreaterThan(0)
   },
-  600_000,
 )

@@ -17,12 +17,8 @@ const suites: readonly (readonly [string, Suite])[] = [
 ]
 
 describe('a broker under load and attack', () => {
-  it.each(suites)(
-    '%s',
-    async (_, run) => {
-      const result = await run({ form: 'short', seed: 1 })
-      expect(result, JSON.stringify(result)).toMatchObject({ passed: true })
-    },
-    180_000,
-  )
+  it.each(suites)('%s', async (_, run) => {
+    const result = await run({ form: 'short', seed: 1 })
+    expect(result, JSON.stringify(result)).toMatchObject({ passed: true })
+  })
 })

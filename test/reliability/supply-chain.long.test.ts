@@ -61,5 +61,5 @@ describe('the package', () => {
     const { passed, notes, counts } = await run({ form: 'short', seed: 1 })
     expect({ passed, notes }).toMatchObject({ passed: true })
     expect(counts['recordsRead']).toBe(2)
-  }, 180_000)
+  })
 })

@@ -219,7 +219,7 @@ describe.each(rotated(Object.entries(scenarios), 3))('the %s scenario', (name, r
     const report = await runSeeds(name, 1, { seeds }, (seed, result) => results.set(seed, result))
     expect(report.failure).toBeUndefined()
     for (const state of states) expect(report.states.get(state) ?? 0, state).toBeGreaterThan(0)
-  }, 600_000)
+  })
 
   it('is deterministic for one seed, and differs for another', async () => {
     const digests = new Set<string>()

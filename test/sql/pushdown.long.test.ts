@@ -148,7 +148,7 @@ it('gives the same rows for random conditions, and reads less', async () => {
   const texts = fc.sample(statements, { seed: testSeed, numRuns: 60 })
   for (const text of texts) if ((await compare(text, values)) < total) narrowed++
   expect(narrowed).toBeGreaterThan(texts.length / 20)
-}, 300_000)
+})
 
 it.each([
   ['_partition = 3', 172],

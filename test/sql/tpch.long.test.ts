@@ -30,7 +30,7 @@ describe.skipIf(tools === undefined)('TPC-H (needs LOGLOOM_TEST_SQL)', () => {
     const options = { threads: '1', autoinstall_known_extensions: 'false' }
     duckdb = await (await DuckDBInstance.create(':memory:', options)).connect()
     for (const file of readdirSync(directory)) await load(file.replace('.parquet', ''), file)
-  }, 300_000)
+  })
 
   afterAll(async () => {
     duckdb.closeSync()

@@ -528,5 +528,5 @@ describe('large writes', () => {
       rowsWritten: (await count('many')) - 3000,
     })
     expect(error.message).toMatch(/had written [1-9]\d+ rows/)
-  }, 300_000)
+  })
 })

@@ -17,23 +17,19 @@ const partitions = 16
 /** Their offset metadata makes the state 2 MB. A state below 1 MiB is always checkpointed in full. */
 const groups = 32
 
-it(
-  'nodes start from the checkpoints of either release, and from incremental ones after the upgrade',
-  () =>
-    withRelease('0.3.0', ({ cli: oldCli }) =>
-      withDirectory(async directory => {
-        const cluster = await ClusterOfProcesses.start(directory, 3, { cli: oldCli })
-        const client = await connect(cluster.urls)
-        try {
-          await upgrade(new Nodes(directory, cluster, client), oldCli)
-        } finally {
-          await client.close()
-          await cluster.close()
-        }
-      }),
-    ),
-  300_000,
-)
+it('nodes start from the checkpoints of either release, and from incremental ones after the upgrade', () =>
+  withRelease('0.3.0', ({ cli: oldCli }) =>
+    withDirectory(async directory => {
+      const cluster = await ClusterOfProcesses.start(directory, 3, { cli: oldCli })
+      const client = await connect(cluster.urls)
+      try {
+        await upgrade(new Nodes(directory, cluster, client), oldCli)
+      } finally {
+        await client.close()
+        await cluster.close()
+      }
+    }),
+  ))
 
 async function upgrade(nodes: Nodes, oldCli: string): Promise<void> {
   await nodes.fill()

@@ -31,62 +31,53 @@ const blockFormats = ({ objects }: Bucket): readonly string[] => [
   ),
 ]
 
-// The timeout includes building the release in a fresh checkout.
-it(
-  'a release of the previous level rejects the directory of a standalone broker that was upgraded',
-  () =>
-    withPreviousLevel(({ cli }) =>
-      withDirectory(async data => {
-        for (const [release, value] of [
-          [cli, 'old'],
-          [cliPath, 'new'],
-        ] as const) {
-          const broker = await startBrokerProcess({ data, cli: release })
-          await write(broker, value)
-          await broker.kill('SIGTERM')
-        }
-        const before = contentOf(data)
-        await expect(startBrokerProcess({ data, cli })).rejects.toThrow('DATA_DIR_NEWER')
-        expect(contentOf(data)).toBe(before)
-
-        // The state and the log are marked, too.
-        writeFileSync(join(data, 'VERSION'), '1\n')
-        await expect(startBrokerProcess({ data, cli })).rejects.toThrow('DATA_DIR_NEWER')
-        rmSync(join(data, 'state'), { recursive: true })
-        await expect(startBrokerProcess({ data, cli })).rejects.toThrow('newer than this broker')
-
-        const broker = await startBrokerProcess({ data })
-        expect(await read(broker)).toEqual(['old', 'new'])
+it('a release of the previous level rejects the directory of a standalone broker that was upgraded', () =>
+  withPreviousLevel(({ cli }) =>
+    withDirectory(async data => {
+      for (const [release, value] of [
+        [cli, 'old'],
+        [cliPath, 'new'],
+      ] as const) {
+        const broker = await startBrokerProcess({ data, cli: release })
+        await write(broker, value)
         await broker.kill('SIGTERM')
-        expect(levelOf(data)).toBe(featureLevel)
-      }),
-    ),
-  300_000,
-)
+      }
+      const before = contentOf(data)
+      await expect(startBrokerProcess({ data, cli })).rejects.toThrow('DATA_DIR_NEWER')
+      expect(contentOf(data)).toBe(before)
 
-it(
-  'a release of the previous level rejects a snapshot with a verifiable topic',
-  () =>
-    withPreviousLevel(({ cli }) =>
-      withDirectory(async directory => {
-        const config = { [verifiableConfigKey]: 'true' }
-        const file = join(directory, 'audit.snapshot')
-        const source = await startBrokerProcess({ data: join(directory, 'source') })
-        const client = await connect(source.url)
-        await client.admin().createTopic('audit', { config })
-        await client.close()
-        await runCli(['snapshot', 'create', file, '--url', source.url])
-        await source.kill('SIGTERM')
-        const old = await startBrokerProcess({ data: join(directory, 'old'), cli })
-        const restored = await runCli(['snapshot', 'restore', file, '--url', old.url])
-        const listed = await runCli(['topic', 'list', '--url', old.url])
-        await old.kill('SIGTERM')
-        expect(restored.stderr).toContain(verifiableConfigKey)
-        expect(listed.stdout).not.toContain('audit')
-      }),
-    ),
-  300_000,
-)
+      // The state and the log are marked, too.
+      writeFileSync(join(data, 'VERSION'), '1\n')
+      await expect(startBrokerProcess({ data, cli })).rejects.toThrow('DATA_DIR_NEWER')
+      rmSync(join(data, 'state'), { recursive: true })
+      await expect(startBrokerProcess({ data, cli })).rejects.toThrow('newer than this broker')
+
+      const broker = await startBrokerProcess({ data })
+      expect(await read(broker)).toEqual(['old', 'new'])
+      await broker.kill('SIGTERM')
+      expect(levelOf(data)).toBe(featureLevel)
+    }),
+  ))
+
+it('a release of the previous level rejects a snapshot with a verifiable topic', () =>
+  withPreviousLevel(({ cli }) =>
+    withDirectory(async directory => {
+      const config = { [verifiableConfigKey]: 'true' }
+      const file = join(directory, 'audit.snapshot')
+      const source = await startBrokerProcess({ data: join(directory, 'source') })
+      const client = await connect(source.url)
+      await client.admin().createTopic('audit', { config })
+      await client.close()
+      await runCli(['snapshot', 'create', file, '--url', source.url])
+      await source.kill('SIGTERM')
+      const old = await startBrokerProcess({ data: join(directory, 'old'), cli })
+      const restored = await runCli(['snapshot', 'restore', file, '--url', old.url])
+      const listed = await runCli(['topic', 'list', '--url', old.url])
+      await old.kill('SIGTERM')
+      expect(restored.stderr).toContain(verifiableConfigKey)
+      expect(listed.stdout).not.toContain('audit')
+    }),
+  ))
 
 it('a cluster writes the old formats until its last member is upgraded', async () => {
   const s3 = await startBucket()
@@ -133,4 +124,4 @@ it('a cluster writes the old formats until its last member is upgraded', async (
       }
     }),
   )
-}, 300_000)
+})

@@ -56,39 +56,35 @@ async function inspect(data: string) {
   return { phase, bytes: rows.reduce((sum, [key, value]) => sum + key.length + value.length, 0) }
 }
 
-it(
-  'migrates the batch index across kills, and keeps each record',
-  () =>
-    withRelease('0.3.0', release =>
-      withDirectory(async data => {
-        const old = await startBrokerProcess({ data, cli: release.cli })
-        await writeRounds(release.client, old.url, 0, rounds)
-        await old.kill('SIGTERM')
-        const before = await inspect(data)
-        expect(before.bytes / (rounds * partitions)).toBeGreaterThan(90)
+it('migrates the batch index across kills, and keeps each record', () =>
+  withRelease('0.3.0', release =>
+    withDirectory(async data => {
+      const old = await startBrokerProcess({ data, cli: release.cli })
+      await writeRounds(release.client, old.url, 0, rounds)
+      await old.kill('SIGTERM')
+      const before = await inspect(data)
+      expect(before.bytes / (rounds * partitions)).toBeGreaterThan(90)
 
-        let written = rounds
-        const phases: string[] = []
-        for (let delayMs = 0; phases.at(-1) !== 'finished'; delayMs += 100) {
-          const broker = await startBrokerProcess({ data })
-          try {
-            await writeRounds({ connect }, broker.url, written, ++written)
-            await sleep(delayMs)
-          } finally {
-            await broker.kill('SIGKILL')
-          }
-          phases.push((await inspect(data)).phase)
-        }
-        expect(phases).toContain('running')
-        expect((await inspect(data)).bytes / (written * partitions)).toBeLessThan(15)
-
+      let written = rounds
+      const phases: string[] = []
+      for (let delayMs = 0; phases.at(-1) !== 'finished'; delayMs += 100) {
         const broker = await startBrokerProcess({ data })
         try {
-          await expectRounds(broker.url, written)
+          await writeRounds({ connect }, broker.url, written, ++written)
+          await sleep(delayMs)
         } finally {
           await broker.kill('SIGKILL')
         }
-      }),
-    ),
-  300_000,
-)
+        phases.push((await inspect(data)).phase)
+      }
+      expect(phases).toContain('running')
+      expect((await inspect(data)).bytes / (written * partitions)).toBeLessThan(15)
+
+      const broker = await startBrokerProcess({ data })
+      try {
+        await expectRounds(broker.url, written)
+      } finally {
+        await broker.kill('SIGKILL')
+      }
+    }),
+  ))

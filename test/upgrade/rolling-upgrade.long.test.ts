@@ -62,7 +62,6 @@ it.each([...rotated(['0.2.0', '0.6.0', '0.7.0', '0.8.1'] as const, 4), lastRelea
       }),
     )
   },
-  300_000,
 )
 
 const nothingWrong = {

@@ -18,21 +18,16 @@ async function snapshotAfter(op: string, fields: Frame): Promise<string> {
   return file
 }
 
-// The timeout includes building the release in a fresh checkout.
-it(
-  '0.6.0 accepts a snapshot only with the security entries that it knows',
-  () =>
-    withRelease('0.6.0', async ({ cli }) => {
-      const { checkArchive } = (await importFrom(
-        join(cli, '../../..'),
-        'broker/snapshot/check-archive.js',
-      )) as typeof import('../../broker/snapshot/check-archive.ts')
-      const { totals } = await checkArchive(await snapshotAfter('createAcls', { bindings: [read] }))
-      expect(totals.rights).toBe(1)
-      for (const [op, fields] of gated.filter(([name]) => name !== 'deleteAcls'))
-        await expect(checkArchive(await snapshotAfter(op, fields)), op).rejects.toThrow(
-          /ACL binding|a principal/,
-        )
-    }),
-  300_000,
-)
+it('0.6.0 accepts a snapshot only with the security entries that it knows', () =>
+  withRelease('0.6.0', async ({ cli }) => {
+    const { checkArchive } = (await importFrom(
+      join(cli, '../../..'),
+      'broker/snapshot/check-archive.js',
+    )) as typeof import('../../broker/snapshot/check-archive.ts')
+    const { totals } = await checkArchive(await snapshotAfter('createAcls', { bindings: [read] }))
+    expect(totals.rights).toBe(1)
+    for (const [op, fields] of gated.filter(([name]) => name !== 'deleteAcls'))
+      await expect(checkArchive(await snapshotAfter(op, fields)), op).rejects.toThrow(
+        /ACL binding|a principal/,
+      )
+  }))

@@ -94,5 +94,4 @@ it.each([
       expect(changelog).toEqual(expected)
     }
   },
-  120_000,
 )

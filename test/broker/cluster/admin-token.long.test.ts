@@ -44,7 +44,7 @@ it('nodes that create a cluster without the file each generate one, and report t
     await start(node)
   }
   await until(() => nodeNames.every(node => !problemsOf(node).includes(differ)))
-}, 60_000)
+})
 
 it('nodes that share a directory use the token that the first one generates', async () => {
   const adminTokenFile = join(nodes.root, 'shared.token')
@@ -52,7 +52,7 @@ it('nodes that share a directory use the token that the first one generates', as
   expect(logged.filter(line => line.includes('copy the file to all other nodes'))).toHaveLength(1)
   expect(existsSync(adminTokenFile)).toBe(true)
   expect(problemsOf('n1')).not.toContain(differ)
-}, 60_000)
+})
 
 it('a new node without the file is rejected while others have it, also on a retry', async () => {
   await Promise.all([start('n1'), start('n2')])
@@ -74,4 +74,4 @@ it('a new node without the file is rejected while others have it, also on a retr
   await start('n3')
   expect(readFileSync(fileOf('n3'), 'utf8')).not.toBe(readFileSync(fileOf('n1'), 'utf8'))
   await until(() => problemsOf('n1').includes(differ))
-}, 60_000)
+})

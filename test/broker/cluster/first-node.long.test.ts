@@ -86,7 +86,7 @@ async function contentOf(directory: string): Promise<ReadonlyMap<string, string>
   )
 }
 
-describe('a standalone broker that becomes a cluster node', { timeout: 60_000 }, () => {
+describe('a standalone broker that becomes a cluster node', () => {
   it('imports its records, groups and keys into the cluster', async () => {
     const token = await runStandalone(async client => {
       await send(client, 'a', 'b')

@@ -56,7 +56,7 @@ let oldCli: string
 // Building a release blocks this process, so it must not happen during a concurrent test.
 beforeAll(async () => {
   oldCli = await withRelease('0.4.0', async ({ cli }) => cli)
-}, 300_000)
+})
 
 async function prepare({ onTestFinished }: TestContext) {
   const nodes = await ThreeNodes.prepare()
@@ -168,7 +168,7 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
   }
   expect(await readAll(urls[2] as string, 'open')).toEqual(['before', 'after'])
   await Promise.all([idempotent.disconnect(), transactional.disconnect()])
-}, 240_000)
+})
 
 it.concurrent('needs a release after 0.4.0 on all nodes, but not on the standalone broker', async test => {
   const { nodes, start, asNode } = await prepare(test)
@@ -194,4 +194,4 @@ it.concurrent('needs a release after 0.4.0 on all nodes, but not on the standalo
   ])
   expect(await readAll(second.url, 't')).toEqual(['a'])
   await expect(start('n3', asNode('n3'), oldCli)).rejects.toThrow(/feature level \d+ is newer/)
-}, 240_000)
+})

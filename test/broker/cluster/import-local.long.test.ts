@@ -79,7 +79,7 @@ async function expectContents(nodes: ThreeNodes, expected: Contents): Promise<vo
   for (const { url } of nodes.running.values()) expect(await contentsOf(url)).toEqual(expected)
 }
 
-describe.concurrent('a local log that is imported into a cluster', { timeout: 300_000 }, () => {
+describe.concurrent('a local log that is imported into a cluster', () => {
   it('keeps segments of each spec, after compaction and a trim', async test => {
     const nodes = await prepare(test)
     const { engines } = new SharedBackend()

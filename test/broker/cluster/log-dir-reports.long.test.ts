@@ -63,4 +63,4 @@ it('brokers report the directories of a log server', async () => {
   await expect.poll(online, wait).toEqual([`${series} 0`])
   const problems = async () => (await admin.health()).problems.join('\n')
   await expect.poll(problems, wait).toMatch(/check the disk of .*\/disk: .* \(node n3\)/)
-}, 60_000)
+})

@@ -23,11 +23,11 @@ const optionsOf = (node: NodeName): StartBrokerOptions => ({
 beforeAll(async () => {
   nodes = await ThreeNodes.prepare()
   await nodes.startAll(optionsOf)
-}, 60_000)
+})
 
 afterAll(() => nodes.close(), 60_000)
 
-it('no record is lost and no write fails', { timeout: 120_000 }, async () => {
+it('no record is lost and no write fails', async () => {
   const writer = keepWriting(running('n1').url)
   const client = await nodes.connect('n1')
   const admin = client.admin()

@@ -61,7 +61,7 @@ it('a majority is enough, even at the first start; the others join later', async
   expect(first.broker.health()).toMatchObject({ status: 'ok', problems: [] })
   await producer.close()
   await client.close()
-}, 60_000)
+})
 
 it('two empty directories create a new cluster, which rejects the remaining one unchanged', async () => {
   const [, , third] = await Promise.all(names.map(start))
@@ -70,7 +70,7 @@ it('two empty directories create a new cluster, which rejects the remaining one 
   for (const node of ['n2', 'n3']) await rm(join(directory, node), { recursive: true, force: true })
   await Promise.all([start('n2'), start('n3')])
   await expect(start('n1')).rejects.toMatchObject({ code: 'DATA_DIR_FOREIGN' })
-}, 60_000)
+})
 
 it('the remaining node reports that the other two votes are lost, and refers to the manual', async () => {
   const [first, ...others] = await Promise.all(names.map(start))
@@ -103,4 +103,4 @@ it('the remaining node reports that the other two votes are lost, and refers to 
     each.child.kill('SIGKILL')
     await each.exited
   }
-}, 60_000)
+})

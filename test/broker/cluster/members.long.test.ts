@@ -91,15 +91,15 @@ beforeAll(async () => {
   client = await connect([...running.values()].map(({ url }) => url))
   await client.admin().createTopic('t')
   await produce(200)
-}, 60_000)
+})
 
 afterAll(async () => {
   await client?.close()
   await Promise.all([...running.keys()].map(node => stop(node as Name)))
   await rm(directory, { recursive: true, force: true })
-}, 60_000)
+})
 
-describe('a cluster of three nodes', { timeout: 60_000 }, () => {
+describe('a cluster of three nodes', () => {
   it('rejects invalid changes, each with its reason', async () => {
     await adminOf('n1', async one => {
       const admin = one.admin()
@@ -234,4 +234,4 @@ it('leaves nothing behind when its start fails', async () => {
   // The peer listener, the lock and the store are released.
   const broker = await startBroker({ ...options, port })
   await broker.close()
-}, 30_000)
+})

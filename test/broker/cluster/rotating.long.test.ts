@@ -20,7 +20,6 @@ import { LocalNodes } from './three-nodes.ts'
 
 const names = ['n1', 'n2', 'n3', 'n4', 'n5', 'n6']
 const spec = 'striped:auto:native'
-const timeout = 300_000
 /** Covers the backoff after a copy that timed out. */
 const waitMs = 120_000
 /** Without a tail cache, each read reaches a log server. */
@@ -134,11 +133,11 @@ beforeAll(async () => {
   })
   await through('n1', client => client.admin().switchLog(spec))
   await stripesOn(names)
-}, timeout)
+})
 
-afterAll(() => nodes.close(), timeout)
+afterAll(() => nodes.close())
 
-it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeout }, async () => {
+it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', async () => {
   const value = randomBytes(128 << 10)
   const records = 48
   await produce('n1', 'large', 'first')
@@ -161,7 +160,7 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', { timeo
   expect(Math.min(...totals('sent')) / produced).toBeGreaterThan(0.3)
 })
 
-it('reads around corrupt replicas, reports them and replaces them', { timeout }, async () => {
+it('reads around corrupt replicas, reports them and replaces them', async () => {
   for (const read of [readWithSdk, readWithKafka])
     for (const hasReplica of [true, false]) {
       const topic = `${read.name}-${hasReplica}`
@@ -188,7 +187,7 @@ it('reads around corrupt replicas, reports them and replaces them', { timeout },
   expect(await through('n2', client => client.admin().verifyLog())).toMatchObject({ ok: true })
 })
 
-it('follows a node that stops and returns, and copies no segment', { timeout }, async () => {
+it('follows a node that stops and returns, and copies no segment', async () => {
   const before = await settledOn(names)
   await nodes.stop('n4')
   await stripesOn(['n1', 'n2', 'n3', 'n5', 'n6'])
@@ -202,7 +201,7 @@ it('follows a node that stops and returns, and copies no segment', { timeout }, 
   expect(await readWithSdk('n4', 'events')).toEqual(['without n4'])
 })
 
-it('reports two neighbors that are down, and recovers when one returns', { timeout }, async () => {
+it('reports two neighbors that are down, and recovers when one returns', async () => {
   // Disconnect both at once, before the log can move away from the first.
   const nets = await Promise.all(listen.mock.results.map(({ value }) => value as Promise<PeerNet>))
   const down = ['n3', 'n4']

@@ -11,7 +11,7 @@ let nodes: ThreeNodes
 beforeAll(async () => {
   nodes = await ThreeNodes.prepare()
   await nodes.startAll()
-}, 60_000)
+})
 
 afterAll(() => nodes.close(), 60_000)
 

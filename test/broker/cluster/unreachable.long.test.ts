@@ -24,14 +24,14 @@ beforeAll(async () => {
   await late.close()
   await Promise.all([nodes.stop('n1'), nodes.stop('n2')])
   client = await nodes.connect('n3')
-}, 60_000)
+})
 
 afterAll(async () => {
   await client?.close()
   await nodes.close()
-}, 60_000)
+})
 
-describe('a node without a quorum', { timeout: 60_000 }, () => {
+describe('a node without a quorum', () => {
   it('describes the last known state of the log, and says so', async () => {
     const { segments, stale } = await client.admin().describeLog()
     expect(segments.length).toBeGreaterThan(1)

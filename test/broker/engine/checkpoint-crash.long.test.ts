@@ -71,4 +71,4 @@ it('loses no record and leaves no loglet behind, wherever the crash is', async (
   let steps = 0
   while (await crashAt(steps)) steps++
   expect(steps).toBeGreaterThan(80)
-}, 300_000)
+})

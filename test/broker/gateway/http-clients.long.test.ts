@@ -174,6 +174,5 @@ describe.each(clients)('$name', client => {
       expect(steps.filter((_, i) => !hasResponse(i)).map(step => step.slice(0, 2))).toEqual([])
       expect(ports.size).toBe(client.connections)
     },
-    300_000,
   )
 })

@@ -61,4 +61,4 @@ it('group members lose no record when their coordinator stops', async () => {
   await until(() => seen.size === sent)
   await Promise.all([...consumers, producer, admin].map(client => client.disconnect()))
   await nodes.close()
-}, 120_000)
+})

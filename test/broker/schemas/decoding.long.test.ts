@@ -166,7 +166,7 @@ describe('a broker with a registry', () => {
       '{"text":"b"}',
     ])
     expect(registry.requests.length).toBeLessThan(20 + (performance.now() - startedAt) / 100)
-  }, 180_000)
+  })
 
   it('outlasts a hanging registry and a killed decoder, which ends with the broker', async () => {
     const { registry, broker, client, note, decode } = await setUp()
@@ -195,7 +195,7 @@ describe('a broker with a registry', () => {
     expect(stderr).toContain('cannot fetch a schema')
     expect(stdout + stderr + JSON.stringify(described)).not.toContain('hunter2')
     await expect.poll(() => isRunning(restarted), polling).toBe(false)
-  }, 180_000)
+  })
 })
 
 it('a broker without a registry returns bytes, and --decode names the setting', async () => {

@@ -94,4 +94,4 @@ it('no token, key or secret appears in a log, response, output or file', async (
     .map(file => join(file.parentPath, file.name))
   expect(files.length).toBeGreaterThan(4)
   for (const file of files) expect(leaks(readFileSync(file, 'latin1')), file).toEqual([])
-}, 120_000)
+})

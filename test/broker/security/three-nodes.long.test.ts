@@ -22,7 +22,7 @@ beforeAll(async () => {
     admins.set(node, await connect(urlOf(node), { token }))
   }
   await admin('n1').createTopic({ topic: 'shared', partitions: 2 })
-}, 60_000)
+})
 
 afterEach(async () => {
   for (const raw of opened.splice(0)) raw.ws.terminate()

@@ -64,48 +64,44 @@ const metastores: Readonly<Record<string, () => Promise<StartBrokerOptions>>> = 
 }
 
 describe('a cluster', () => {
-  it.each(Object.entries(metastores))(
-    'moves from %s, node by node',
-    async (_, startMetaStore) => {
-      const { nodes, storage, urls, start, running, restart, moveLog } = await startCluster(
-        await startMetaStore(),
-      )
-      const first = await running('n1')
-      await write(first, 'trimmed')
-      await first.broker.trimLog(first.broker.applied, true)
-      const writer = keepWriting(urls)
-      await writer.progress()
-      const hint = expect.stringContaining(`logloom log move all '${storage}'`)
-      await expect(restart('n1')).rejects.toMatchObject({ code: 'INVALID_CONFIG', hint })
-      await restart('n1', {})
-      await moveLog()
+  it.each(Object.entries(metastores))('moves from %s, node by node', async (_, startMetaStore) => {
+    const { nodes, storage, urls, start, running, restart, moveLog } = await startCluster(
+      await startMetaStore(),
+    )
+    const first = await running('n1')
+    await write(first, 'trimmed')
+    await first.broker.trimLog(first.broker.applied, true)
+    const writer = keepWriting(urls)
+    await writer.progress()
+    const hint = expect.stringContaining(`logloom log move all '${storage}'`)
+    await expect(restart('n1')).rejects.toMatchObject({ code: 'INVALID_CONFIG', hint })
+    await restart('n1', {})
+    await moveLog()
 
-      const last = (await running('n3')).broker
-      for (const node of nodeNames) {
-        if (node === 'n2') {
-          const remedy = { code: 'DATA_DIR_FOREIGN', hint: expect.stringContaining('--storage') }
-          await expect(restart('n2', {})).rejects.toMatchObject(remedy)
-        }
-        if (node === 'n3') {
-          // The old metastore has no quorum any more.
-          await expect
-            .poll(() => last.health().problems.join())
-            .toContain('restart this node with --storage')
-          await last.sealLog()
-          await expect(last.switchLog('native')).rejects.toMatchObject({ code: 'INVALID_SPEC' })
-        }
-        await restart(node)
-        await writer.progress()
-        for (const { broker } of nodes.running.values())
-          await until(() => broker.health().status === 'ok' && broker.liveSessions === 3)
+    const last = (await running('n3')).broker
+    for (const node of nodeNames) {
+      if (node === 'n2') {
+        const remedy = { code: 'DATA_DIR_FOREIGN', hint: expect.stringContaining('--storage') }
+        await expect(restart('n2', {})).rejects.toMatchObject(remedy)
       }
-      const written = await writer.stop()
-      await nodes.stopAll()
-      await expect(restart('n1', {})).rejects.toMatchObject({ code: 'DATA_DIR_FOREIGN' })
-      expect(await read(await start())).toEqual(written)
-    },
-    120_000,
-  )
+      if (node === 'n3') {
+        // The old metastore has no quorum any more.
+        await expect
+          .poll(() => last.health().problems.join())
+          .toContain('restart this node with --storage')
+        await last.sealLog()
+        await expect(last.switchLog('native')).rejects.toMatchObject({ code: 'INVALID_SPEC' })
+      }
+      await restart(node)
+      await writer.progress()
+      for (const { broker } of nodes.running.values())
+        await until(() => broker.health().status === 'ok' && broker.liveSessions === 3)
+    }
+    const written = await writer.stop()
+    await nodes.stopAll()
+    await expect(restart('n1', {})).rejects.toMatchObject({ code: 'DATA_DIR_FOREIGN' })
+    expect(await read(await start())).toEqual(written)
+  })
 
   it('moves if all nodes are restarted at once', async () => {
     const { nodes, start, running, restart, moveLog } = await startCluster()
@@ -168,7 +164,7 @@ describe('a cluster', () => {
     const tooOld = { code: 'UNSUPPORTED_VERSION', details: { nodes: ['n2'] } }
     await expect(nodes.start('n1', { peers, storage })).rejects.toMatchObject(tooOld)
     expect(s3.objects.has('log/metastore')).toBe(false)
-  }, 240_000)
+  })
 
   it('moves the data of an earlier release, and needs its log directories no more', async () => {
     const { start, spec, root } = await storageBrokers()

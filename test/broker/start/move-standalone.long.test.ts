@@ -245,5 +245,5 @@ describe('a standalone broker', () => {
     const written = await writer.stop()
     expect(await read(last)).toEqual(written)
     expect(await readAll(last)).toEqual(['before', 'after'])
-  }, 240_000)
+  })
 })

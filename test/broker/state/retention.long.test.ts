@@ -84,7 +84,7 @@ describe('retention', () => {
     await produce('bounded', 200)
     await until(async () => (await logBytes()) < full / 2)
     expect(broker().broker.health().problems).toEqual([])
-  }, 60_000)
+  })
 
   it('rejects invalid limits', async () => {
     const admin = (await start()).admin()

@@ -25,7 +25,7 @@ beforeAll(async () => {
 })
 afterAll(() => server.close())
 
-describe('parameters', { timeout: 600_000 }, () => {
+describe('parameters', () => {
   it('follow transactions, and reset to their values at startup', async () => {
     const other = await server.connect({ options: '-c application_name=a\\ b' })
     const after = async (text: string) => (await cells(`${text}; show application_name`, other))[0]
@@ -102,7 +102,7 @@ describe('parameters', { timeout: 600_000 }, () => {
   })
 })
 
-describe('the catalog', { timeout: 600_000 }, () => {
+describe('the catalog', () => {
   const tables = 'select table_name from information_schema.tables order by 1'
 
   it('names the session, and the columns after their functions', async () => {

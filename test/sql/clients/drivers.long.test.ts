@@ -21,7 +21,7 @@ const checks = [
 ]
 const passed = { stdout: checks.map(name => `ok ${name}\n`).join(''), stderr: '', isSuccess: true }
 
-describe.skipIf(tools === undefined)('PostgreSQL drivers', { timeout: 600_000 }, () => {
+describe.skipIf(tools === undefined)('PostgreSQL drivers', () => {
   let server: PostgresServer
   beforeAll(async () => {
     server = await startServer()

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { endless } from '../server.ts'
 import { type PostgresServer, startServer } from './server.ts'
 
-describe('node-postgres', { timeout: 600_000 }, () => {
+describe('node-postgres', () => {
   let server: PostgresServer
   let db: Client
   beforeAll(async () => {

@@ -6,7 +6,7 @@ import { sqlToolsDirectory } from '../installed.ts'
 import { endless } from '../server.ts'
 import { type PostgresServer, startServer } from './server.ts'
 
-describe.skipIf(sqlToolsDirectory() === undefined)('psql', { timeout: 600_000 }, () => {
+describe.skipIf(sqlToolsDirectory() === undefined)('psql', () => {
   let server: PostgresServer
   const start = (commands: readonly string[], env: NodeJS.ProcessEnv = {}) =>
     server.run('psql', ['-XAw', '-Pfooter=off', ...commands.flatMap(each => ['-c', each])], env)

@@ -85,14 +85,14 @@ async function checkSums(brokers: readonly RunningBroker[], spec: string): Promi
 
 it('holds on one broker', async () => {
   await checkSums([await storedBroker({ loglet: 'file', settings: cleaning })], 'file')
-}, 300_000)
+})
 
 it('holds on a cluster, with the writer and the reader on different nodes', async () => {
   const nodes = await ThreeNodes.prepare()
   onTestFinished(() => nodes.close())
   await nodes.startAll(() => cleaning)
   await checkSums([...nodes.running.values()], 'native')
-}, 300_000)
+})
 
 it('keeps the engine after a conflict, so that the retry does not wait for its start', async () => {
   const broker = await storedBroker({ loglet: 'memory' })

@@ -279,7 +279,7 @@ describe('visited records', () => {
       ),
       { numRuns: 25 },
     )
-  }, 60_000)
+  })
 })
 
 describe('decompressed chunks', () => {

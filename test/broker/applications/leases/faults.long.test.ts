@@ -116,4 +116,4 @@ it('after the loss of the job leader, a renewed lease keeps its lock and an aban
     await nodes.stop(name)
     return (await until(jobLeader))[1]
   })
-}, 120_000)
+})

@@ -19,4 +19,4 @@ it('holds the maximum number of leases, and after a restart ends them in bounded
     'leases' in command ? command.leases.length : [],
   )
   expect([world.leases.size, sizes.length, Math.max(...sizes)]).toEqual([0, 200, 500])
-}, 300_000)
+})

@@ -30,7 +30,7 @@ it('every broker sees the tables, rows and deletions that another has acknowledg
     // Rotates the roles of the brokers.
     next()
   }
-}, 120_000)
+})
 
 it('a read-only broker answers lookups and checks, and rejects changes', async () => {
   const { start } = await storageBrokers()
@@ -48,4 +48,4 @@ it('a read-only broker answers lookups and checks, and rejects changes', async (
     end: 1,
     rows: [{ revision: 0 }],
   })
-}, 120_000)
+})

@@ -19,7 +19,7 @@ it('a range over 100,000 rows of an ended lease answers, and each gets one tombs
   await lease.end()
   expect(await keysOf(client.table('t').list({ limit: 1 }))).toEqual(['last'])
   expect(partitionOf(world).next).toBe(200_001)
-}, 300_000)
+})
 
 it('a read-only broker hides expired rows from reads and checks, and grants no leases', async () => {
   const { start } = await storageBrokers()
@@ -46,4 +46,4 @@ it('a read-only broker hides expired rows from reads and checks, and grants no l
     ])
   })
   await expect(client.lease()).rejects.toMatchObject({ code: 'READ_ONLY' })
-}, 120_000)
+})

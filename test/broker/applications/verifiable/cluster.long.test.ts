@@ -109,4 +109,4 @@ it('checkpoints agree across kills, failover, log switches and retention', async
   expect(await verifyWithGo(brokerAt(2), { key, checkpoints: [...checkpoints] })).toBe(
     `verified ${written}`,
   )
-}, 300_000)
+})

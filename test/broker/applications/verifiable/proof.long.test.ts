@@ -95,7 +95,7 @@ it('checkpoints, tiles, bundles and receipts verify at the boundaries of three t
     shell.fails('proof check empty --key key', 'is not a receipt'),
     shell.fails('proof check receipt --key empty', 'not a list of verifier keys', 2),
   ])
-}, 180_000)
+})
 
 it('a rewritten history is rejected, although it is signed under the same origin', async () => {
   const ledger = await ledgerWith(300)
@@ -124,7 +124,7 @@ it('a rewritten history is rejected, although it is signed under the same origin
   )
   await shell.fails(audit, 'the first 300 entries of audit[0] have changed')
   expect(shell.read('seen')).toBe(honest.note)
-}, 180_000)
+})
 
 it('a stored record that differs from its entry fails an audit and gets no receipt', async () => {
   const ledger = await ledgerWith(1)
@@ -157,4 +157,4 @@ it('a stored record that differs from its entry fails an audit and gets no recei
   await shell.fails(audit, 'has no key for the origin')
   shell.write('key', shell.read('key') + newKey)
   await shell.succeeds(audit)
-}, 180_000)
+})

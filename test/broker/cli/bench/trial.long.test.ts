@@ -55,7 +55,7 @@ async function brokerFor({ onTestFinished }: TestContext, options: StartBrokerOp
   return { client, admin, http: broker.url.replace('ws', 'http') }
 }
 
-describe.concurrent('a trial', { timeout: 200_000 }, () => {
+describe.concurrent('a trial', () => {
   it('finds a closed-loop load saturated, and the gain, as the metrics do', async context => {
     // Otherwise event loop lag would throttle the load, and the loglet would no longer be the bottleneck.
     const { client, admin, http } = await brokerFor(context, { queueTimeTargetMs: 60_000 })

@@ -45,7 +45,7 @@ async function occupy(): Promise<number> {
   return (server.address() as { port: number }).port
 }
 
-describe('logloom dev', { timeout: 60_000 }, () => {
+describe('logloom dev', () => {
   it('runs a healthy cluster and prints how to restart a node that exited', async () => {
     const data = join(temporaryDirectory(), "it's here")
     const { nodes } = await startDev(['--nodes', '3', '--data', data])

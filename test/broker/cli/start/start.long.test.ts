@@ -99,8 +99,7 @@ describe('logloom start', () => {
       await Promise.all(writing)
       silent.ws.terminate()
     }
-    // Eight brokers in sequence, each of which can take seconds to start on a busy machine.
-  }, 180_000)
+  })
 
   it('fails on a port in use and names it', async () => {
     const broker = await startBroker()

@@ -81,7 +81,7 @@ it('serves one member through several brokers, after an upgrade and through a fa
   // The stopped broker has released the records of its own session only.
   expect(acquiredIn(await second.fetch({ ...long, topics: only(0) }))).toEqual(['0:0-1#2'])
   expect(await second.acknowledge(acks({ ...topic, index: 1 }, 0, 1, accept))).toEqual([0])
-}, 120_000)
+})
 
 it('needs read permission on the group and the topic, and applies the consumer quota', async () => {
   const data = await mkdtemp(join(tmpdir(), 'logloom-'))
@@ -148,4 +148,4 @@ it('delivers and acknowledges on a read-only broker, without changing the origin
   expect(acquiredIn(await consumer.fetch(long))).toEqual(['0:0-0#1'])
   expect(await consumer.acknowledge(acks(topic, 0, 0, accept))).toEqual([0])
   expect(acquiredIn(await opener.fetch(long))).toEqual(['0:0-0#1'])
-}, 60_000)
+})

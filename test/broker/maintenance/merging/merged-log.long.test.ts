@@ -56,4 +56,4 @@ it('merges small blocks once, and all brokers keep serving their records', async
   const methods = s3.requests.filter(({ key }) => isOfSegment(key)).map(({ method }) => method)
   expect(new Set(methods)).toEqual(new Set(['GET']))
   expect(methods.length).toBeLessThan(10)
-}, 120_000)
+})

@@ -59,7 +59,7 @@ it('the successor of a broker that was fenced during a merge deletes its copy, a
   expect(await readAll(successor)).toEqual(values)
   await successor.close()
   expect(await readAll(await start())).toEqual(values)
-}, 120_000)
+})
 
 it.each(['writing', 'read-only'])(
   'a snapshot of a %s broker is complete if a merge replaces the segment after it began',
@@ -84,5 +84,4 @@ it.each(['writing', 'read-only'])(
     await connected(restored.url, connection => restoreSnapshot(connection, path))
     expect(await readAll(restored)).toEqual(values)
   },
-  120_000,
 )
