@@ -3,6 +3,7 @@
 
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { isNoSpace } from '../../loglets/file/segment-create.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
 /** The group may read the records, for backups; other users may not. The umask may restrict this further. */
@@ -28,11 +29,12 @@ export function makeDirectory(directory: string): string {
 export function unwritable(path: string, problem: string, cause: unknown, hint?: string): Error {
   if (cause instanceof LogloomError) return cause
   const message = `${problem}: ${(cause as Error).message}`
+  const remedy = isNoSpace(cause) ? `free up disk space for ${path}, then start again` : hint
   return new LogloomError(
     'DATA_DIR_UNWRITABLE',
     message,
     { path },
-    { cause, ...(hint && { hint }) },
+    { cause, ...(remedy && { hint: remedy }) },
   )
 }
 

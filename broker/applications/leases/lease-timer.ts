@@ -3,9 +3,9 @@
 // Every broker times each lease on its monotonic clock, from when it applied the last renewal, which is after the
 // holder sent it. Only the job leader proposes the end, and apply ignores that if a renewal came first.
 //
-// A holder cannot renew while the log or this broker is stalled, or while it fails over from a lost job leader. After
-// such an interruption a lease gets a whole TTL again, but only once per renewal: a broker that is always slow must
-// still end leases.
+// A holder cannot renew while the log or this broker is stalled, while the log rejects writes, or while it fails over
+// from a lost job leader. After such an interruption a lease gets a whole TTL again, but only once per renewal: a
+// broker that is always slow must still end leases.
 
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import {
@@ -34,11 +34,15 @@ interface Timer {
 export const leaseCheckMs = 200
 /** A longer delay of the event loop or of an append is a stall. */
 const stallMs = 1000
+/** A write that changes nothing. */
+const probe: LeaseCommand = { type: 'renewLeases', ids: [] }
 
 export class LeaseTimer {
   private readonly options: LeaseTimerOptions
   private readonly timers = new Map<string, Timer>()
   private isLoaded = false
+  /** Whether the last proposal failed, as it does on a full disk. */
+  private hasFailed = false
   /** When this broker was last seen running as the job leader. */
   private activeAt = Number.NEGATIVE_INFINITY
   /** When the last interruption ended. */
@@ -50,21 +54,31 @@ export class LeaseTimer {
     options.machine.onEnd(id => this.timers.delete(id))
   }
 
-  /** Ends all overdue leases. It writes to the log only if there are any. */
+  /** Ends all overdue leases. It writes to the log only if there are any, or if its last write failed. */
   async check(signal: AbortSignal): Promise<void> {
-    const { isJobLeader, propose } = this.options
+    const { isJobLeader } = this.options
     if (!this.isLoaded) await this.load()
     if (!isJobLeader()) {
       this.activeAt = Number.NEGATIVE_INFINITY
       return
     }
+    if (this.hasFailed) {
+      await this.propose(probe)
+      this.resumedAt = this.options.clock.now()
+    }
     while (!signal.aborted && this.overdue().length > 0) {
       // Only an append reveals a stalled log, and it lets the renewals that were waiting for the log go first.
-      await propose({ type: 'renewLeases', ids: [] })
+      await this.propose(probe)
       const leases = this.overdue()
       if (leases.length === 0 || !isJobLeader()) return
-      await propose({ type: 'expireLeases', leases })
+      await this.propose({ type: 'expireLeases', leases })
     }
+  }
+
+  private async propose(command: LeaseCommand): Promise<void> {
+    this.hasFailed = true
+    await this.options.propose(command)
+    this.hasFailed = false
   }
 
   private start(id: string, { ttlMs, renewals }: Lease): void {

@@ -85,6 +85,16 @@ describe('timing starts again', () => {
     expect(await world.endOf('a')).toBe(40_000)
   })
 
+  it.for([11_000, 30_000])('after the log has rejected writes until %i ms', async end => {
+    const world = await withLease()
+    await world.runUntil(10_800)
+    world.inFlight = () => {
+      if (world.now <= end) throw new Error('the disk is full')
+    }
+    while (world.now < end) await expect(world.runUntil(end)).rejects.toThrow('the disk is full')
+    expect(await world.endOf('a')).toBe(end + 10_200)
+  })
+
   it('only once, so that a log that is always slow still ends leases', async () => {
     const world = await withLease()
     world.inFlight = () => {
