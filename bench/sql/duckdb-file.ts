@@ -1,6 +1,6 @@
 // Runs a query with DuckDB alone, on one thread. Usage: node duckdb-file.js SQL. Prints a FileResult as JSON.
 
-import { DuckDBInstance } from '../../broker/sql/engine/duckdb-api.ts'
+import { DuckDBInstance } from '../../broker/applications/sql/duckdb/duckdb-api.ts'
 
 export interface FileResult {
   readonly rows: readonly unknown[]

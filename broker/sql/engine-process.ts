@@ -128,7 +128,7 @@ export class EngineProcess implements Engine {
 
   private start(): Running {
     requireDuckDb()
-    const main = join(packageRoot(), 'dist/broker/sql/engine/main.js')
+    const main = join(packageRoot(), 'dist/broker/applications/sql/duckdb/main.js')
     const args = [...nodeFlags, main, JSON.stringify(this.options)]
     const stdio: StdioOptions = ['pipe', 'ignore', 'pipe', 'pipe']
     // With this variable, Node parses all root certificates when it starts. The engine makes no TLS connections.

@@ -27,7 +27,7 @@ const bundled: Readonly<Record<string, RegExp>> = { uplot: /^broker\/console\/pl
 /** Optional peers with an exact version, which only the SQL engine's process loads. */
 const peers = ['@duckdb/node-api', '@duckdb/node-bindings']
 const isPeer = ({ file, target }: Import): boolean =>
-  peers.includes(target) && file.startsWith('broker/sql/engine/')
+  peers.includes(target) && file.startsWith('broker/applications/sql/duckdb/')
 
 const projects = ['wire', 'loglets', 'client', 'broker'] as const
 const imports = projects.flatMap(importsOf)

@@ -2,11 +2,11 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
+import { BatchIndex } from '../../broker/applications/sql/duckdb/batch-index.ts'
+import { forms, JsonFields } from '../../broker/applications/sql/duckdb/json-fields.ts'
 import { toKafka } from '../../broker/batches/convert.ts'
 import { decodeBlocking } from '../../broker/batches/decode-blocking.ts'
 import { wrapInPlace } from '../../broker/batches/stored-batch.ts'
-import { BatchIndex } from '../../broker/sql/engine/batch-index.ts'
-import { forms, JsonFields } from '../../broker/sql/engine/json-fields.ts'
 import { compressBatch, encodeBatch } from '../../wire/batches/batch.ts'
 import { wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import { testSeed } from '../seed.ts'

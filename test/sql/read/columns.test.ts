@@ -1,7 +1,7 @@
 // The columns that a sample gives.
 
 import { expect, it } from 'vitest'
-import { columnsOfSample } from '../../../broker/sql/engine/columns.ts'
+import { columnsOfSample } from '../../../broker/applications/sql/duckdb/columns.ts'
 
 const columnsOf = (...values: string[]) => columnsOfSample(values.map(json => ({ json })))
 

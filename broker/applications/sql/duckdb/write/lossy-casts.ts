@@ -4,9 +4,9 @@
 // As in PostgreSQL, a number is rounded to a declared type, but text is not. Nothing is rounded to a type that was only
 // inferred, or by a statement that reads a file.
 
-import { cellKindOf, type SqlColumn } from '../../../../wire/sql.ts'
-import { quoteName, quoteString, tokenize } from '../../lexer.ts'
-import type { Job } from '../../messages.ts'
+import { cellKindOf, type SqlColumn } from '../../../../../wire/sql.ts'
+import { quoteName, quoteString, tokenize } from '../../../../sql/lexer.ts'
+import type { Job } from '../../../../sql/messages.ts'
 import { readAll } from '../read-all.ts'
 import type { TypedRelation } from '../relations.ts'
 import type { Source } from './parse-write.ts'

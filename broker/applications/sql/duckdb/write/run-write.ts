@@ -2,10 +2,10 @@
 // the target too, are already views of the log, so its subqueries see neither the copy nor its own writes.
 
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
-import type { SqlColumn } from '../../../../wire/sql.ts'
-import { sqlError } from '../../errors.ts'
-import { quoteName } from '../../lexer.ts'
-import type { Job, ScanFilter } from '../../messages.ts'
+import type { SqlColumn } from '../../../../../wire/sql.ts'
+import { sqlError } from '../../../../sql/errors.ts'
+import { quoteName } from '../../../../sql/lexer.ts'
+import type { Job, ScanFilter } from '../../../../sql/messages.ts'
 import { connection, query, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
 import type { Plan } from '../plan.ts'

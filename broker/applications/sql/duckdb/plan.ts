@@ -3,8 +3,8 @@
 // The plan is made on empty tables, because DuckDB tells a table function nothing about filters. Its format is no
 // contract, so whatever is not understood counts as "reads everything".
 
-import type { SqlParameter } from '../../../wire/sql.ts'
-import type { ScanFilter } from '../messages.ts'
+import type { SqlParameter } from '../../../../wire/sql.ts'
+import type { ScanFilter } from '../../../sql/messages.ts'
 import { options, query } from './duckdb.ts'
 import { withoutFileScans } from './file-scans.ts'
 import { withLiterals } from './parameters.ts'

@@ -1,10 +1,10 @@
 // Gives DuckDB's errors a SQLSTATE and a hint. Its API has only their text, which starts with the kind of error.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import { formatBytes } from '../../../wire/text/units.ts'
-import { sqlError, sqlStates } from '../errors.ts'
-import { quoteName, quoteString } from '../lexer.ts'
-import type { Job } from '../messages.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
+import { formatBytes } from '../../../../wire/text/units.ts'
+import { sqlError, sqlStates } from '../../../sql/errors.ts'
+import { quoteName, quoteString } from '../../../sql/lexer.ts'
+import type { Job } from '../../../sql/messages.ts'
 import { options } from './duckdb.ts'
 import { invalidDefinitions } from './relations.ts'
 

@@ -1,10 +1,10 @@
 // Finds the types of a statement's parameters and columns without running it.
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
-import type { SqlColumn } from '../../../wire/sql.ts'
-import { sqlError } from '../errors.ts'
-import { namesIn } from '../lexer.ts'
-import type { Job } from '../messages.ts'
+import type { SqlColumn } from '../../../../wire/sql.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import { namesIn } from '../../../sql/lexer.ts'
+import type { Job } from '../../../sql/messages.ts'
 import { withPrepared } from './duckdb.ts'
 import { DuckDBTypeId, StatementType } from './duckdb-api.ts'
 import { literalOf, replaceParameters, withoutGaps } from './parameters.ts'

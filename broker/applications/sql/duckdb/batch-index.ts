@@ -2,18 +2,18 @@
 //
 // This is only the fast path. It gives up on whatever is unusual or corrupt, and leaves that to the decoders in wire/.
 
-import { batchHeaderBytes, readBatchHeader } from '../../../wire/batches/batch.ts'
-import { corrupt } from '../../../wire/batches/batch-body.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import { batchHeaderBytes, readBatchHeader } from '../../../../wire/batches/batch.ts'
+import { corrupt } from '../../../../wire/batches/batch-body.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
 import {
   declaredTimestamps,
   isKafkaBatch,
   recordsOf,
   type StoredHeader,
-} from '../../../wire/kafka/kafka-batch.ts'
-import { VarintReader } from '../../../wire/kafka/kafka-records.ts'
-import { decompressBlocking } from '../../batches/decode-blocking.ts'
-import { verifyStored } from '../../batches/stored-batch.ts'
+} from '../../../../wire/kafka/kafka-batch.ts'
+import { VarintReader } from '../../../../wire/kafka/kafka-records.ts'
+import { decompressBlocking } from '../../../batches/decode-blocking.ts'
+import { verifyStored } from '../../../batches/stored-batch.ts'
 
 /** The headers that name a schema start with two underscores. */
 const underscore = 0x5f

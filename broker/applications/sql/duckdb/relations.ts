@@ -1,10 +1,10 @@
 // Declares the topics and tables of a job to DuckDB, as empty tables with their columns and constraints.
 
 import type { DuckDBType } from '@duckdb/node-api'
-import type { LogloomError } from '../../../wire/errors.ts'
-import { sqlError } from '../errors.ts'
-import { nameOf, namesIn, quoteName, tokenize } from '../lexer.ts'
-import type { Job, Relation } from '../messages.ts'
+import type { LogloomError } from '../../../../wire/errors.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import { nameOf, namesIn, quoteName, tokenize } from '../../../sql/lexer.ts'
+import type { Job, Relation } from '../../../sql/messages.ts'
 import { inferColumns } from './columns.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { typeName } from './results.ts'

@@ -13,8 +13,8 @@ import type {
   DuckDBValue,
   DuckDBVariantValue,
 } from '@duckdb/node-api'
-import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../wire/sql.ts'
-import { quoteName } from '../lexer.ts'
+import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../wire/sql.ts'
+import { quoteName } from '../../../sql/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { emit } from './parent.ts'
 

@@ -1,7 +1,7 @@
 // Runs a small query that contains a part of the user's statement.
 
 import type { DuckDBValue } from '@duckdb/node-api'
-import type { SqlColumn, SqlParameter } from '../../../wire/sql.ts'
+import type { SqlColumn, SqlParameter } from '../../../../wire/sql.ts'
 import { withBound } from './parameters.ts'
 import { columnsOf } from './results.ts'
 

@@ -1,10 +1,10 @@
 // Infers the columns of a relation without a definition from its first and last records (docs/sql.md, "Columns").
 
 import { isUtf8 } from 'node:buffer'
-import { utf8 } from '../../../wire/batches/batch-body.ts'
-import { type FieldTypes, schemaIdOf } from '../../../wire/schemas.ts'
-import { entriesOf } from '../../../wire/text/json-text.ts'
-import type { Relation } from '../messages.ts'
+import { utf8 } from '../../../../wire/batches/batch-body.ts'
+import { type FieldTypes, schemaIdOf } from '../../../../wire/schemas.ts'
+import { entriesOf } from '../../../../wire/text/json-text.ts'
+import type { Relation } from '../../../sql/messages.ts'
 import { decodeField, recordsOf, type ScannedRecord } from './records.ts'
 
 export interface InferredColumn {

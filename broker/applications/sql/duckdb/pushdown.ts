@@ -3,9 +3,9 @@
 // All scans of a relation share one filter, which lets through at least what each of them needs. DuckDB still applies
 // every condition, so reading too much is only slow.
 
-import { uuidText } from '../../../wire/bytes/uuid-text.ts'
-import { cellKindOf } from '../../../wire/sql.ts'
-import type { ScanFilter } from '../messages.ts'
+import { uuidText } from '../../../../wire/bytes/uuid-text.ts'
+import { cellKindOf } from '../../../../wire/sql.ts'
+import type { ScanFilter } from '../../../sql/messages.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { Column, TypedRelation } from './relations.ts'
 

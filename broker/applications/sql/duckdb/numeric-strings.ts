@@ -5,9 +5,9 @@
 //   d > '45.999'  rounds to the scale of d    d > (45.999)
 //   n = '1.5'     rounds to an integer        an error
 
-import { sqlError } from '../errors.ts'
-import { tokenize } from '../lexer.ts'
-import type { Job } from '../messages.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import { tokenize } from '../../../sql/lexer.ts'
+import type { Job } from '../../../sql/messages.ts'
 import { query } from './duckdb.ts'
 import { withLiterals } from './parameters.ts'
 

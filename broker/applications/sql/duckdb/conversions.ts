@@ -2,8 +2,8 @@
 // errors cannot name the record.
 
 import type { DuckDBType } from '@duckdb/node-api'
-import { cellKindOf } from '../../../wire/sql.ts'
-import { elementsOf, entriesOf } from '../../../wire/text/json-text.ts'
+import { cellKindOf } from '../../../../wire/sql.ts'
+import { elementsOf, entriesOf } from '../../../../wire/text/json-text.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 import { forms, skipDigits } from './json-fields.ts'
 import { floatText, typeName } from './results.ts'

@@ -1,9 +1,9 @@
 // Moves over the records of a scan, and skips those that its filter excludes. Most batches are read in place
 // (batch-index.ts); rows, schemas and headers take the slower way through records.ts.
 
-import type { BatchRecord } from '../../../wire/batches/batch.ts'
-import { type RecordField, schemaIdOf } from '../../../wire/schemas.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../messages.ts'
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { type RecordField, schemaIdOf } from '../../../../wire/schemas.ts'
+import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../../../sql/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call, startCall } from './parent.ts'
 import { recordsOfChunk, type ScannedRecord } from './records.ts'

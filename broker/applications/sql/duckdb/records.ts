@@ -1,16 +1,22 @@
 // Reads the records of a scan from the parent, and decodes their batches and schemas. All of it blocks.
 
-import type { BatchRecord } from '../../../wire/batches/batch.ts'
-import { noHeaders } from '../../../wire/batches/batch-body.ts'
-import { LogloomError } from '../../../wire/errors.ts'
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { noHeaders } from '../../../../wire/batches/batch-body.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
 import {
   type DecodeOutput,
   type RecordField,
   recordFields,
   schemaIdOf,
-} from '../../../wire/schemas.ts'
-import { decodeBlocking } from '../../batches/decode-blocking.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedBatch, ScannedRow } from '../messages.ts'
+} from '../../../../wire/schemas.ts'
+import { decodeBlocking } from '../../../batches/decode-blocking.ts'
+import type {
+  Relation,
+  ScanChunk,
+  ScanFilter,
+  ScannedBatch,
+  ScannedRow,
+} from '../../../sql/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call } from './parent.ts'
 

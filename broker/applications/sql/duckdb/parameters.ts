@@ -1,10 +1,10 @@
 // A statement's parameters: bound for its execution, and as literals of the same type for its plan.
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
-import type { SqlParameter } from '../../../wire/sql.ts'
-import { pluralize } from '../../../wire/text/plural.ts'
-import { sqlError } from '../errors.ts'
-import { quoteString, tokenize } from '../lexer.ts'
+import type { SqlParameter } from '../../../../wire/sql.ts'
+import { pluralize } from '../../../../wire/text/plural.ts'
+import { sqlError } from '../../../sql/errors.ts'
+import { quoteString, tokenize } from '../../../sql/lexer.ts'
 import { connection, withPrepared } from './duckdb.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 

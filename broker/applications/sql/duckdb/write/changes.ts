@@ -2,11 +2,11 @@
 // wire/sql.ts. An update replaces only the members that it has changed, and keeps the source text of all others.
 
 import { isUtf8 } from 'node:buffer'
-import { hasSchema } from '../../../../wire/schemas.ts'
-import { cellJson, cellKindOf, type SqlCell } from '../../../../wire/sql.ts'
-import { membersOf } from '../../../../wire/text/json-text.ts'
-import { sqlError } from '../../errors.ts'
-import type { Change } from '../../messages.ts'
+import { hasSchema } from '../../../../../wire/schemas.ts'
+import { cellJson, cellKindOf, type SqlCell } from '../../../../../wire/sql.ts'
+import { membersOf } from '../../../../../wire/text/json-text.ts'
+import { sqlError } from '../../../../sql/errors.ts'
+import type { Change } from '../../../../sql/messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
