@@ -4,8 +4,8 @@
 
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runQuery } from '../../broker/applications/sql/query.ts'
+import { SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { operations } from '../../broker/gateway/operations.ts'
-import { SqlSession } from '../../broker/sql/session.ts'
 import { commands } from './commands.ts'
 import { longestIteration, machineMs } from './loop-probe.ts'
 import { measure } from './measure.ts'

@@ -1,8 +1,11 @@
 // Runs SQL against a broker as the command line does: a session with its own engine, over a client connection.
 
-import { type EngineOptions, EngineProcess } from '../../broker/sql/engine-process.ts'
-import type { Requester } from '../../broker/sql/read/requester.ts'
-import { type ExecuteOptions, SqlSession } from '../../broker/sql/session.ts'
+import {
+  type EngineOptions,
+  EngineProcess,
+} from '../../broker/applications/sql/session/engine-process.ts'
+import type { Requester } from '../../broker/applications/sql/session/read/requester.ts'
+import { type ExecuteOptions, SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { openConnection } from '../../client/connection/open-connection.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../wire/sql.ts'
 

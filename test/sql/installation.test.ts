@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
-import { requireDuckDb } from '../../broker/sql/installation.ts'
+import { requireDuckDb } from '../../broker/applications/sql/session/installation.ts'
 
 const logloom = { peerDependencies: { '@duckdb/node-api': '9.0.0' } }
 

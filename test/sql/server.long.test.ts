@@ -11,10 +11,10 @@ import {
   sqlEnginesMax,
   sqlQueuedMax,
 } from '../../broker/applications/sql/engine-pool.ts'
+import { EngineProcess } from '../../broker/applications/sql/session/engine-process.ts'
+import type { Job, ParentCalls } from '../../broker/applications/sql/session/messages.ts'
 import { packageRoot } from '../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
-import { EngineProcess } from '../../broker/sql/engine-process.ts'
-import type { Job, ParentCalls } from '../../broker/sql/messages.ts'
 import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { untilMetric } from '../broker/gateway/scrape.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
@@ -288,7 +288,7 @@ describe('an engine process', () => {
 
   it('does not keep its parent alive while it is idle', async () => {
     const script = `
-      const { EngineProcess } = await import('./dist/broker/sql/engine-process.js')
+      const { EngineProcess } = await import('./dist/broker/applications/sql/session/engine-process.js')
       const engine = new EngineProcess({ isConfined: false })
       for (const _ of [1, 2])
         for await (const { rows } of engine.run(${JSON.stringify(jobOf('select 1'))}, {}))
@@ -301,7 +301,7 @@ describe('an engine process', () => {
   it('fails only its job if there are no file descriptors for its pipes', async () => {
     const script = `
       import { closeSync, openSync } from 'node:fs'
-      const { EngineProcess } = await import('./dist/broker/sql/engine-process.js')
+      const { EngineProcess } = await import('./dist/broker/applications/sql/session/engine-process.js')
       const { stdout } = process
       const files = []
       try {

@@ -1,10 +1,10 @@
 // CREATE TABLE, INSERT, UPDATE, DELETE, MERGE and transactions, through a session on a real broker.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { EngineProcess } from '../../broker/applications/sql/session/engine-process.ts'
+import type { Requester } from '../../broker/applications/sql/session/read/requester.ts'
+import { type ExecuteOptions, SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
-import { EngineProcess } from '../../broker/sql/engine-process.ts'
-import type { Requester } from '../../broker/sql/read/requester.ts'
-import { type ExecuteOptions, SqlSession } from '../../broker/sql/session.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { partitionForKey } from '../../wire/batches/partitioner.ts'
 import { LogloomError } from '../../wire/errors.ts'

@@ -3,10 +3,10 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import type { SqlCell, SqlColumn, SqlSummary } from '../../../wire/sql.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import { sqlError } from '../../sql/errors.ts'
-import type { ScanProgress } from '../../sql/read/log-view.ts'
-import type { SqlEvent, SqlSession } from '../../sql/session.ts'
 import { type Query, runQuery } from './query.ts'
+import { sqlError } from './session/errors.ts'
+import type { ScanProgress } from './session/read/log-view.ts'
+import type { SqlEvent, SqlSession } from './session/session.ts'
 
 /** A page is due after this time even without rows, so that the client can cancel and its request never times out. */
 const pageWaitMs = 1000

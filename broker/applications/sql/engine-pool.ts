@@ -6,9 +6,9 @@ import { LogloomError } from '../../../wire/errors.ts'
 import type { Settings } from '../../config/settings.ts'
 import { count } from '../../load/count.ts'
 import type { MetricRegistry } from '../../load/metric-registry.ts'
-import { EngineProcess } from '../../sql/engine-process.ts'
-import { sqlError } from '../../sql/errors.ts'
-import type { Job, JobResult, ParentCalls, ResultEvent } from '../../sql/messages.ts'
+import { EngineProcess } from './session/engine-process.ts'
+import { sqlError } from './session/errors.ts'
+import type { Job, JobResult, ParentCalls, ResultEvent } from './session/messages.ts'
 
 export const sqlEnginesMax = 4
 export const sqlQueuedMax = 64

@@ -16,9 +16,9 @@ import { parseJsonObject, type Route, rejectUnknownFields } from '../../gateway/
 import { isListedOrigin } from '../../security/origin.ts'
 import type { Call } from '../../service/caller.ts'
 import { anyPrincipal } from '../../service/permissions.ts'
-import type { SqlEvent } from '../../sql/session.ts'
 import { parseQuery, type Query, runQuery } from './query.ts'
 import type { SqlService } from './service.ts'
+import type { SqlEvent } from './session/session.ts'
 
 const chunkLength = 256 << 10
 const summaryHeader = 'logloom-summary'

@@ -5,10 +5,10 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { optArray, optBool, optUint, str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { mayWrite, type SqlParameter, type SqlSummary } from '../../../wire/sql.ts'
-import { sqlError } from '../../sql/errors.ts'
-import { splitSteps } from '../../sql/lexer.ts'
-import type { ExecuteOptions, SqlEvent, SqlSession } from '../../sql/session.ts'
-import { classifyAll, endsTransaction } from '../../sql/statement.ts'
+import { sqlError } from './session/errors.ts'
+import { splitSteps } from './session/lexer.ts'
+import type { ExecuteOptions, SqlEvent, SqlSession } from './session/session.ts'
+import { classifyAll, endsTransaction } from './session/statement.ts'
 
 export const sqlStatementsMax = 10_000
 

@@ -12,7 +12,7 @@ import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { Lanes } from '../../service/lanes.ts'
 import { RequestPipeline } from '../../service/request-pipeline.ts'
-import type { Requester } from '../../sql/read/requester.ts'
+import type { Requester } from './session/read/requester.ts'
 
 export type SqlCaller = Pick<
   Caller,

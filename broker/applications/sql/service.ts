@@ -9,11 +9,11 @@ import type { Account } from '../../load/account.ts'
 import { clusterName } from '../../security/grant.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { reportDenied } from '../../service/request-pipeline.ts'
-import type { Engine } from '../../sql/engine-process.ts'
-import type { Job, ParentCalls } from '../../sql/messages.ts'
-import type { SqlSession } from '../../sql/session.ts'
 import { EnginePool } from './engine-pool.ts'
 import { requesterFor, type SqlCaller } from './requester.ts'
+import type { Engine } from './session/engine-process.ts'
+import type { Job, ParentCalls } from './session/messages.ts'
+import type { SqlSession } from './session/session.ts'
 
 export type { SqlCaller }
 
@@ -37,7 +37,7 @@ export class SqlService {
   async open(caller: SqlCaller, account: Account): Promise<SqlSession> {
     this.check(caller)
     // Loaded lazily, since most brokers never run SQL.
-    const { SqlSession } = await import('../../sql/session.ts')
+    const { SqlSession } = await import('./session/session.ts')
     /** The denials of the running statement, whose samples and scans may each lack the same permission. */
     let denials: Set<string> | undefined
     const report = (op: string, error: LogloomError): void => {

@@ -6,8 +6,14 @@ import type { CompleterResult } from 'node:readline'
 import { createInterface, type Interface } from 'node:readline/promises'
 import { linkSignals } from '../../../wire/async/abortable.ts'
 import { onAbort } from '../../../wire/async/on-abort.ts'
-import { namesIn, quoteName, quoteString, splitStatements, tokenize } from '../../sql/lexer.ts'
-import type { SqlSession } from '../../sql/session.ts'
+import {
+  namesIn,
+  quoteName,
+  quoteString,
+  splitStatements,
+  tokenize,
+} from '../../applications/sql/session/lexer.ts'
+import type { SqlSession } from '../../applications/sql/session/session.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { formatFailure, warn } from '../base/failure.ts'
 import { type Format, printStderr } from '../base/output.ts'

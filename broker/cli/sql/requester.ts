@@ -1,7 +1,7 @@
 // Sends a SQL session's requests over the command's connection.
 
 import type { Connection } from '../../../client/connection/connection.ts'
-import type { Requester } from '../../sql/read/requester.ts'
+import type { Requester } from '../../applications/sql/session/read/requester.ts'
 
 /** The writes of one run of statements. */
 export interface Writes {

@@ -45,7 +45,7 @@ export function addSqlCommand(program: Command): void {
     )
     .action(async (text: string | undefined, o: SqlOptions, command: Command) => {
       if (o.json === true) program.setOptionValue('format', 'json')
-      const { EngineProcess } = await import('../../sql/engine-process.ts')
+      const { EngineProcess } = await import('../../applications/sql/session/engine-process.ts')
       const engine = new EngineProcess({ isConfined: false, threads: o.threads })
       // It loads DuckDB while this process loads the client and connects.
       engine.prestart()

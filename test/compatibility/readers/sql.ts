@@ -1,8 +1,8 @@
 // SQL readers: a topic's records through its metadata columns, and a table's rows.
 
 import { expect } from 'vitest'
-import { EngineProcess } from '../../../broker/sql/engine-process.ts'
-import { SqlSession } from '../../../broker/sql/session.ts'
+import { EngineProcess } from '../../../broker/applications/sql/session/engine-process.ts'
+import { SqlSession } from '../../../broker/applications/sql/session/session.ts'
 import { LogloomError } from '../../../wire/index.ts'
 import { connected } from '../../broker/snapshot/dump.ts'
 import { type Result, resultsOf } from '../../sql/harness.ts'

@@ -1,9 +1,9 @@
 // A sum over a topic and a table stays constant under transfers, compaction and log switches.
 
 import { expect, it, onTestFinished } from 'vitest'
+import { EngineProcess } from '../../../broker/applications/sql/session/engine-process.ts'
+import { SqlSession } from '../../../broker/applications/sql/session/session.ts'
 import type { RunningBroker } from '../../../broker/index.ts'
-import { EngineProcess } from '../../../broker/sql/engine-process.ts'
-import { SqlSession } from '../../../broker/sql/session.ts'
 import { connect } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { ThreeNodes } from '../../broker/cluster/three-nodes.ts'

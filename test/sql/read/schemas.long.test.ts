@@ -1,9 +1,9 @@
 // SQL over records with Avro, Protobuf and JSON schemas.
 
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { decode } from '../../../broker/applications/sql/session/read/decode.ts'
+import type { Requester } from '../../../broker/applications/sql/session/read/requester.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
-import { decode } from '../../../broker/sql/read/decode.ts'
-import type { Requester } from '../../../broker/sql/read/requester.ts'
 import { long } from '../../broker/schemas/decode.ts'
 import { framed, type MockRegistry, startMockRegistry } from '../../broker/schemas/mock-registry.ts'
 import { openSql, type TestSql } from '../harness.ts'

@@ -1,10 +1,10 @@
 // Reads through a LogView without an engine.
 
 import { onTestFinished } from 'vitest'
+import type { Relation, ScanFilter } from '../../../broker/applications/sql/session/messages.ts'
+import type { LogView } from '../../../broker/applications/sql/session/read/log-view.ts'
+import type { Requester } from '../../../broker/applications/sql/session/read/requester.ts'
 import { decodeBlocking } from '../../../broker/batches/decode-blocking.ts'
-import type { Relation, ScanFilter } from '../../../broker/sql/messages.ts'
-import type { LogView } from '../../../broker/sql/read/log-view.ts'
-import type { Requester } from '../../../broker/sql/read/requester.ts'
 import { openConnection } from '../../../client/connection/open-connection.ts'
 
 /** Its connection is closed after the test. */

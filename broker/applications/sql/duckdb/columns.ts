@@ -4,7 +4,7 @@ import { isUtf8 } from 'node:buffer'
 import { utf8 } from '../../../../wire/batches/batch-body.ts'
 import { type FieldTypes, schemaIdOf } from '../../../../wire/schemas.ts'
 import { entriesOf } from '../../../../wire/text/json-text.ts'
-import type { Relation } from '../../../sql/messages.ts'
+import type { Relation } from '../session/messages.ts'
 import { decodeField, recordsOf, type ScannedRecord } from './records.ts'
 
 export interface InferredColumn {

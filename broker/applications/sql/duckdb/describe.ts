@@ -2,9 +2,9 @@
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlColumn } from '../../../../wire/sql.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import { namesIn } from '../../../sql/lexer.ts'
-import type { Job } from '../../../sql/messages.ts'
+import { sqlError } from '../session/errors.ts'
+import { namesIn } from '../session/lexer.ts'
+import type { Job } from '../session/messages.ts'
 import { withPrepared } from './duckdb.ts'
 import { DuckDBTypeId, StatementType } from './duckdb-api.ts'
 import { literalOf, replaceParameters, withoutGaps } from './parameters.ts'

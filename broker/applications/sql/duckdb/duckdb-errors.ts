@@ -2,9 +2,9 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import { formatBytes } from '../../../../wire/text/units.ts'
-import { sqlError, sqlStates } from '../../../sql/errors.ts'
-import { quoteName, quoteString } from '../../../sql/lexer.ts'
-import type { Job } from '../../../sql/messages.ts'
+import { sqlError, sqlStates } from '../session/errors.ts'
+import { quoteName, quoteString } from '../session/lexer.ts'
+import type { Job } from '../session/messages.ts'
 import { options } from './duckdb.ts'
 import { invalidDefinitions } from './relations.ts'
 

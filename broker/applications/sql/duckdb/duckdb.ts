@@ -1,7 +1,7 @@
 // The DuckDB instance of this process: in memory, and with settings that no statement of a user can change.
 
 import type { DuckDBPreparedStatement, DuckDBValue } from '@duckdb/node-api'
-import type { EngineOptions } from '../../../sql/engine-process.ts'
+import type { EngineOptions } from '../session/engine-process.ts'
 import { DuckDBInstance } from './duckdb-api.ts'
 
 export const options = JSON.parse(process.argv[2] as string) as EngineOptions

@@ -1,6 +1,6 @@
 // DuckDB cannot serialize a plan that reads a file, so such a statement is planned with placeholders for its files.
 
-import { quoteName, tokenize } from '../../../sql/lexer.ts'
+import { quoteName, tokenize } from '../session/lexer.ts'
 import { sideConnection, withPrepared } from './duckdb.ts'
 import { columnsOf } from './results.ts'
 

@@ -2,9 +2,9 @@
 // of the log, and then runs its unchanged text. The caller rolls all of that back.
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
-import { sqlError } from '../../../sql/errors.ts'
-import { namesIn, quoteName, quoteString, tokenize } from '../../../sql/lexer.ts'
-import type { Job, JobResult } from '../../../sql/messages.ts'
+import { sqlError } from '../session/errors.ts'
+import { namesIn, quoteName, quoteString, tokenize } from '../session/lexer.ts'
+import type { Job, JobResult } from '../session/messages.ts'
 import { describeStatement } from './describe.ts'
 import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'

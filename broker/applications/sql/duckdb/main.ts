@@ -1,7 +1,7 @@
 // The entry point of the engine process: runs jobs until its parent ends. The argument is a JSON `EngineOptions`.
 
 import './keep-bom.ts'
-import type { EngineMessage, Job } from '../../../sql/messages.ts'
+import type { EngineMessage, Job } from '../session/messages.ts'
 import { query } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
 import { runJob } from './job.ts'

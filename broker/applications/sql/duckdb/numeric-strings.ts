@@ -5,9 +5,9 @@
 //   d > '45.999'  rounds to the scale of d    d > (45.999)
 //   n = '1.5'     rounds to an integer        an error
 
-import { sqlError } from '../../../sql/errors.ts'
-import { tokenize } from '../../../sql/lexer.ts'
-import type { Job } from '../../../sql/messages.ts'
+import { sqlError } from '../session/errors.ts'
+import { tokenize } from '../session/lexer.ts'
+import type { Job } from '../session/messages.ts'
 import { query } from './duckdb.ts'
 import { withLiterals } from './parameters.ts'
 

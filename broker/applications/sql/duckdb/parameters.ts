@@ -3,8 +3,8 @@
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import type { SqlParameter } from '../../../../wire/sql.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import { quoteString, tokenize } from '../../../sql/lexer.ts'
+import { sqlError } from '../session/errors.ts'
+import { quoteString, tokenize } from '../session/lexer.ts'
 import { connection, withPrepared } from './duckdb.ts'
 import { DuckDBTypeId } from './duckdb-api.ts'
 

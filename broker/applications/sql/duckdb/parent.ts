@@ -1,14 +1,14 @@
 // The engine's end of the pipe (../messages.ts). Its reads and writes block.
 
 import { readSync, writeSync } from 'node:fs'
-import { frameOf, messageOf } from '../../../sql/frames.ts'
+import { frameOf, messageOf } from '../session/frames.ts'
 import {
   type EngineMessage,
   engineFd,
   type Job,
   type ParentCalls,
   type ResultEvent,
-} from '../../../sql/messages.ts'
+} from '../session/messages.ts'
 
 type ResponseOf<Name extends keyof ParentCalls> = Awaited<ReturnType<ParentCalls[Name]>>
 

@@ -4,7 +4,7 @@
 // contract, so whatever is not understood counts as "reads everything".
 
 import type { SqlParameter } from '../../../../wire/sql.ts'
-import type { ScanFilter } from '../../../sql/messages.ts'
+import type { ScanFilter } from '../session/messages.ts'
 import { options, query } from './duckdb.ts'
 import { withoutFileScans } from './file-scans.ts'
 import { withLiterals } from './parameters.ts'

@@ -5,7 +5,7 @@
 
 import { uuidText } from '../../../../wire/bytes/uuid-text.ts'
 import { cellKindOf } from '../../../../wire/sql.ts'
-import type { ScanFilter } from '../../../sql/messages.ts'
+import type { ScanFilter } from '../session/messages.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { Column, TypedRelation } from './relations.ts'
 

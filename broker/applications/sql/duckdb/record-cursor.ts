@@ -3,7 +3,7 @@
 
 import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { type RecordField, schemaIdOf } from '../../../../wire/schemas.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../../../sql/messages.ts'
+import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call, startCall } from './parent.ts'
 import { recordsOfChunk, type ScannedRecord } from './records.ts'

@@ -16,7 +16,7 @@ import type {
   ScanFilter,
   ScannedBatch,
   ScannedRow,
-} from '../../../sql/messages.ts'
+} from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call } from './parent.ts'
 

@@ -2,9 +2,9 @@
 
 import type { DuckDBType } from '@duckdb/node-api'
 import type { LogloomError } from '../../../../wire/errors.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import { nameOf, namesIn, quoteName, tokenize } from '../../../sql/lexer.ts'
-import type { Job, Relation } from '../../../sql/messages.ts'
+import { sqlError } from '../session/errors.ts'
+import { nameOf, namesIn, quoteName, tokenize } from '../session/lexer.ts'
+import type { Job, Relation } from '../session/messages.ts'
 import { inferColumns } from './columns.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { typeName } from './results.ts'

@@ -14,7 +14,7 @@ import type {
   DuckDBVariantValue,
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../wire/sql.ts'
-import { quoteName } from '../../../sql/lexer.ts'
+import { quoteName } from '../session/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { emit } from './parent.ts'
 

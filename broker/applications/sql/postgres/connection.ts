@@ -14,8 +14,8 @@ import { count } from '../../../load/count.ts'
 import { anonymous, type Principal } from '../../../security/principal.ts'
 import type { GatewayContext } from '../../../service/context.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
-import { sqlError } from '../../../sql/errors.ts'
 import type { SqlService } from '../service.ts'
+import { sqlError } from '../session/errors.ts'
 import { Settings } from './catalog/settings.ts'
 import {
   errorResponse,

@@ -1,9 +1,9 @@
 // Runs a client's statements in the catalog or in the SQL session, and ends the transactions of both together.
 
 import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import type { Description } from '../../../sql/session.ts'
-import { classify } from '../../../sql/statement.ts'
+import { sqlError } from '../session/errors.ts'
+import type { Description } from '../session/session.ts'
+import { classify } from '../session/statement.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { interceptStatement } from './catalog/intercept.ts'
 import { bindParameters, comparedArraysOf, inferredOid, type Parameter } from './parameters.ts'

@@ -3,7 +3,7 @@
 
 import { isUtf8 } from 'node:buffer'
 import { type ErrorCode, LogloomError } from '../../../../wire/errors.ts'
-import { sqlError } from '../../../sql/errors.ts'
+import { sqlError } from '../session/errors.ts'
 
 /** The fields of one message. All methods throw BAD_FRAME if it is too short. */
 export class MessageReader {

@@ -6,8 +6,8 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlParameter } from '../../../../wire/sql.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import { type Token, tokenize } from '../../../sql/lexer.ts'
+import { sqlError } from '../session/errors.ts'
+import { type Token, tokenize } from '../session/lexer.ts'
 import { MessageReader, utf8Of } from './messages.ts'
 import { decimalTypeOf } from './types/numeric.ts'
 import { temporalFromText } from './types/temporal.ts'

@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlColumn } from '../../../../wire/sql.ts'
-import type { ResultEvent } from '../../../sql/messages.ts'
+import type { ResultEvent } from '../session/messages.ts'
 import type { Parameter } from './parameters.ts'
 
 type Row = readonly SqlCell[]

@@ -5,10 +5,10 @@
 // lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
 import { LogloomError } from '../../../../wire/errors.ts'
-import { sqlError } from '../../../sql/errors.ts'
-import { namesIn } from '../../../sql/lexer.ts'
-import { classify, endsTransaction } from '../../../sql/statement.ts'
 import { statementsOf } from '../query.ts'
+import { sqlError } from '../session/errors.ts'
+import { namesIn } from '../session/lexer.ts'
+import { classify, endsTransaction } from '../session/statement.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { Executor } from './executor.ts'
 import {

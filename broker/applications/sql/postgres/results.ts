@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlColumn } from '../../../../wire/sql.ts'
-import { sqlError, sqlStates } from '../../../sql/errors.ts'
+import { sqlError, sqlStates } from '../session/errors.ts'
 import { dataRow, int16, int32, message, protocolViolation, uint16 } from './messages.ts'
 import { postgresTypeOf, typeModifierOf } from './types/types.ts'
 

@@ -4,7 +4,7 @@
 import { appendFile } from 'node:fs/promises'
 import { rawCsvField, withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import { quoteString } from '../../../sql/lexer.ts'
+import { quoteString } from '../../../applications/sql/session/lexer.ts'
 import type { SqlOptions } from '../sql-options.ts'
 import { CsvColumn, type Example, type Notation } from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'

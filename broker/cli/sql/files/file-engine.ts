@@ -7,10 +7,16 @@ import { homedir, tmpdir } from 'node:os'
 import { basename, join } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlColumn } from '../../../../wire/sql.ts'
-import type { Engine } from '../../../sql/engine-process.ts'
-import { namesIn, quoteName, quoteString } from '../../../sql/lexer.ts'
-import type { Job, JobResult, ParentCalls, Relation, ResultEvent } from '../../../sql/messages.ts'
-import { classify } from '../../../sql/statement.ts'
+import type { Engine } from '../../../applications/sql/session/engine-process.ts'
+import { namesIn, quoteName, quoteString } from '../../../applications/sql/session/lexer.ts'
+import type {
+  Job,
+  JobResult,
+  ParentCalls,
+  Relation,
+  ResultEvent,
+} from '../../../applications/sql/session/messages.ts'
+import { classify } from '../../../applications/sql/session/statement.ts'
 import { type CsvOptions, convertCsv } from './csv-file.ts'
 import { type FileReference, fileReferencesIn } from './file-references.ts'
 import { InsertTarget, type TargetTypes, wholeInsertOf } from './insert-target.ts'

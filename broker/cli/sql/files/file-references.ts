@@ -1,6 +1,6 @@
 // Finds the files that a statement names as tables, as in `FROM 'orders.csv'`.
 
-import { nameOf, type Token, tokenize } from '../../../sql/lexer.ts'
+import { nameOf, type Token, tokenize } from '../../../applications/sql/session/lexer.ts'
 
 export interface FileReference {
   readonly path: string

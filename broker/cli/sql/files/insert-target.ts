@@ -1,8 +1,8 @@
 // An INSERT of all of a file's columns assigns them without naming them, so they are checked against its target.
 
 import type { SqlColumn } from '../../../../wire/sql.ts'
-import { nameOf, type Token, tokenize } from '../../../sql/lexer.ts'
-import type { Relation } from '../../../sql/messages.ts'
+import { nameOf, type Token, tokenize } from '../../../applications/sql/session/lexer.ts'
+import type { Relation } from '../../../applications/sql/session/messages.ts'
 import { missingHeader } from './csv-suspicions.ts'
 import { type FileTable, fileError, type Suspicion } from './text-file.ts'
 

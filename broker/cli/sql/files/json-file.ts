@@ -2,7 +2,7 @@
 
 import { appendFile } from 'node:fs/promises'
 import type { SqlColumn } from '../../../../wire/sql.ts'
-import { quoteName, quoteString } from '../../../sql/lexer.ts'
+import { quoteName, quoteString } from '../../../applications/sql/session/lexer.ts'
 import type { TargetTypes } from './insert-target.ts'
 import { type FileTable, fileError, type TextFile } from './text-file.ts'
 

@@ -5,7 +5,7 @@ import { pipeline } from 'node:stream'
 import { createGunzip } from 'node:zlib'
 import type { LogloomError } from '../../../../wire/errors.ts'
 import { byteOrderMark } from '../../../../wire/text/text-input.ts'
-import { sqlError } from '../../../sql/errors.ts'
+import { sqlError } from '../../../applications/sql/session/errors.ts'
 
 export interface TextFile {
   readonly path: string

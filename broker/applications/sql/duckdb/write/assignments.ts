@@ -1,7 +1,7 @@
 // Finds the expressions that a valid statement assigns to columns, in its `SET` and `VALUES` lists.
 
-import { nameOf } from '../../../../sql/lexer.ts'
-import type { NestedToken } from '../../../../sql/statement.ts'
+import { nameOf } from '../../session/lexer.ts'
+import type { NestedToken } from '../../session/statement.ts'
 
 /** The tokens `[from, to)`. */
 export interface Range {

@@ -1,7 +1,7 @@
 // Links the changes that move rows to other keys, so that a bulk write that stops early neither loses nor duplicates a
 // row. A move is a put at the new key, and a delete or another row's put at the old one. Moves form chains and cycles.
 
-import type { Change } from '../../../../sql/messages.ts'
+import type { Change } from '../../session/messages.ts'
 
 export interface KeyChange {
   readonly change: Change

@@ -5,8 +5,8 @@
 // inferred, or by a statement that reads a file.
 
 import { cellKindOf, type SqlColumn } from '../../../../../wire/sql.ts'
-import { quoteName, quoteString, tokenize } from '../../../../sql/lexer.ts'
-import type { Job } from '../../../../sql/messages.ts'
+import { quoteName, quoteString, tokenize } from '../../session/lexer.ts'
+import type { Job } from '../../session/messages.ts'
 import { readAll } from '../read-all.ts'
 import type { TypedRelation } from '../relations.ts'
 import type { Source } from './parse-write.ts'

@@ -1,8 +1,8 @@
 // Splits an INSERT, UPDATE, DELETE or MERGE around its target, so that it can run against a copy of that relation.
 
 import { runUnsliced } from '../../../../../wire/async/time-slice.ts'
-import { nameOf, namesIn } from '../../../../sql/lexer.ts'
-import { findWriteVerb, type NestedToken, nestedTokens } from '../../../../sql/statement.ts'
+import { nameOf, namesIn } from '../../session/lexer.ts'
+import { findWriteVerb, type NestedToken, nestedTokens } from '../../session/statement.ts'
 import { replaceParameters } from '../parameters.ts'
 import { type Assignment, nameAt, namesAt, type Range, rowsAt, setListAt } from './assignments.ts'
 

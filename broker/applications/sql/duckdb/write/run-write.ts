@@ -3,9 +3,9 @@
 
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
 import type { SqlColumn } from '../../../../../wire/sql.ts'
-import { sqlError } from '../../../../sql/errors.ts'
-import { quoteName } from '../../../../sql/lexer.ts'
-import type { Job, ScanFilter } from '../../../../sql/messages.ts'
+import { sqlError } from '../../session/errors.ts'
+import { quoteName } from '../../session/lexer.ts'
+import type { Job, ScanFilter } from '../../session/messages.ts'
 import { connection, query, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
 import type { Plan } from '../plan.ts'

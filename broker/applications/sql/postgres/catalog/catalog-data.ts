@@ -3,8 +3,8 @@
 
 import { LogloomError } from '../../../../../wire/errors.ts'
 import type { SqlCell } from '../../../../../wire/sql.ts'
-import { quoteName, quoteString } from '../../../../sql/lexer.ts'
-import type { Relation } from '../../../../sql/messages.ts'
+import { quoteName, quoteString } from '../../session/lexer.ts'
+import type { Relation } from '../../session/messages.ts'
 import { postgresTypeOf, postgresTypes, typeModifierOf } from '../types/types.ts'
 import type { ClientState } from './client-state.ts'
 import { parameterNames } from './settings.ts'

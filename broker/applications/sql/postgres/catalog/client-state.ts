@@ -1,7 +1,7 @@
 // What the catalog knows of a connection, and what it makes of a statement.
 
 import type { SqlCell, SqlColumn } from '../../../../../wire/sql.ts'
-import type { SqlSession } from '../../../../sql/session.ts'
+import type { SqlSession } from '../../session/session.ts'
 import type { Settings } from './settings.ts'
 
 /** The state of one connection. */

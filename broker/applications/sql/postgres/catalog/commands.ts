@@ -1,8 +1,8 @@
 // SET, RESET, SHOW, DISCARD and DEALLOCATE.
 
 import type { SqlCell } from '../../../../../wire/sql.ts'
-import { sqlError } from '../../../../sql/errors.ts'
-import { classify } from '../../../../sql/statement.ts'
+import { sqlError } from '../../session/errors.ts'
+import { classify } from '../../session/statement.ts'
 import type { ClientState, Interception } from './client-state.ts'
 import { parameterNamed, parameterNames } from './settings.ts'
 import { type Block, literalOf, type Node, splitAt } from './token-tree.ts'

@@ -1,9 +1,9 @@
 // Prints a statement, and replaces what is PostgreSQL's. Functions are replaced in any statement, but operators and
 // casts only in catalog queries, so that users' queries keep DuckDB's dialect.
 
-import { sqlError } from '../../../../sql/errors.ts'
-import { quoteName, quoteString } from '../../../../sql/lexer.ts'
-import type { Relation } from '../../../../sql/messages.ts'
+import { sqlError } from '../../session/errors.ts'
+import { quoteName, quoteString } from '../../session/lexer.ts'
+import type { Relation } from '../../session/messages.ts'
 import type { ClientState } from './client-state.ts'
 import { parameterNamed, serverVersion } from './settings.ts'
 import { classOid, functions, oidOf } from './system-catalog.ts'

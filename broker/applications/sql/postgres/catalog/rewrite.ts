@@ -4,8 +4,8 @@
 // expressions. Other versions of a client, and users' own catalog queries, therefore get right answers or an error.
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
-import { sqlError } from '../../../../sql/errors.ts'
-import { namesIn } from '../../../../sql/lexer.ts'
+import { sqlError } from '../../session/errors.ts'
+import { namesIn } from '../../session/lexer.ts'
 import { CatalogData } from './catalog-data.ts'
 import type { ClientState, Interception } from './client-state.ts'
 import { result } from './commands.ts'

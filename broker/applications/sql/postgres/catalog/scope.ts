@@ -1,7 +1,7 @@
 // What a catalog query needs, as far as its conditions show. DuckDB still applies them, so too much only costs time.
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
-import type { Relation } from '../../../../sql/messages.ts'
+import type { Relation } from '../../session/messages.ts'
 import { emptyCatalogs, firstOid, oidOf, views } from './system-catalog.ts'
 import { type Block, blocksOf, literalOf, type Node, splitAt } from './token-tree.ts'
 

@@ -1,8 +1,8 @@
 // The run-time parameters of a PostgreSQL connection. A value is accepted only if it is honored or has no effect on
 // results, because a client that sets `TimeZone` or `DateStyle` relies on it.
 
-import { sqlError } from '../../../../sql/errors.ts'
-import type { ExecuteOptions } from '../../../../sql/session.ts'
+import { sqlError } from '../../session/errors.ts'
+import type { ExecuteOptions } from '../../session/session.ts'
 
 interface Parameter {
   readonly initial: string

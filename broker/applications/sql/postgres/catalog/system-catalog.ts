@@ -3,7 +3,7 @@
 // Each is a view of the tables of ./catalog-data.ts. `"@name"` refers to a table or view, and is no valid topic
 // name. Topics and tables both appear as tables, and a table has one index, its primary key.
 
-import type { Relation } from '../../../../sql/messages.ts'
+import type { Relation } from '../../session/messages.ts'
 
 export const firstOid = 16384
 /** A table's index has the next one. */

@@ -1,8 +1,8 @@
 // A statement as a tree of its parentheses, with qualified names and operators as single nodes. That is enough
 // structure to find function calls and the relations of a FROM clause.
 
-import { sqlError } from '../../../../sql/errors.ts'
-import { nameOf, type Token, tokenize } from '../../../../sql/lexer.ts'
+import { sqlError } from '../../session/errors.ts'
+import { nameOf, type Token, tokenize } from '../../session/lexer.ts'
 
 export interface Node {
   readonly kind: Token['kind'] | 'group'

@@ -3,7 +3,7 @@
 //   digit count (u16) · weight of the first digit (i16) · sign (u16) · decimal scale (u16) · digits (u16 each)
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
-import { sqlError } from '../../../../sql/errors.ts'
+import { sqlError } from '../../session/errors.ts'
 import { int16, uint16 } from '../messages.ts'
 
 const negative = 0x4000

@@ -2,7 +2,7 @@
 
 import { uuidText } from '../../../../../wire/bytes/uuid-text.ts'
 import { cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
-import { sqlError } from '../../../../sql/errors.ts'
+import { sqlError } from '../../session/errors.ts'
 import { float32, float64, int16, int32, int64, utf8Of } from '../messages.ts'
 import { numericFromBinary, numericToBinary } from './numeric.ts'
 import * as temporal from './temporal.ts'

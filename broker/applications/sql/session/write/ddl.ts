@@ -1,7 +1,7 @@
 // `CREATE TABLE` and `DROP TABLE`. They create and delete topics, so they take effect at once.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import { type SqlColumn, type SqlSummary, sqlColumnsKey } from '../../../wire/sql.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import { type SqlColumn, type SqlSummary, sqlColumnsKey } from '../../../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
 import { quoteName } from '../lexer.ts'
 import type { Relation, ResultEvent } from '../messages.ts'

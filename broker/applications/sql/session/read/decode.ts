@@ -1,9 +1,13 @@
 // Decodes keys or values with the broker's schema registry (protocol.md 6.7).
 
-import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
-import { type DecodedFields, recordsPerDecodeMax, schemaIdHeaders } from '../../../wire/schemas.ts'
+import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
+import {
+  type DecodedFields,
+  recordsPerDecodeMax,
+  schemaIdHeaders,
+} from '../../../../../wire/schemas.ts'
 import { sqlError } from '../errors.ts'
 import type { DecodeRequest, ParentCalls } from '../messages.ts'
 import type { Requester } from './requester.ts'

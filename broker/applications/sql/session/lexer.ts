@@ -1,6 +1,6 @@
 // Splits SQL text into tokens, to find its statements, names and parameters. Parsing is left to DuckDB.
 
-import { runUnsliced, scanChunkBytes, yieldIfNeeded } from '../../wire/async/time-slice.ts'
+import { runUnsliced, scanChunkBytes, yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 
 export interface Token {
   /** `unterminated` is a string, quoted name or comment that is still open at the end of the text. */

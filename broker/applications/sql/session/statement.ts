@@ -1,7 +1,7 @@
 // Classifies statements by their tokens. The session itself runs transaction control and DDL, because the engine keeps
 // no state. Any other statement goes to the engine, which asks the plan what it really does.
 
-import { mapSliced, runSliced, runUnsliced } from '../../wire/async/time-slice.ts'
+import { mapSliced, runSliced, runUnsliced } from '../../../../wire/async/time-slice.ts'
 import { sqlError } from './errors.ts'
 import { chunkCounter, nameOf, splitSteps, type Token, tokenize } from './lexer.ts'
 

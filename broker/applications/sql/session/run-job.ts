@@ -1,6 +1,6 @@
 // Runs one statement in the engine, and serves the engine's calls from a transaction.
 
-import type { SqlColumn, SqlParameter, SqlSummary } from '../../wire/sql.ts'
+import type { SqlColumn, SqlParameter, SqlSummary } from '../../../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { spellingsIn } from './lexer.ts'
 import type { ExportTarget, Job, ParentCalls, Relation, ResultEvent } from './messages.ts'

@@ -1,7 +1,7 @@
 // A serializable transaction with optimistic concurrency control. It reads at one position of the log, sees its own
 // writes, and commits them in one request on the condition that the table rows it has read are unchanged.
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
 import { sqlError } from '../errors.ts'
 import { spellingsIn } from '../lexer.ts'
 import type { Change, Relation, ScanChunk, ScanFilter } from '../messages.ts'

@@ -2,8 +2,8 @@
 // extensions, but its `memory_limit` does not cover all allocations: one long list can take gigabytes.
 
 import { type ChildProcess, execFile, type StdioOptions, spawn } from 'node:child_process'
-import type { LogloomError } from '../../wire/errors.ts'
-import { tooManyFiles } from '../host/file-limit.ts'
+import type { LogloomError } from '../../../../wire/errors.ts'
+import { tooManyFiles } from '../../../host/file-limit.ts'
 import { sqlError } from './errors.ts'
 
 /** The largest message from the engine. It holds the largest record, also as base64. */

@@ -1,7 +1,7 @@
 // Parses `CREATE TABLE` and `DROP TABLE` as far as Logloom must. DuckDB validates the column list.
 
-import { sqlColumnsBytesMax } from '../../../wire/sql.ts'
-import { checkNewTopicName } from '../../../wire/topic-name.ts'
+import { sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
+import { checkNewTopicName } from '../../../../../wire/topic-name.ts'
 import { sqlError } from '../errors.ts'
 import { nameOf } from '../lexer.ts'
 import { type NestedToken, nestedTokens } from '../statement.ts'

@@ -1,6 +1,6 @@
 // Topics and tables as they were at one position of the log (docs/sql.md, "Consistency").
 
-import { LogloomError } from '../../../wire/errors.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
 import type { DecodeRequest, ParentCalls, Relation, ScanChunk, ScanFilter } from '../messages.ts'
 import { decode } from './decode.ts'
 import { interleave } from './interleave.ts'

@@ -3,9 +3,9 @@
 // Any word of a statement may be a name, so a topic that cannot be used is left out without an error. If the statement
 // then fails for lack of it, `whyMissing` has the reason.
 
-import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import { sqlColumnsKey } from '../../../wire/sql.ts'
+import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import { sqlColumnsKey } from '../../../../../wire/sql.ts'
 import { sqlError } from '../errors.ts'
 import { spellingsIn } from '../lexer.ts'
 import type { Relation } from '../messages.ts'

@@ -1,8 +1,8 @@
 // What a transaction has read from tables, as the conditions of its commit. Keys are checked one by one, absent ones
 // too, and a scan as a range. A table that exceeds the limit on checked rows must not have been written at all.
 
-import type { Frame } from '../../../wire/frames/frame.ts'
-import { tableLimits } from '../../../wire/tables.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
+import { tableLimits } from '../../../../../wire/tables.ts'
 import type { Relation, ScanChunk } from '../messages.ts'
 import type { Conditions } from './write-set.ts'
 

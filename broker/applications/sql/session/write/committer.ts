@@ -2,10 +2,10 @@
 // that a request whose response was lost can be resent to learn its outcome.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { sleepUnless } from '../../../wire/async/abortable.ts'
-import { fullJitterMs } from '../../../wire/async/backoff.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
+import { sleepUnless } from '../../../../../wire/async/abortable.ts'
+import { fullJitterMs } from '../../../../../wire/async/backoff.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
 import type { Requester } from '../read/requester.ts'
 
 /** How long a request is resent, and how long a transaction is retried after conflicts. */

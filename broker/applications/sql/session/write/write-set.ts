@@ -1,12 +1,12 @@
 // The writes of one commit, within its limits. Rows are sent in batches, like records, because only a record's header
 // can keep a row's expiry time exactly.
 
-import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
-import { partitionForKey } from '../../../wire/batches/partitioner.ts'
-import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
-import { wireLimits } from '../../../wire/limits.ts'
-import { expiresHeader, tableLimits } from '../../../wire/tables.ts'
+import { BatchBuilder } from '../../../../../wire/batches/batch-builder.ts'
+import { partitionForKey } from '../../../../../wire/batches/partitioner.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
+import { wireLimits } from '../../../../../wire/limits.ts'
+import { expiresHeader, tableLimits } from '../../../../../wire/tables.ts'
 import { sqlError } from '../errors.ts'
 import type { Change, Relation } from '../messages.ts'
 import type { Committer } from './committer.ts'

@@ -1,8 +1,8 @@
 // Runs the statements of one client, one at a time, and groups them into transactions as PostgreSQL does. The command
 // line, HTTP, the SDK and PostgreSQL's protocol all use it, and differ only in their requester and engine.
 
-import { LogloomError } from '../../wire/errors.ts'
-import type { SqlCell, SqlSummary } from '../../wire/sql.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
+import type { SqlCell, SqlSummary } from '../../../../wire/sql.ts'
 import type { Engine } from './engine-process.ts'
 import { sqlError } from './errors.ts'
 import type { Relation, ResultEvent } from './messages.ts'

@@ -6,12 +6,12 @@
 // A row whose revision is below `end` has not changed. A key that was written between `end` and its lookup gets its
 // value from the history instead, which is read backward until all such keys are found.
 
-import type { BatchRecord } from '../../../wire/batches/batch.ts'
-import { utf8 } from '../../../wire/batches/batch-body.ts'
-import { crc32 } from '../../../wire/bytes/crc32.ts'
-import type { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
-import { partitionPoint } from '../../../wire/partition-point.ts'
+import type { BatchRecord } from '../../../../../wire/batches/batch.ts'
+import { utf8 } from '../../../../../wire/batches/batch-body.ts'
+import { crc32 } from '../../../../../wire/bytes/crc32.ts'
+import type { LogloomError } from '../../../../../wire/errors.ts'
+import type { Frame } from '../../../../../wire/frames/frame.ts'
+import { partitionPoint } from '../../../../../wire/partition-point.ts'
 import {
   compareKeys,
   expiresHeader,
@@ -19,8 +19,8 @@ import {
   keyText,
   leaseHeader,
   tableLimits,
-} from '../../../wire/tables.ts'
-import { walkStored } from '../../batches/stored-batch.ts'
+} from '../../../../../wire/tables.ts'
+import { walkStored } from '../../../../batches/stored-batch.ts'
 import type { ScannedRow } from '../messages.ts'
 import { type Page, PartitionReader, type Source } from './partition-reader.ts'
 

@@ -3,9 +3,9 @@
 // The parent sends a job. The engine then makes calls, one at a time, and blocks until each has its response, because a
 // DuckDB table function cannot await. It holds no credential, and keeps nothing from one job to the next.
 
-import type { WireError } from '../../wire/errors.ts'
-import type { DecodeOutput, RecordField } from '../../wire/schemas.ts'
-import type { SqlCell, SqlColumn, SqlParameter } from '../../wire/sql.ts'
+import type { WireError } from '../../../../wire/errors.ts'
+import type { DecodeOutput, RecordField } from '../../../../wire/schemas.ts'
+import type { SqlCell, SqlColumn, SqlParameter } from '../../../../wire/sql.ts'
 
 /** The engine's end of the pipe. */
 export const engineFd = 3

@@ -3,8 +3,8 @@
 import { existsSync, readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
 import { basename, dirname, join } from 'node:path'
-import { LogloomError } from '../../wire/errors.ts'
-import { packageRoot } from '../host/package-version.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
+import { packageRoot } from '../../../host/package-version.ts'
 
 const duckDb = '@duckdb/node-api'
 

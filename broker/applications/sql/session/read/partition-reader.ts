@@ -3,8 +3,8 @@
 // Guarantees: it yields all records of the range that were committed at the position, or throws. Only records that
 // compaction has removed in favor of others from before the position may be missing.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import { readStoredHeader } from '../../batches/stored-batch.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import { readStoredHeader } from '../../../../batches/stored-batch.ts'
 import { sqlError } from '../errors.ts'
 import type { ScannedBatch } from '../messages.ts'
 import type { Requester } from './requester.ts'

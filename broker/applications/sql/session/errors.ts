@@ -1,6 +1,6 @@
 // SQL errors, and their SQLSTATE codes (PostgreSQL's manual, appendix A).
 
-import { LogloomError } from '../../wire/errors.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
 
 export const sqlStates = {
   featureNotSupported: '0A000',

@@ -2,8 +2,8 @@
 // the next. Each commit checks only the rows that it replaces, so no concurrent update is lost. Linked changes,
 // such as the delete and the put that change a row's key, are never split between commits.
 
-import { LogloomError } from '../../../wire/errors.ts'
-import { pluralize } from '../../../wire/text/plural.ts'
+import { LogloomError } from '../../../../../wire/errors.ts'
+import { pluralize } from '../../../../../wire/text/plural.ts'
 import { duplicateKey } from '../errors.ts'
 import type { Change, Relation } from '../messages.ts'
 import type { Committer } from './committer.ts'
