@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect } from 'vitest'
-import { newSigningKey } from '../../broker/tlog/checkpoint.ts'
+import { newSigningKey } from '../../broker/applications/verifiable/tlog/checkpoint.ts'
 import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import { connected } from '../broker/snapshot/dump.ts'
 

@@ -16,13 +16,13 @@ import {
   type PartitionState,
   type TopicState,
 } from '../../state/topics.ts'
-import type { Frontier } from '../../tlog/merkle.ts'
 import { durabilityProblem } from './durability.ts'
 import { HashThread } from './hash-thread.ts'
 import type { HashResult } from './hash-worker.ts'
 import type { Signing } from './signing.ts'
 import { hashedTo, hasLostTail, type Tree } from './state/tree.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
+import type { Frontier } from './tlog/merkle.ts'
 import type { TreeReader } from './tree-reader.ts'
 
 /** About 600 KB of batches. */

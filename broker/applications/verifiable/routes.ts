@@ -5,8 +5,8 @@ import { invalid } from '../../gateway/http/http-error.ts'
 import { type HttpRequest, respond } from '../../gateway/http/request.ts'
 import type { Route } from '../../gateway/http/routes.ts'
 import { parseQuery, parseUintParam, percentDecode } from '../../gateway/query.ts'
-import { parseTilePath } from '../../tlog/tiles.ts'
 import type { VerifiableOperations } from './operations.ts'
+import { parseTilePath } from './tlog/tiles.ts'
 
 const prefix = '/topics/{topic}/partitions/{partition}'
 

@@ -12,14 +12,6 @@ import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
 import type { TopicState } from '../../state/topics.ts'
-import {
-  encodePublicKey,
-  formatVerifierKey,
-  newSigningKey,
-  signCheckpoint,
-} from '../../tlog/checkpoint.ts'
-import { type Frontier, rootOf } from '../../tlog/merkle.ts'
-import { formatOrigin } from '../../tlog/origin.ts'
 import type { Tree } from './state/tree.ts'
 import {
   type Signer,
@@ -27,6 +19,14 @@ import {
   type VerifiableMachine,
   verifiableState,
 } from './state/verifiable-machine.ts'
+import {
+  encodePublicKey,
+  formatVerifierKey,
+  newSigningKey,
+  signCheckpoint,
+} from './tlog/checkpoint.ts'
+import { type Frontier, rootOf } from './tlog/merkle.ts'
+import { formatOrigin } from './tlog/origin.ts'
 
 interface SigningKey {
   readonly privateKey: KeyObject

@@ -6,9 +6,9 @@ import { latin1Of } from '../../batches/latin1.ts'
 import { decodeStoredSync } from '../../batches/stored-batch.ts'
 import type { Broker } from '../../broker.ts'
 import type { TopicState } from '../../state/topics.ts'
-import { type Frontier, leafHash } from '../../tlog/merkle.ts'
-import { frontierOf, type Tile, tileWidth } from '../../tlog/tiles.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
+import { type Frontier, leafHash } from './tlog/merkle.ts'
+import { frontierOf, type Tile, tileWidth } from './tlog/tiles.ts'
 
 const readBytesMax = 64 << 10
 

@@ -6,11 +6,22 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { LogloomError } from '../../../wire/errors.ts'
+import {
+  abortedEntry,
+  endOfItem,
+  entryOf,
+  isAbortedGap,
+  recordsIn,
+} from '../../applications/verifiable/tlog/entries.ts'
+import {
+  appendLeaf,
+  type Frontier,
+  leafHash,
+  rootOf,
+} from '../../applications/verifiable/tlog/merkle.ts'
+import { parseOrigin } from '../../applications/verifiable/tlog/origin.ts'
+import { tileIn, tileWidth } from '../../applications/verifiable/tlog/tiles.ts'
 import { writeDurably } from '../../host/small-files.ts'
-import { abortedEntry, endOfItem, entryOf, isAbortedGap, recordsIn } from '../../tlog/entries.ts'
-import { appendLeaf, type Frontier, leafHash, rootOf } from '../../tlog/merkle.ts'
-import { parseOrigin } from '../../tlog/origin.ts'
-import { tileIn, tileWidth } from '../../tlog/tiles.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import { warn } from '../base/failure.ts'

@@ -3,7 +3,11 @@
 import { readFileSync } from 'node:fs'
 import { str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { isSignedBy, parseVerifierKey, type VerifierKey } from '../../tlog/checkpoint.ts'
+import {
+  isSignedBy,
+  parseVerifierKey,
+  type VerifierKey,
+} from '../../applications/verifiable/tlog/checkpoint.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { canPrompt, confirm } from '../base/confirm.ts'
 import { UsageError } from '../base/exit-codes.ts'

@@ -5,9 +5,7 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
-import { latin1Bytes } from '../../batches/latin1.ts'
-import { parseHash } from '../../tlog/checkpoint.ts'
+import { parseHash } from '../../applications/verifiable/tlog/checkpoint.ts'
 import {
   decodeRecord,
   encodeRecord,
@@ -15,8 +13,16 @@ import {
   type HashedRecord,
   isAbortedGap,
   recordsIn,
-} from '../../tlog/entries.ts'
-import { auditPath, type Hash, leafHash, rootOf, verifyInclusion } from '../../tlog/merkle.ts'
+} from '../../applications/verifiable/tlog/entries.ts'
+import {
+  auditPath,
+  type Hash,
+  leafHash,
+  rootOf,
+  verifyInclusion,
+} from '../../applications/verifiable/tlog/merkle.ts'
+import { jsonBytes, jsonHeaders } from '../../batches/json-record.ts'
+import { latin1Bytes } from '../../batches/latin1.ts'
 import { withConnection } from '../base/broker-client.ts'
 import { UsageError } from '../base/exit-codes.ts'
 import type { GlobalOptions } from '../base/options.ts'

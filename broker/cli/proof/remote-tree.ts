@@ -4,12 +4,12 @@ import type { Connection } from '../../../client/connection/connection.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, bin, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { type Checkpoint, parseCheckpoint } from '../../applications/verifiable/tlog/checkpoint.ts'
+import type { SourceItem } from '../../applications/verifiable/tlog/entries.ts'
+import { type Frontier } from '../../applications/verifiable/tlog/merkle.ts'
+import { type Origin, parseOrigin } from '../../applications/verifiable/tlog/origin.ts'
+import { decodeTile, frontierOf, type Tile } from '../../applications/verifiable/tlog/tiles.ts'
 import { latin1Of } from '../../batches/latin1.ts'
-import { type Checkpoint, parseCheckpoint } from '../../tlog/checkpoint.ts'
-import type { SourceItem } from '../../tlog/entries.ts'
-import { type Frontier } from '../../tlog/merkle.ts'
-import { type Origin, parseOrigin } from '../../tlog/origin.ts'
-import { decodeTile, frontierOf, type Tile } from '../../tlog/tiles.ts'
 
 /** A parsed checkpoint of a Logloom partition. */
 export interface SignedTree extends Checkpoint, Origin {

@@ -2,7 +2,6 @@
 
 import { createPrivateKey } from 'node:crypto'
 import { describe, expect, it } from 'vitest'
-import { latin1Of } from '../../../broker/batches/latin1.ts'
 import {
   formatVerifierKey,
   isSignedBy,
@@ -11,8 +10,8 @@ import {
   parseVerifierKey,
   signCheckpoint,
   type VerifierKey,
-} from '../../../broker/tlog/checkpoint.ts'
-import { decodeRecord, encodeRecord } from '../../../broker/tlog/entries.ts'
+} from '../../../broker/applications/verifiable/tlog/checkpoint.ts'
+import { decodeRecord, encodeRecord } from '../../../broker/applications/verifiable/tlog/entries.ts'
 import {
   appendLeaf,
   auditPath,
@@ -20,7 +19,7 @@ import {
   leafHash,
   rootOf,
   verifyInclusion,
-} from '../../../broker/tlog/merkle.ts'
+} from '../../../broker/applications/verifiable/tlog/merkle.ts'
 import {
   decodeTile,
   encodeTile,
@@ -28,7 +27,8 @@ import {
   parseTilePath,
   type Tile,
   tileIn,
-} from '../../../broker/tlog/tiles.ts'
+} from '../../../broker/applications/verifiable/tlog/tiles.ts'
+import { latin1Of } from '../../../broker/batches/latin1.ts'
 import { referenceRoot } from './reference.ts'
 
 const entries = Array.from({ length: 600 }, (_, i) => String(i).padEnd(i % 2 === 0 ? 33 : 1))

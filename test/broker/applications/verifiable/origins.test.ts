@@ -11,6 +11,7 @@ import {
 } from 'node:fs'
 import { basename, join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { newSigningKey } from '../../../../broker/applications/verifiable/tlog/checkpoint.ts'
 import { TreeReader } from '../../../../broker/applications/verifiable/tree-reader.ts'
 import { auditTree } from '../../../../broker/cli/proof/audit.ts'
 import { RemoteTree } from '../../../../broker/cli/proof/remote-tree.ts'
@@ -18,7 +19,6 @@ import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.
 import { restoreSnapshot } from '../../../../broker/cli/snapshot/snapshot-restore.ts'
 import { DirectoryOrigin } from '../../../../broker/host/directory-origin.ts'
 import { packPage, topicRow } from '../../../../broker/snapshot/rows.ts'
-import { newSigningKey } from '../../../../broker/tlog/checkpoint.ts'
 import { temporaryDirectory } from '../../data-copies.ts'
 import {
   appendUndecodable,

@@ -1,7 +1,7 @@
 // Verifiable topics when the log is in a bucket.
 
 import { expect, it } from 'vitest'
-import { newSigningKey } from '../../../../broker/tlog/checkpoint.ts'
+import { newSigningKey } from '../../../../broker/applications/verifiable/tlog/checkpoint.ts'
 import { copyPrefix, storageBrokers } from '../../cluster/storage-brokers.ts'
 import { expectTree, ledgerWith, numbered, startLedger } from './ledger.ts'
 

@@ -6,11 +6,11 @@
 //
 // All numbers are big-endian. Records are hashed instead of batches, because the broker converts and rewrites batches.
 
-import type { BatchRecord } from '../../wire/batches/batch.ts'
-import { getU64, setU64 } from '../../wire/bytes/u64.ts'
-import { viewOf } from '../../wire/bytes/view.ts'
-import { decodeBlocking } from '../batches/decode-blocking.ts'
-import { readStoredHeader } from '../batches/stored-batch.ts'
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { getU64, setU64 } from '../../../../wire/bytes/u64.ts'
+import { viewOf } from '../../../../wire/bytes/view.ts'
+import { decodeBlocking } from '../../../batches/decode-blocking.ts'
+import { readStoredHeader } from '../../../batches/stored-batch.ts'
 import { sha256 } from './merkle.ts'
 
 export type HashedRecord = Omit<BatchRecord, 'offsetDelta'>
