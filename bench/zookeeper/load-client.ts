@@ -4,8 +4,8 @@
 
 import { createInterface } from 'node:readline'
 import { setTimeout as sleep } from 'node:timers/promises'
-import { JuteWriter } from '../../loglets/zookeeper/jute.ts'
 import { retry } from '../../wire/async/backoff.ts'
+import { JuteWriter } from '../../wire/zookeeper/jute.ts'
 import { quantileOf } from '../stats.ts'
 import { LoadSession, type RequestSource } from './load-session.ts'
 import { dataBytes, type LoadResult, type Operation, partsOf, type Workload } from './result.ts'

@@ -6,8 +6,8 @@
 
 import { once } from 'node:events'
 import { connect, type Socket } from 'node:net'
-import { JuteWriter } from '../../loglets/zookeeper/jute.ts'
 import { reservedXids } from '../../loglets/zookeeper/messages.ts'
+import { JuteWriter } from '../../wire/zookeeper/jute.ts'
 
 const sessionTimeoutMs = 40_000
 const pingIntervalMs = 5000

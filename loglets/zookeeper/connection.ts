@@ -6,9 +6,9 @@
 // `zxid` then hold what the session needs to reconnect.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
+import { JuteReader } from '../../wire/zookeeper/jute.ts'
 import { type Frames, openFrames, type TlsFiles } from '../ports/node-frames.ts'
 import type { Clock } from '../ports/ports.ts'
-import { JuteReader } from './jute.ts'
 import {
   authFrame,
   closeRequest,

@@ -5,7 +5,7 @@
 //   response   length, xid, zxid, error, body (only if error is 0)
 //   multi      { type, false, -1, body }*, -1, true, -1; likewise in the response, with an error per write on failure
 
-import { JuteError, type JuteReader, JuteWriter } from './jute.ts'
+import { JuteError, type JuteReader, JuteWriter } from '../../wire/zookeeper/jute.ts'
 import {
   type Stat,
   type Write,

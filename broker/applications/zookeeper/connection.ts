@@ -2,8 +2,8 @@
 // requests. The protocol has no error messages and no close reasons, so those go to the broker's log.
 
 import type { Socket } from 'node:net'
-import { JuteError } from '../../../loglets/zookeeper/jute.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { JuteError } from '../../../wire/zookeeper/jute.ts'
 import { type ClientConnection, nextConnectionId } from '../../gateway/client-connection.ts'
 import { closeCode } from '../../gateway/connection.ts'
 import { LengthPrefixedSocket } from '../../gateway/length-prefixed-socket.ts'

@@ -7,8 +7,8 @@
 // it: an unauthenticated client writes nothing.
 
 import { randomBytes } from 'node:crypto'
-import { JuteReader } from '../../../loglets/zookeeper/jute.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
+import { JuteReader } from '../../../wire/zookeeper/jute.ts'
 import type { Broker } from '../../broker.ts'
 import { finalizeCheckMs } from '../../engine/level-gate.ts'
 import { hashOf } from '../../security/secrets.ts'

@@ -1,8 +1,8 @@
 // The requests that this broker serves from its own state: reads, and changes to watches. A read and its watch take
 // effect together, because apply cannot run in between.
 
-import type { JuteReader, JuteWriter } from '../../../loglets/zookeeper/jute.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
+import type { JuteReader, JuteWriter } from '../../../wire/zookeeper/jute.ts'
 import type { Broker } from '../../broker.ts'
 import {
   eventFrame,

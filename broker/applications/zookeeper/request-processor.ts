@@ -6,8 +6,8 @@
 // A read therefore sees the session's earlier writes and none of its later ones. If a write's outcome is unknown,
 // the connection is closed, which clients report as ConnectionLoss.
 
-import { JuteError, JuteReader } from '../../../loglets/zookeeper/jute.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { closeCode } from '../../gateway/connection.ts'
 import { count } from '../../load/count.ts'
 import type { GatewayContext } from '../../service/context.ts'

@@ -3,7 +3,7 @@
 //   response   length · xid · zxid · error · body, if the error is 0
 //   multi      { type · false · error · body }… · -1 · true · -1      A failed operation has the type -1.
 
-import { JuteWriter } from '../../../loglets/zookeeper/jute.ts'
+import { JuteWriter } from '../../../wire/zookeeper/jute.ts'
 import type { WriteResult } from './state/machine.ts'
 import { dataLengthOf, type Node } from './state/node.ts'
 import { type EventType, type Failure, failures, opCodes } from './state/protocol.ts'

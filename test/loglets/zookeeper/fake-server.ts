@@ -1,7 +1,7 @@
 // A server on the loopback address that speaks just enough of ZooKeeper's protocol to misbehave on purpose.
 
 import { createServer, type Socket } from 'node:net'
-import { JuteReader, JuteWriter } from '../../../loglets/zookeeper/jute.ts'
+import { JuteReader, JuteWriter } from '../../../wire/zookeeper/jute.ts'
 
 export interface FakeRequest {
   readonly xid: number

@@ -2,7 +2,6 @@
 
 import * as fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { JuteError, JuteReader, JuteWriter } from '../../../loglets/zookeeper/jute.ts'
 import {
   childrenRequest,
   connectFrame,
@@ -13,6 +12,7 @@ import {
   readConnectResponse,
 } from '../../../loglets/zookeeper/messages.ts'
 import { type Write, ZooKeeperError } from '../../../loglets/zookeeper/zookeeper.ts'
+import { JuteError, JuteReader, JuteWriter } from '../../../wire/zookeeper/jute.ts'
 
 const data = new TextEncoder().encode('x')
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex')

@@ -4,7 +4,7 @@
 //   czxid, mzxid, pzxid, ctime, mtime, owner (longs) · version, aversion, childrenCreated, numChildren (ints) ·
 //   isContainer · isOpen · the ACL, unless it is the open one · isLarge · the data, or its length if it is large
 
-import { JuteReader, JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
+import { JuteReader, JuteWriter } from '../../../../wire/zookeeper/jute.ts'
 import { type Acl, aclBytes, openAcl, readAcl, writeAcl } from './acl.ts'
 
 /** Immutable once it is in the tree. */

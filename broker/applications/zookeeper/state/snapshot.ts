@@ -2,8 +2,8 @@
 //
 //   page:  { zxid, index, items: [[path, node (node.ts), its data if that is large]…] }
 
-import { JuteError } from '../../../../loglets/zookeeper/jute.ts'
 import type { Frame } from '../../../../wire/frames/frame.ts'
+import { JuteError } from '../../../../wire/zookeeper/jute.ts'
 import { latin1Bytes, latin1Of } from '../../../batches/latin1.ts'
 import type { ApplicationSnapshot } from '../../../state/application.ts'
 import { SortedMap } from '../../../state/sorted-map.ts'

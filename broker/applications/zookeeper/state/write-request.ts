@@ -4,7 +4,7 @@
 //   request   xid · type · body
 //   multi     { type · false · -1 · body }… · -1 · true · -1
 
-import { JuteError, JuteReader } from '../../../../loglets/zookeeper/jute.ts'
+import { JuteError, JuteReader } from '../../../../wire/zookeeper/jute.ts'
 import { type Acl, readAcl } from './acl.ts'
 import { limits, overLimit } from './limits.ts'
 import { Failure, failures, opCodes } from './protocol.ts'

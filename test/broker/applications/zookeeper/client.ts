@@ -6,7 +6,7 @@
 
 import { connect as connectTcp, type Socket } from 'node:net'
 import { type ConnectionOptions, connect as connectTls } from 'node:tls'
-import { JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
+import { JuteWriter } from '../../../../wire/zookeeper/jute.ts'
 import { errorName, op, type Request, ResponseReader } from './requests.ts'
 
 export interface Endpoint {

@@ -1,7 +1,7 @@
 // Request encoders and response decoders for the test client, after `zookeeper.jute` in the ZooKeeper 3.9 source. They
 // share nothing with the server's codec, and validate nothing, so that tests can send invalid requests.
 
-import { JuteReader, type JuteWriter } from '../../../../loglets/zookeeper/jute.ts'
+import { JuteReader, type JuteWriter } from '../../../../wire/zookeeper/jute.ts'
 
 export class ResponseReader extends JuteReader {
   readonly #frame: Buffer
