@@ -77,7 +77,7 @@ import type { ApplicationMachine, StateApplication } from './state/application.t
 import { TrackedStore } from './state/checkpoints/tracked-store.ts'
 import type { Command } from './state/commands.ts'
 import { coordinatorOf } from './state/coordinator.ts'
-import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from './state/entry.ts'
+import { type EncodedEntry, hasOnlyOldBatches, recordsIn } from './state/entry/entry.ts'
 import {
   batchesRebalances,
   cleaningLevel,
@@ -90,8 +90,7 @@ import type { Claim } from './state/groups/claim.ts'
 import type { Group } from './state/groups/group.ts'
 import type { GroupConfig } from './state/groups/group-configs.ts'
 import { type MemberView, memberViewOf } from './state/groups/member-view.ts'
-import type { PastRange } from './state/past.ts'
-import type { Producer } from './state/producers.ts'
+import type { Producer } from './state/producers/producers.ts'
 import type { SecurityView } from './state/security/security-registry.ts'
 import type { Session } from './state/sessions.ts'
 import { addTo, removeFrom } from './state/set-map.ts'
@@ -99,7 +98,13 @@ import { type ShareGroup, topicPartitionKey } from './state/share/share-group.ts
 import { unfinishedRecordsMax } from './state/share/share-partition.ts'
 import { type HashSample, stateVersion } from './state/state-hash.ts'
 import type { ApplyResult, StateMachine } from './state/state-machine.ts'
-import { type IndexEntry, isHidden, type PartitionState, type TopicState } from './state/topics.ts'
+import type { PastRange } from './state/topics/past.ts'
+import {
+  type IndexEntry,
+  isHidden,
+  type PartitionState,
+  type TopicState,
+} from './state/topics/topics.ts'
 import type { TransactionRegistry } from './state/transactions/registry.ts'
 
 const replayReadBytes = 4 << 20

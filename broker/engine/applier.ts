@@ -15,7 +15,7 @@ import { InFlightMap } from '../../wire/async/in-flight-map.ts'
 import { TimeSlicer } from '../../wire/async/time-slicer.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ParsedEntry } from '../state/commands.ts'
-import { parseEntry } from '../state/entry.ts'
+import { parseEntry } from '../state/entry/entry.ts'
 import type { ApplyResult, StateMachine } from '../state/state-machine.ts'
 import { isTransient } from './unavailable.ts'
 

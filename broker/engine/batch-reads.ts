@@ -8,7 +8,7 @@ import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { isIntactKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
 import { checkStored, verifyStored } from '../batches/stored-batch.ts'
-import type { IndexEntry } from '../state/topics.ts'
+import type { IndexEntry } from '../state/topics/topics.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 
 /** Why a batch cannot be read. */

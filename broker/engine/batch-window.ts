@@ -3,8 +3,8 @@
 
 import { upperBound } from '../../loglets/upper-bound.ts'
 import type { Steps } from '../state/steps.ts'
-import type { TopicRegistry } from '../state/topic-registry.ts'
-import { endOf, type IndexEntry, type PartitionState } from '../state/topics.ts'
+import type { TopicRegistry } from '../state/topics/topic-registry.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../state/topics/topics.ts'
 
 /** The offsets `[from, to)` of a partition. */
 export interface OffsetRange {

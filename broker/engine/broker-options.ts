@@ -8,7 +8,7 @@ import type { StateApplication } from '../state/application.ts'
 import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
 import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
-import type { StateStore } from '../state/store.ts'
+import type { StateStore } from '../state/store/store.ts'
 import type { ReadOnlyMode } from './read-only.ts'
 import type { Progress } from './replay-cost.ts'
 

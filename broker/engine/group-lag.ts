@@ -1,8 +1,8 @@
 // Consumer lag at an offset (protocol.md 10.4). Time lag is exact, because the index has each batch's append time. Lost
 // and trimmed records are unreadable and do not count.
 
-import type { TopicRegistry } from '../state/topic-registry.ts'
-import { lostOffsets, type PartitionState } from '../state/topics.ts'
+import type { TopicRegistry } from '../state/topics/topic-registry.ts'
+import { lostOffsets, type PartitionState } from '../state/topics/topics.ts'
 
 export interface Lag {
   readonly records: number

@@ -6,7 +6,7 @@
 // caller fails only if its own batches cannot be read.
 
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import type { IndexEntry } from '../state/topics.ts'
+import type { IndexEntry } from '../state/topics/topics.ts'
 import { byLocation, chunksOf, type FoundBatch, readBatches } from './batch-reads.ts'
 
 /** Bounds the time for sorting. Further reads start another join. */

@@ -11,9 +11,9 @@ import {
   compareLocations,
   type LocationWindow,
   type LogLocation,
-} from '../state/location-window.ts'
+} from '../state/index/location-window.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import type { IndexEntry, PartitionState } from '../state/topics.ts'
+import type { IndexEntry, PartitionState } from '../state/topics/topics.ts'
 
 export interface LiveBatch extends BatchLocation {
   readonly entry: IndexEntry

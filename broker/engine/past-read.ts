@@ -4,8 +4,8 @@
 // flagged if compaction may have removed a record in favor of one written after the position.
 
 import { transactionalProducerOf } from '../../wire/kafka/kafka-batch.ts'
-import { type PastState, pastLimits } from '../state/past.ts'
-import type { PartitionState } from '../state/topics.ts'
+import { type PastState, pastLimits } from '../state/topics/past.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
 import type { ReadItem, ReadResult } from './reader.ts'
 

@@ -12,9 +12,9 @@ import { sleepUnless } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { compactStateLevel } from '../state/feature-level.ts'
-import { isIndexMigrated, migrateIndex } from '../state/index-migration.ts'
+import { isIndexMigrated, migrateIndex } from '../state/index/index-migration.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import type { StateStore, StoreOp } from '../state/store.ts'
+import type { StateStore, StoreOp } from '../state/store/store.ts'
 import { type PausedScanOptions, runInSlices, runWithApplyPaused } from './paused-scan.ts'
 
 /** How much of the log has been applied, by the measures that determine the time to replay it. */

@@ -1,8 +1,8 @@
 // One partition's part of a read plan (read-plan.ts). A plan has many thousands of batches and lives until its response
 // is sent, so it has no object per batch: neighbors in the log share one extent.
 
-import { IndexEntries } from '../state/index-entries.ts'
-import type { PartitionState } from '../state/topics.ts'
+import { IndexEntries } from '../state/index/index-entries.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
 import type { AbortedRange } from '../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
 

@@ -4,7 +4,7 @@
 import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { Steps } from '../state/steps.ts'
-import type { IndexEntry, PartitionState } from '../state/topics.ts'
+import type { IndexEntry, PartitionState } from '../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
 import { chunksOf, isIntact, type Location } from './batch-reads.ts'
 import {

@@ -13,14 +13,14 @@ import type { Clock } from '../../loglets/ports/ports.ts'
 import { AppendError, type VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { InFlightMap } from '../../wire/async/in-flight-map.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { commandBytes, rowsOf } from '../state/command-writer.ts'
 import type { Command, Decision } from '../state/commands.ts'
+import { commandBytes, rowsOf } from '../state/entry/command-writer.ts'
 import {
   type EncodedEntry,
   encodeEntry,
   encodeEntryWithHead,
   entryHeaderBytes,
-} from '../state/entry.ts'
+} from '../state/entry/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
 import { type AppendLimits, canExtend, nextEntryBytes, pacingMs } from './append-window.ts'

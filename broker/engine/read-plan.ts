@@ -8,8 +8,8 @@
 
 import { wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
 import type { Steps } from '../state/steps.ts'
-import type { TopicRegistry } from '../state/topic-registry.ts'
-import { endOf, lastStableOffset, type PartitionState } from '../state/topics.ts'
+import type { TopicRegistry } from '../state/topics/topic-registry.ts'
+import { endOf, lastStableOffset, type PartitionState } from '../state/topics/topics.ts'
 import type { TransactionHistory } from '../state/transactions/history.ts'
 import { byLocation } from './batch-reads.ts'
 import { type Extent, PlannedRead } from './planned-read.ts'

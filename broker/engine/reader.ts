@@ -8,17 +8,17 @@ import type { Chain } from '../../loglets/chain.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import type { IndexCursor } from '../state/index-cursor.ts'
-import { continuesLoss, isPowerCut } from '../state/lost-ranges.ts'
-import { type PastRange, pastRange } from '../state/past.ts'
-import { cleanupPolicy } from '../state/topic-policy.ts'
-import type { TopicRegistry } from '../state/topic-registry.ts'
+import type { IndexCursor } from '../state/index/index-cursor.ts'
+import { continuesLoss, isPowerCut } from '../state/topics/lost-ranges.ts'
+import { type PastRange, pastRange } from '../state/topics/past.ts'
+import { cleanupPolicy } from '../state/topics/topic-policy.ts'
+import type { TopicRegistry } from '../state/topics/topic-registry.ts'
 import {
   type IndexEntry,
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../state/topics.ts'
+} from '../state/topics/topics.ts'
 import type { AbortedRange, TransactionHistory } from '../state/transactions/history.ts'
 import { isAborted } from './aborted.ts'
 import { isMissing, type MissingBatch } from './batch-reads.ts'

@@ -9,7 +9,7 @@ import type { GatewayContext } from '../service/context.ts'
 import type { ReadFormat } from '../service/items.ts'
 import { forTopic } from '../service/record-limits.ts'
 import type { ReplayReader } from '../service/replay/replay-reader.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
 
 /** Soft limit for one push. */

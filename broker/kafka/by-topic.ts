@@ -2,7 +2,7 @@
 
 import { allSliced } from '../../wire/async/time-slice.ts'
 import type { Broker } from '../broker.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 
 interface TopicIdPartition {
   readonly topicId: number

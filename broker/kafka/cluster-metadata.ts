@@ -7,7 +7,7 @@
 import { createHash } from 'node:crypto'
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import type { GatewayContext } from '../service/context.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 
 export interface Endpoint {
   readonly host: string

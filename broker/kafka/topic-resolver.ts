@@ -6,7 +6,7 @@
 import { uuidText } from '../../wire/kafka/codec/writer.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { Creator } from '../service/topic-directory.ts'
-import type { PartitionState, TopicState } from '../state/topics.ts'
+import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { ClusterMetadata } from './cluster-metadata.ts'
 import { ApiError, kafkaError } from './errors.ts'
 

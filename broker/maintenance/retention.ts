@@ -5,7 +5,7 @@ import { sleepUnless } from '../../wire/async/abortable.ts'
 import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
 import type { JobReporter } from '../host/background-jobs.ts'
 import { integrityLevel } from '../state/feature-level.ts'
-import { type RetentionDefaults, retained } from '../state/retained-batches.ts'
+import { type RetentionDefaults, retained } from '../state/topics/retained-batches.ts'
 import type { JobContext } from './job-context.ts'
 
 export interface RetentionOptions extends JobContext {

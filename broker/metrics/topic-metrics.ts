@@ -3,7 +3,7 @@
 
 import type { Broker } from '../broker.ts'
 import { cappedSeries, type Series } from '../load/metric-registry.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { Families } from './families.ts'
 
 export interface TopicMetricsOptions {

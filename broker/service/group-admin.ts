@@ -18,7 +18,7 @@ import {
   partitionsIn,
 } from '../state/groups/group.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
-import type { PartitionState, TopicState } from '../state/topics.ts'
+import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
 import { type ClassicOwner, classicOwners } from './classic-groups.ts'
 import type { GatewayContext } from './context.ts'

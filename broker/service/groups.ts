@@ -2,7 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { packControl } from '../state/command-writer.ts'
+import { packControl } from '../state/entry/command-writer.ts'
 import { kafka4Level } from '../state/feature-level.ts'
 import {
   groupSessionTimeoutMsMax,

@@ -12,7 +12,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
 import { everyone } from '../security/acl.ts'
 import type { Principal } from '../security/principal.ts'
-import type { Producer } from '../state/producers.ts'
+import type { Producer } from '../state/producers/producers.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 

@@ -15,8 +15,8 @@ import type {
   PartitionMap,
   PartitionOffset,
 } from '../state/commands.ts'
-import { cleanupPolicy } from '../state/topic-policy.ts'
-import type { TopicState } from '../state/topics.ts'
+import { cleanupPolicy } from '../state/topics/topic-policy.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { offsetsOf } from './duplicates.ts'

@@ -3,8 +3,8 @@
 import { type BatchHeader, checkBatch, walkBatch } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { kafka4Level } from '../state/feature-level.ts'
-import { limitOf } from '../state/topic-policy.ts'
-import type { TopicState } from '../state/topics.ts'
+import { limitOf } from '../state/topics/topic-policy.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
 import type { ReadFormat } from './items.ts'
 

@@ -9,7 +9,7 @@ import type { ClientQuota, QuotaEntity } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
 import type { SaltedPassword } from '../security/scram.ts'
 import type { ScramMechanism } from '../security/scram-credential.ts'
-import type { ProducerIdentity } from '../state/producer-identity.ts'
+import type { ProducerIdentity } from '../state/producers/producer-identity.ts'
 
 /** Keys and values as received; the code that uses them validates them. */
 export type Configuration = Readonly<Record<string, unknown>>

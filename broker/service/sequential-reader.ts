@@ -14,8 +14,8 @@
 import type { Broker } from '../broker.ts'
 import { detachFromCache, type ReadItem, type ReadResult } from '../engine/reader.ts'
 import type { ReadAheadBudget, ReadAheadReservation } from '../load/read-ahead-budget.ts'
-import { IndexCursor } from '../state/index-cursor.ts'
-import { lastStableOffset, type PartitionState } from '../state/topics.ts'
+import { IndexCursor } from '../state/index/index-cursor.ts'
+import { lastStableOffset, type PartitionState } from '../state/topics/topics.ts'
 import { batchBytesOf } from './items.ts'
 
 /** Changing `until` discards the prefetched data. */

@@ -3,7 +3,7 @@
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
-import type { PartitionState } from '../state/topics.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { fetchShareConsumers, type ShareConsumers, shareMembersOf } from './share-members.ts'
 

@@ -3,7 +3,7 @@
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../state/share-limits.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { readFormat } from './items.ts'

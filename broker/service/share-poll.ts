@@ -11,7 +11,7 @@ import {
   partitionsPerKafkaShareFetchMax,
   partitionsPerShareFetchMax,
 } from '../state/share-limits.ts'
-import type { PartitionState } from '../state/topics.ts'
+import type { PartitionState } from '../state/topics/topics.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { appendOrTimeout } from './fetch.ts'

@@ -10,7 +10,7 @@ import {
   deliveryCountLimitMax,
   releaseDelayMsMax,
 } from '../state/share-limits.ts'
-import { type TopicState } from '../state/topics.ts'
+import { type TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { resultOf } from './duplicates.ts'

@@ -22,7 +22,7 @@ import {
 } from '../snapshot/rows.ts'
 import { verifiableLevel } from '../state/feature-level.ts'
 import type { RestoredBatch, SnapshotCommand } from '../state/restore/commands.ts'
-import { isHidden, type TopicState } from '../state/topics.ts'
+import { isHidden, type TopicState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { checkGroupConfig } from './group-config.ts'
 import { checkPartitions } from './produce.ts'

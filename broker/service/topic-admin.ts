@@ -10,14 +10,14 @@ import type { ProposalResult } from '../engine/proposer.ts'
 import { clusterName } from '../security/grant.ts'
 import type { Quota } from '../security/quota.ts'
 import type { Command } from '../state/commands.ts'
-import { epochAt } from '../state/past.ts'
-import { cleanupPolicy } from '../state/topic-policy.ts'
+import { epochAt } from '../state/topics/past.ts'
+import { cleanupPolicy } from '../state/topics/topic-policy.ts'
 import {
   lastStableOffset,
   mergeConfig,
   type PartitionState,
   type TopicState,
-} from '../state/topics.ts'
+} from '../state/topics/topics.ts'
 import { asOfPosition } from './as-of.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'

@@ -13,7 +13,7 @@ import {
   topicSettings,
 } from '../config/topic-settings.ts'
 import { kafka4Level, sqlLevel } from '../state/feature-level.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { messageBytesMax } from './record-limits.ts'
 import type { Configuration } from './requests.ts'

@@ -10,7 +10,7 @@ import { partitionOf } from '../engine/reader.ts'
 import { withoutStack } from '../load/without-stack.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
-import type { PartitionState, TopicState } from '../state/topics.ts'
+import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import { checkTopicQuota, ownership, type QuotaOf } from './topic-quota.ts'
 
 /** A caller that may auto-create topics. */

@@ -4,7 +4,7 @@
 import type { Broker } from '../broker.ts'
 import type { TopicChange } from '../state/application.ts'
 import type { PartitionBatch } from '../state/commands.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 
 export type OwnedBatch = Pick<PartitionBatch, 'topicId' | 'batch' | 'header'>
 

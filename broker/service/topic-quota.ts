@@ -7,7 +7,7 @@ import type { Broker } from '../broker.ts'
 import { quotaExceeded } from '../load/accounts.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
 import type { Quota } from '../security/quota.ts'
-import type { TopicState } from '../state/topics.ts'
+import type { TopicState } from '../state/topics/topics.ts'
 
 /** Set at creation and never changed. */
 export const ownerKey = 'owner'

@@ -1,7 +1,7 @@
 // Groups one partition's batches into chunks of about `chunkTargetBytes`, so that each chunk fits in one request.
 
 import { readStoredHeader } from '../batches/stored-batch.ts'
-import { archivedLoss } from '../state/lost-ranges.ts'
+import { archivedLoss } from '../state/topics/lost-ranges.ts'
 import type { Totals } from './check-archive.ts'
 import { itemHeader, itemHeaderBytes } from './items.ts'
 

@@ -31,7 +31,7 @@ import type {
   RestoredSharePartition,
 } from '../state/restore/commands.ts'
 import { unfinishedRecordsMax } from '../state/share/share-partition.ts'
-import { partitionEpochsMax, partitionsMax } from '../state/topics.ts'
+import { partitionEpochsMax, partitionsMax } from '../state/topics/topics.ts'
 
 /** Approximate page size, small enough to pack or restore in one event loop iteration. */
 export const pageBytesMax = 64 << 10

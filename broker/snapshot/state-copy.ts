@@ -16,7 +16,7 @@ import {
   type PartitionEpoch,
   type PartitionState,
   type TopicState,
-} from '../state/topics.ts'
+} from '../state/topics/topics.ts'
 
 export interface TopicCopy {
   readonly id: number

@@ -38,8 +38,8 @@ import { packageVersion } from '../host/package-version.ts'
 import { GatewayStats } from '../load/stats.ts'
 import { LogStats } from '../metrics/log-stats.ts'
 import { type AdminToken, reconcileNewToken } from '../security/admin-token.ts'
-import { MemoryStore } from '../state/memory-store.ts'
-import type { StateStore } from '../state/store.ts'
+import { MemoryStore } from '../state/store/memory-store.ts'
+import type { StateStore } from '../state/store/store.ts'
 import { createLogObserver } from './log-observer.ts'
 import { type OpenLog, openLog } from './open-log.ts'
 import { openReadOnlyBroker, openReadOnlyLog } from './read-only-log.ts'
@@ -278,6 +278,6 @@ function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker>
 }
 
 async function openStore(directory: DataDirectory): Promise<StateStore> {
-  const { openLmdbStore } = await import('../state/lmdb-store.ts')
+  const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
   return openLmdbStore(makeDirectory(`${directory.path}/${storeDir}`))
 }

@@ -8,7 +8,7 @@ import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { ApplicationCommand, Conditions, ParsedCommand } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
-import type { TopicState } from './topics.ts'
+import type { TopicState } from './topics/topics.ts'
 
 export type { Rows }
 

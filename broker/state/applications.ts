@@ -12,8 +12,6 @@ import {
   type TopicHooks,
   type TopicRules,
 } from './application.ts'
-import type { SummarizedBatch } from './batch-summary.ts'
-import { EntryFormatError, firstApplicationCode } from './command-format.ts'
 import type {
   ApplicationCommand,
   Command,
@@ -23,14 +21,16 @@ import type {
   PartitionBatch,
 } from './commands.ts'
 import { type ApplyContext, type Outcome, type Rejection, rejected } from './decisions.ts'
+import type { SummarizedBatch } from './entry/batch-summary.ts'
+import { EntryFormatError, firstApplicationCode } from './entry/command-format.ts'
 import { applicationsLevel } from './feature-level.ts'
-import { internalTopicsIn } from './internal-topics.ts'
 import { StoredRows } from './rows/rows.ts'
 import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
-import type { StateStore } from './store.ts'
-import type { TopicRegistry } from './topic-registry.ts'
-import type { TopicState } from './topics.ts'
+import type { StateStore } from './store/store.ts'
+import { internalTopicsIn } from './topics/internal-topics.ts'
+import type { TopicRegistry } from './topics/topic-registry.ts'
+import type { TopicState } from './topics/topics.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
 export interface ApplicationsDependencies {

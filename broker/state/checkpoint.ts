@@ -20,9 +20,9 @@ import {
 import { encodeFullFile, readFullFile } from './checkpoints/full-file.ts'
 import { readManifest } from './checkpoints/manifest.ts'
 import { rowsPerPage } from './checkpoints/scan.ts'
-import { metaKey } from './keys.ts'
-import { encodedSizeOf } from './op-codec.ts'
-import type { StateStore, StoreOp } from './store.ts'
+import { metaKey } from './store/keys.ts'
+import { encodedSizeOf } from './store/op-codec.ts'
+import type { StateStore, StoreOp } from './store/store.ts'
 
 /** A restore commits its rows when they reach this size. */
 const restoreCommitBytes = 4 << 20

@@ -5,9 +5,9 @@
 // hashed and returned again for duplicates, so all brokers must compute the same one.
 
 import type { ErrorCode } from '../../wire/errors.ts'
-import type { SummarizedBatch, WholeBatch } from './batch-summary.ts'
+import type { SummarizedBatch, WholeBatch } from './entry/batch-summary.ts'
 import type { AlterGroupConfig, GroupCommand, GroupCommit } from './groups/commands.ts'
-import type { ProducerIdentity } from './producer-identity.ts'
+import type { ProducerIdentity } from './producers/producer-identity.ts'
 import type { SnapshotCommand } from './restore/commands.ts'
 import type { SecurityCommand } from './security/commands.ts'
 import type { ShareAck, ShareCommand } from './share/commands.ts'

@@ -3,7 +3,7 @@
 
 import type { ErrorCode } from '../../wire/errors.ts'
 import type { Decision } from './commands.ts'
-import type { TopicState } from './topics.ts'
+import type { TopicState } from './topics/topics.ts'
 
 type Fields = Readonly<Record<string, unknown>>
 

@@ -8,11 +8,11 @@
 import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { packFrame } from '../../wire/frames/frame.ts'
 import type { Command, ParsedEntry } from './commands.ts'
-import { parseEntry } from './entry.ts'
+import { parseEntry } from './entry/entry.ts'
 import { firstFeatureLevel } from './feature-level.ts'
-import { prefixRange, sessionKey } from './keys.ts'
 import type { Steps } from './steps.ts'
-import type { StateStore, StoreOp } from './store.ts'
+import { prefixRange, sessionKey } from './store/keys.ts'
+import type { StateStore, StoreOp } from './store/store.ts'
 import { unpackTrusted } from './trusted-frame.ts'
 
 export interface HeldEntry {

@@ -1,7 +1,7 @@
 // Long-running work on the state, written as a generator that yields wherever it can be interrupted. The caller must
 // ensure that the state does not change between the first step and the last.
 
-import type { StoreOp } from './store.ts'
+import type { StoreOp } from './store/store.ts'
 
 export type Steps<T = void> = Generator<undefined, T, undefined>
 

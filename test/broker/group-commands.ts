@@ -4,7 +4,7 @@
 import type { Command, EntryHeader } from '../../broker/state/commands.ts'
 import type { Member } from '../../broker/state/groups/group.ts'
 import type { StateMachine } from '../../broker/state/state-machine.ts'
-import type { TopicState } from '../../broker/state/topics.ts'
+import type { TopicState } from '../../broker/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/batches/batch.ts'
 import type { Rng } from '../simulation/world.ts'
 

@@ -259,21 +259,21 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'producers: a retried request is appended again',
-    file: 'broker/state/producers.ts',
+    file: 'broker/state/producers/producers.ts',
     find: `if (identity.sequence !== lane.next) {`,
     replace: `if (identity.sequence > lane.next) {`,
     scenario: 'broker',
   },
   {
     name: 'producers: rejections are not recorded',
-    file: 'broker/state/producers.ts',
+    file: 'broker/state/producers/producers.ts',
     find: `lane.record(identity.sequence, count, decision)`,
     replace: `if (decision.ok) lane.record(identity.sequence, count, decision)`,
     scenario: 'broker',
   },
   {
     name: 'producers: lanes are not stored',
-    file: 'broker/state/producers.ts',
+    file: 'broker/state/producers/producers.ts',
     find: `if (target !== 'command') this.lanes.markDirty(lane)`,
     replace: ``,
     scenario: 'broker',
@@ -287,7 +287,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'cleaning: a batch is replaced although its location changed',
-    file: 'broker/state/moved-batches.ts',
+    file: 'broker/state/topics/moved-batches.ts',
     find: `if (!isExpected) return`,
     replace: ``,
     scenario: 'brokers',
@@ -309,7 +309,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'state: conditions are checked after the append',
-    file: 'broker/state/append-machine.ts',
+    file: 'broker/state/topics/append-machine.ts',
     find: `if (actual === expected) return undefined`,
     replace: `if (actual >= expected) return undefined`,
     scenario: 'broker',
@@ -521,7 +521,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'groups: outputs take effect without their offsets',
-    file: 'broker/state/append-machine.ts',
+    file: 'broker/state/topics/append-machine.ts',
     find: `const rejection = commit === undefined ? undefined : groups.checkAtomicCommit(commit)`,
     replace: `const rejection = commit === undefined ? undefined : (void groups.checkAtomicCommit(commit), undefined)`,
     scenario: 'brokers',
@@ -544,7 +544,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'as of: the entry at the position is included',
-    file: 'broker/state/past.ts',
+    file: 'broker/state/topics/past.ts',
     find: `else if (entry.effectLsn < position)`,
     replace: `else if (entry.effectLsn <= position)`,
     scenario: 'brokers',
@@ -575,14 +575,14 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'queues: an output takes effect without its acknowledgment',
-    file: 'broker/state/append-machine.ts',
+    file: 'broker/state/topics/append-machine.ts',
     find: `    return rejection ?? (ack === undefined ? undefined : shares.checkAck(ack))`,
     replace: `    return rejection ?? (ack === undefined ? undefined : (void shares.checkAck(ack), undefined))`,
     scenario: 'brokers',
   },
   {
     name: 'partitions: a record partitioned with a stale count takes effect',
-    file: 'broker/state/append-machine.ts',
+    file: 'broker/state/topics/append-machine.ts',
     find: `if (partitions === assumed) return undefined`,
     replace: `if (assumed >= 0) return undefined`,
     scenario: 'brokers',
@@ -701,7 +701,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'heads: a summary omits the sequence of its batch',
-    file: 'broker/state/batch-summary.ts',
+    file: 'broker/state/entry/batch-summary.ts',
     find: `  writer.u32(summary.baseSequence)`,
     replace: `  writer.u32(0)`,
     scenario: 'brokers',
@@ -750,7 +750,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'tables: apply ignores conditions',
-    file: 'broker/state/append-machine.ts',
+    file: 'broker/state/topics/append-machine.ts',
     find: `(conditions && applications.checkConditions(conditions, context))`,
     replace: `undefined`,
     scenario: 'tables',

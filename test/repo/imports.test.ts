@@ -236,8 +236,8 @@ describe('time, randomness and files', () => {
     'loglets/s3/credentials.ts',
     'loglets/s3/http-client.ts',
     'loglets/s3/signature.ts',
-    'broker/state/lmdb-store.ts',
-    'broker/state/file-preallocator.ts',
+    'broker/state/store/lmdb-store.ts',
+    'broker/state/store/file-preallocator.ts',
     'broker/state/checkpoints/content-hash.ts',
   ])
   const inside = simulated.filter(file => !adapters.has(file))

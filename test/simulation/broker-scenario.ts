@@ -4,8 +4,8 @@
 
 import { Broker } from '../../broker/broker.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
-import { MemoryStore } from '../../broker/state/memory-store.ts'
-import type { StateStore } from '../../broker/state/store.ts'
+import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+import type { StateStore } from '../../broker/state/store/store.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'

@@ -2,8 +2,8 @@
 
 import { restoreCheckpoint } from '../../broker/state/checkpoint.ts'
 import { firstKey, pageAt } from '../../broker/state/checkpoints/scan.ts'
-import { MemoryStore } from '../../broker/state/memory-store.ts'
-import type { StateStore } from '../../broker/state/store.ts'
+import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+import type { StateStore } from '../../broker/state/store/store.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { InvariantError } from './log-model.ts'

@@ -1,7 +1,7 @@
 // State stores of simulated brokers.
 
 import type { CheckpointSizes } from '../../broker/state/checkpoints/incremental.ts'
-import type { StateStore, StoreOp, StoreRange } from '../../broker/state/store.ts'
+import type { StateStore, StoreOp, StoreRange } from '../../broker/state/store/store.ts'
 import type { Process } from './world.ts'
 
 /** Makes checkpoints of a few kilobytes incremental, with several files. */

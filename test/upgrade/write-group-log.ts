@@ -15,7 +15,7 @@ import { importFrom } from './release.ts'
 
 interface Release {
   readonly makeMachine: () => StateMachine
-  readonly entries: typeof import('../../broker/state/entry.ts')
+  readonly entries: typeof import('../../broker/state/entry/entry.ts')
   readonly batches: typeof import('../../wire/batches/batch.ts')
 }
 
@@ -28,11 +28,14 @@ async function releaseIn(folder: string): Promise<Release> {
     StateMachine: typeof StateMachine
   }
   const { MemoryStore } = (await load(
-    'broker/state/memory-store.js',
-  )) as typeof import('../../broker/state/memory-store.ts')
+    'broker/state/store/memory-store.js',
+  )) as typeof import('../../broker/state/store/memory-store.ts')
   return {
     makeMachine: () => new states.StateMachine(new MemoryStore()),
-    entries: (await load('broker/state/entry.js', 'broker/engine/entry.js')) as Release['entries'],
+    entries: (await load(
+      'broker/state/entry/entry.js',
+      'broker/engine/entry.js',
+    )) as Release['entries'],
     batches: (await load('wire/batches/batch.js', 'wire/batches/batch.js')) as Release['batches'],
   }
 }

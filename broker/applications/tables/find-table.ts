@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { checkTopicName } from '../../../wire/topic-name.ts'
 import type { Broker } from '../../broker.ts'
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import { isTable } from './state/topic-rules.ts'
 
 /**

@@ -15,7 +15,7 @@ import {
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../../state/topics.ts'
+} from '../../state/topics/topics.ts'
 import { durabilityProblem } from './durability.ts'
 import { HashThread } from './hash-thread.ts'
 import type { HashResult } from './hash-worker.ts'

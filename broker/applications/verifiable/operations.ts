@@ -12,7 +12,11 @@ import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { existingTopic } from '../../service/fetch.ts'
 import { anyPrincipal, topic } from '../../service/permissions.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
+import {
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../../state/topics/topics.ts'
 import { requireDurableLog } from './durability.ts'
 import type { Hasher } from './hasher.ts'
 import type { Signing } from './signing.ts'

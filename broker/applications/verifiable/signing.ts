@@ -11,7 +11,7 @@ import { secretFile } from '../../security/secret-file.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import type { Tree } from './state/tree.ts'
 import {
   type Signer,

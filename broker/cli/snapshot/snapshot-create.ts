@@ -23,7 +23,7 @@ import {
 import { archiveSuffix, type ChunkType, chunkTypes, partialSuffix } from '../../snapshot/format.ts'
 import { PartitionChunks } from '../../snapshot/partition-chunks.ts'
 import { parseTopics, type TopicRow } from '../../snapshot/rows.ts'
-import { hasUnreadableBatches } from '../../state/lost-ranges.ts'
+import { hasUnreadableBatches } from '../../state/topics/lost-ranges.ts'
 
 export interface CreateOptions {
   /** Includes the hashes of API keys, ACLs and quotas; default true. */

@@ -6,7 +6,7 @@
 // Browsers send the last id as Last-Event-ID, possibly to another broker. The creation time distinguishes the topic
 // from a recreated one with the same name. It is left out of the event ids that applications see.
 
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 
 export class StreamPosition {
   /** By partition. */

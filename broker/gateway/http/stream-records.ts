@@ -16,7 +16,11 @@ import { RecordBudget } from '../../service/items.ts'
 import { Replay } from '../../service/replay/replay.ts'
 import type { ReplayReader } from '../../service/replay/replay-reader.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
+import {
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../../state/topics/topics.ts'
 import { parseQuery, parseStart, parseUintParam } from '../query.ts'
 import { errorBody, invalid } from './http-error.ts'
 import { decodeItems, pageElementsMax, recordItem, wantsJson } from './read-records.ts'

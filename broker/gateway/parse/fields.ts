@@ -5,7 +5,7 @@ import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { OffsetSpec } from '../../engine/reader.ts'
 import type { FormatOptions } from '../../service/requests.ts'
-import type { ProducerIdentity } from '../../state/producer-identity.ts'
+import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 
 /**
  * Parses a list of maps. `read` should list its fields explicitly: an object literal that starts with a spread takes

@@ -7,7 +7,7 @@ import {
   metadata as metadataApi,
   operationsOmitted,
 } from '../../../wire/kafka/messages/cluster.ts'
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import type { BrokerNode } from '../cluster-metadata.ts'

@@ -20,8 +20,8 @@ import {
   type TopicServiceHooks,
 } from '../../service/topic-hooks.ts'
 import type { Command, Decision } from '../../state/commands.ts'
-import { cleanupPolicy } from '../../state/topic-policy.ts'
-import type { TopicState } from '../../state/topics.ts'
+import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { mapPartitions } from '../by-topic.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'

@@ -10,7 +10,7 @@ import type { PlannedRead } from '../../engine/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import type { PartitionState } from '../../state/topics.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 
 export interface FetchLimits {
   readonly maxBytes: number

@@ -10,7 +10,11 @@ import type { fetch } from '../../../wire/kafka/messages/records.ts'
 import { visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../../state/topics.ts'
+import {
+  lastStableOffset,
+  type PartitionState,
+  type TopicState,
+} from '../../state/topics/topics.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 import { TopicResolver } from '../topic-resolver.ts'

@@ -17,7 +17,7 @@ import {
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import { recordLocksMax } from '../../state/share/share-partition.ts'
 import { acksPerRequestMax } from '../../state/share-limits.ts'
-import type { PartitionState } from '../../state/topics.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 
 export type AckTopics = RequestOf<typeof shareAcknowledge>['topics']

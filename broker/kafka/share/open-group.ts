@@ -11,7 +11,7 @@ import { kafka4Level } from '../../state/feature-level.ts'
 import { deliveryCountLimitDefault } from '../../state/groups/group-configs.ts'
 import type { ShareCommand } from '../../state/share/commands.ts'
 import type { ShareGroup } from '../../state/share/share-group.ts'
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import { ApiError, kafkaError } from '../errors.ts'
 
 type Start = Pick<ShareCommand & { type: 'openShareGroup' }, 'offsets' | 'reset' | 'topics'>

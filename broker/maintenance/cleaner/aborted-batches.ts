@@ -12,7 +12,7 @@ import { isMissing, readBatches } from '../../engine/batch-reads.ts'
 import { readWithRefresh } from '../../engine/read-with-refresh.ts'
 import { isRemoteAt } from '../../engine/remote-gaps.ts'
 import type { Move } from '../../state/commands.ts'
-import type { IndexEntry, PartitionState } from '../../state/topics.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import type { AbortedRange } from '../../state/transactions/history.ts'
 import { flushMoves, MoveGroup, type MoverOptions } from './mover.ts'
 

@@ -29,13 +29,13 @@ import {
   maxCompactionLagMs,
   minCleanableDirtyRatio,
   minCompactionLagMs,
-} from '../../state/topic-policy.ts'
+} from '../../state/topics/topic-policy.ts'
 import {
   type IndexEntry,
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../../state/topics.ts'
+} from '../../state/topics/topics.ts'
 import { BatchKeys } from './batch-keys.ts'
 import { hashWords, KeyHash } from './key-hash.ts'
 import { bytesForKeys, KeyMap, offsetsPerMap } from './key-map.ts'

@@ -12,9 +12,9 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
 import { isMissing, readBatches } from '../../engine/batch-reads.ts'
 import type { LiveBatch, LiveBatches } from '../../engine/live-batches.ts'
-import { summaryBytes } from '../../state/batch-summary.ts'
-import { moveHeaderBytes } from '../../state/command-format.ts'
 import type { Move } from '../../state/commands.ts'
+import { summaryBytes } from '../../state/entry/batch-summary.ts'
+import { moveHeaderBytes } from '../../state/entry/command-format.ts'
 import { commandLimits, inCommands, MoveGroup, type MoverOptions, proposeMoves } from './mover.ts'
 
 export interface RelocationOptions extends MoverOptions {

@@ -1,8 +1,8 @@
 // Pure functions that decide which segments on S3 are worth merging, and when to seal the open one for that.
 
 import { segmentsMax } from '../../../loglets/chain.ts'
-import { cleanupPolicy, numberOf } from '../../state/topic-policy.ts'
-import type { TopicState } from '../../state/topics.ts'
+import { cleanupPolicy, numberOf } from '../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 import { segmentFractionMin } from '../segment-growth.ts'
 
 /** The untrimmed part of a segment. */

@@ -3,8 +3,8 @@
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
-import type { TopicRegistry } from '../../state/topic-registry.ts'
-import { endOf, type IndexEntry, type PartitionState } from '../../state/topics.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
 
 /** From this size on, a batch is worth a log read of its own. */
 export const largeBatchBytes = 16 << 10

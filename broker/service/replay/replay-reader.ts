@@ -7,7 +7,7 @@ import type { Broker } from '../../broker.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
 import type { WantedRead } from '../../engine/read-plan.ts'
 import type { ReadResult } from '../../engine/reader.ts'
-import type { PartitionState } from '../../state/topics.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 import type { PartitionReader, SequenceOptions } from '../sequential-reader.ts'
 import { largeBatchBytes, PrefetchBuffer } from './prefetch-buffer.ts'
 

@@ -14,7 +14,7 @@ import { setImmediate as nextLoopIteration, setTimeout as sleep } from 'node:tim
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { Broker } from '../../broker.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
-import type { PartitionState } from '../../state/topics.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 import type { GatewayContext } from '../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'
 import { ReplayReader, type Scanner, type ScanPart } from './replay-reader.ts'

@@ -8,7 +8,7 @@ import { VarintReader, VarintWriter } from '../../../wire/bytes/varint-buffer.ts
 import { LogloomError } from '../../../wire/errors.ts'
 import type { OffsetRange } from '../../engine/batch-window.ts'
 import { partitionOf } from '../../engine/reader.ts'
-import type { TopicState } from '../../state/topics.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
 
 /** The ranges MUST be in partition order. */
 export function encodeCursor(topic: TopicState, ranges: readonly OffsetRange[]): Uint8Array {

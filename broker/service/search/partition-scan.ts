@@ -9,7 +9,7 @@ import { type DecodedFields, hasSchema } from '../../../wire/schemas.ts'
 import type { SearchGap } from '../../../wire/search.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
 import type { OffsetRange } from '../../engine/batch-window.ts'
-import { endOf, type IndexEntry, type PartitionState } from '../../state/topics.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
 import { chunkLength, type TextMatcher } from './text-matcher.ts'
 
 export interface Match extends Omit<BatchRecord, 'offsetDelta'> {

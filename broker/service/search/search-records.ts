@@ -14,7 +14,12 @@ import type { BatchWindow, OffsetRange } from '../../engine/batch-window.ts'
 import type { PlannedRead } from '../../engine/planned-read.ts'
 import { sizeOf } from '../../engine/read-plan.ts'
 import { detachFromCache } from '../../engine/reader.ts'
-import { endOf, type IndexEntry, lastStableOffset, type TopicState } from '../../state/topics.ts'
+import {
+  endOf,
+  type IndexEntry,
+  lastStableOffset,
+  type TopicState,
+} from '../../state/topics/topics.ts'
 import type { Call, Caller } from '../caller.ts'
 import type { GatewayContext } from '../context.ts'
 import { existingTopic } from '../fetch.ts'

@@ -2,8 +2,8 @@
 // name is also its checksum, and files from different nodes can share a directory.
 
 import type { Disk } from '../../../loglets/ports/ports.ts'
-import { decodeOps, encodeOps } from '../op-codec.ts'
-import type { StoreOp } from '../store.ts'
+import { decodeOps, encodeOps } from '../store/op-codec.ts'
+import type { StoreOp } from '../store/store.ts'
 import { ContentHash } from './content-hash.ts'
 import { chunkBytes, ifReadable, readFile, writeVerified } from './files.ts'
 

@@ -7,7 +7,7 @@ import type { Disk } from '../../../loglets/ports/ports.ts'
 import { crc32 } from '../../../wire/bytes/crc32.ts'
 import { getU64, putU32, putU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
-import type { StateStore, StorePair } from '../store.ts'
+import type { StateStore, StorePair } from '../store/store.ts'
 import { checkpointMagic, chunkBytes } from './files.ts'
 import { firstKey, pageAt } from './scan.ts'
 

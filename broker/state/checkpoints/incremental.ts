@@ -11,8 +11,8 @@
 // the changes during that cycle. A full checkpoint inherits nothing and sweeps one whole cycle.
 
 import type { Disk } from '../../../loglets/ports/ports.ts'
-import { metaKey } from '../keys.ts'
-import type { StoreOp } from '../store.ts'
+import { metaKey } from '../store/keys.ts'
+import type { StoreOp } from '../store/store.ts'
 import { DataFileBuilder, isPresent } from './data-file.ts'
 import { checkpointName, checkpointsIn, ifReadable, writeVerified } from './files.ts'
 import {

@@ -1,8 +1,8 @@
 // Reads the state's rows in key order, without the rows that the store keeps for itself.
 
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
-import { changeLogStart, journalKey } from '../keys.ts'
-import { isFull, type StateStore, type StorePair } from '../store.ts'
+import { changeLogStart, journalKey } from '../store/keys.ts'
+import { isFull, type StateStore, type StorePair } from '../store/store.ts'
 
 /** Rows read or written per event loop iteration. */
 export const rowsPerPage = 512

@@ -9,9 +9,9 @@
 
 import { keyText } from '../../../wire/bytes/key-range.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
-import { changeLogHeadKey, changeLogKey } from '../keys.ts'
-import { decodeOps, encodedSizeOf, encodeOps } from '../op-codec.ts'
-import type { StateStore, StoreOp, StorePair, StoreRange } from '../store.ts'
+import { changeLogHeadKey, changeLogKey } from '../store/keys.ts'
+import { decodeOps, encodedSizeOf, encodeOps } from '../store/op-codec.ts'
+import type { StateStore, StoreOp, StorePair, StoreRange } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { pageBytesMax, rowsPerPage } from './scan.ts'
 

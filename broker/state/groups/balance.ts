@@ -3,8 +3,8 @@
 // handled incrementally, the state is rebuilt, with the same result.
 
 import { kafka4Level } from '../feature-level.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
-import type { TopicState } from '../topics.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { TopicState } from '../topics/topics.ts'
 import { type Assignment, range, roundRobin, sticky } from './assignors.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { type Group, type Member, membersOf } from './group.ts'

@@ -5,7 +5,7 @@
 
 import { type ApplyContext, done, type Outcome, type Rejection, rejected } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { BalancedGroup } from './balance.ts'
 import { memberCount, membersFrom } from './classic.ts'
 import type { ClassicOffset, GroupCommand } from './commands.ts'

@@ -1,6 +1,6 @@
 // Commands for consumer groups. Groups are identified by name, topics by id.
 
-import type { ProducerIdentity } from '../producer-identity.ts'
+import type { ProducerIdentity } from '../producers/producer-identity.ts'
 import type { ClassicMemberRow } from './classic.ts'
 import type { Assignor, MemberClient } from './group.ts'
 

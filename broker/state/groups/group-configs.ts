@@ -3,10 +3,10 @@
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { done, type Outcome } from '../decisions.ts'
-import { groupConfigKey, prefixRange } from '../keys.ts'
 import type { ShareRegistry } from '../share/share-registry.ts'
 import type { StateHash } from '../state-hash.ts'
-import type { StateStore, StoreOp } from '../store.ts'
+import { groupConfigKey, prefixRange } from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { AlterGroupConfig } from './commands.ts'
 import { GroupMap } from './group-map.ts'

@@ -1,8 +1,8 @@
 // The state store row of a consumer group, with its members and claims.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { listOf, packLongRow } from '../long-row.ts'
 import type { Steps } from '../steps.ts'
+import { listOf, packLongRow } from '../store/long-row.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'

@@ -1,7 +1,7 @@
 // One consumer group member's view of its assignment.
 
-import type { TopicRegistry } from '../topic-registry.ts'
-import type { TopicState } from '../topics.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { TopicState } from '../topics/topics.ts'
 import { type Claim, claimKey } from './claim.ts'
 import { committed, type Group } from './group.ts'
 import { readableUntil, readingEpoch } from './reading-epoch.ts'

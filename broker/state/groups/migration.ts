@@ -5,7 +5,7 @@
 // Members keep their ids and partitions in both directions, and their generation stays valid for commits.
 
 import { isTopicName } from '../../../wire/topic-name.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { BalancedGroup } from './balance.ts'
 import { claimKey } from './claim.ts'
 import type { ClassicArrangement, ClassicMemberRow } from './classic.ts'

@@ -8,7 +8,7 @@
 //
 // Only committed offsets count, because uncommitted records may be redelivered to another member.
 
-import type { TopicState } from '../topics.ts'
+import type { TopicState } from '../topics/topics.ts'
 import { committed, type Group } from './group.ts'
 
 /** The first partition epoch that the group has not committed to its end. Trimmed records need no commit. */

@@ -1,6 +1,6 @@
 // Computes a group's target assignment after members, subscriptions or topics change, and reconciles claims with it.
 
-import type { TopicRegistry } from '../topic-registry.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { Balance, type BalancedGroup } from './balance.ts'
 import { type Claim, claimKey } from './claim.ts'
 import type { SubscribedPatterns } from './subscribed-patterns.ts'

@@ -4,12 +4,12 @@
 //   group row      members and claims        written when any of them changes
 //   offset row     one partition's commit    written separately, so a commit does not rewrite its group
 
-import { groupKey, groupOffsetKey, groupOffsetRange, prefixRange } from '../keys.ts'
-import { packRow } from '../row-bytes.ts'
 import { addTo, removeFrom } from '../set-map.ts'
 import type { Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
-import type { TopicState } from '../topics.ts'
+import { groupKey, groupOffsetKey, groupOffsetRange, prefixRange } from '../store/keys.ts'
+import { packRow } from '../store/row-bytes.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import type { TopicState } from '../topics/topics.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import type { BalancedGroup } from './balance.ts'
 import type { ClassicArrangement } from './classic.ts'

@@ -1,7 +1,7 @@
 // The patterns that groups subscribe to, and the topics that match each. A name is matched once per pattern, when the
 // topic or the pattern is new, so the cost does not grow with the number of members or rebalances.
 
-import type { TopicState } from '../topics.ts'
+import type { TopicState } from '../topics/topics.ts'
 import { matchesPattern } from './pattern.ts'
 
 /** Maximum distinct patterns in the cluster. Each is matched against every new topic. */

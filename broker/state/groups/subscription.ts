@@ -1,6 +1,6 @@
 // A member's subscription: topic names, a pattern, or both.
 
-import type { TopicRegistry } from '../topic-registry.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
 import type { Member } from './group.ts'
 import type { SubscribedPatterns } from './subscribed-patterns.ts'
 

@@ -6,7 +6,7 @@ import type { ApiKey } from '../../security/api-key.ts'
 import type { ClientQuotaEntry } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
 import type { ScramCredential } from '../../security/scram-credential.ts'
-import type { SummarizedBatch, WholeBatch } from '../batch-summary.ts'
+import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
 
 /** A batch length that marks offsets as removed, as opposed to lost. */

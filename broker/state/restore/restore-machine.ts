@@ -6,7 +6,6 @@
 import { getU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { isInternalTopicName, sourceTopicName } from '../../../wire/topic-name.ts'
-import type { SummarizedBatch } from '../batch-summary.ts'
 import {
   type ApplyContext,
   done,
@@ -15,16 +14,17 @@ import {
   rejectedUnstored,
   wrongGroupKind,
 } from '../decisions.ts'
+import type { SummarizedBatch } from '../entry/batch-summary.ts'
 import type { GroupConfigs } from '../groups/group-configs.ts'
 import { groupsMax } from '../groups/registry.ts'
-import { transactionalIdsMax } from '../producers.ts'
+import { transactionalIdsMax } from '../producers/producers.ts'
 import { restoreSecurityEntry } from '../security/restore-entry.ts'
 import type { SecurityRegistry } from '../security/security-registry.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
 import type { StateParts } from '../state-parts.ts'
-import { isHidden, type PartitionState, partitionsMax, type TopicState } from '../topics.ts'
+import { isHidden, type PartitionState, partitionsMax, type TopicState } from '../topics/topics.ts'
 import type { RestoredGroup, RestoredShareGroup, SnapshotCommand } from './commands.ts'
 import { Holds, snapshotHoldsMax } from './holds.ts'
 

@@ -9,7 +9,7 @@ import type { KeyRange } from '../../../wire/bytes/key-range.ts'
 import { latin1Bytes, latin1Of } from '../../batches/latin1.ts'
 import type { StateHash } from '../state-hash.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
-import { isFull, type StateStore, type StoreOp, type StorePair } from '../store.ts'
+import { isFull, type StateStore, type StoreOp, type StorePair } from '../store/store.ts'
 import { type Level, Memtable, type Value } from './memtable.ts'
 
 export interface RowsRange extends KeyRange {

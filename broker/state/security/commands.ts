@@ -4,7 +4,7 @@ import type { AclBinding, AclFilter } from '../../security/acl.ts'
 import type { ClientQuota, QuotaEntity } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
 import type { ScramMechanism, ScramVerifier } from '../../security/scram-credential.ts'
-import type { ProducerIdentity } from '../producer-identity.ts'
+import type { ProducerIdentity } from '../producers/producer-identity.ts'
 
 export type SecurityCommand =
   /**

@@ -24,8 +24,8 @@ import {
   prefixRange,
   quotaKey,
   scramCredentialKey,
-} from '../keys.ts'
-import type { StateStore, StoreOp } from '../store.ts'
+} from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 
 export const apiKeysMax = 100_000

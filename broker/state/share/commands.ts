@@ -1,6 +1,6 @@
 // Commands for share groups (KIP-932). Groups are identified by name, topics by id.
 
-import type { ProducerIdentity } from '../producer-identity.ts'
+import type { ProducerIdentity } from '../producers/producer-identity.ts'
 
 /** KIP-932's acknowledgment types and their wire values. `gap` means that the offset has no record. */
 export const ackTypes = { gap: 0, accept: 1, release: 2, reject: 3, renew: 4 } as const

@@ -5,8 +5,8 @@
 
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
-import { lastStableOffset, type TopicState } from '../topics.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import { lastStableOffset, type TopicState } from '../topics/topics.ts'
 import {
   type AckRun,
   ackTypes,

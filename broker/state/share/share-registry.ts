@@ -2,17 +2,17 @@
 
 import { packFrame } from '../../../wire/frames/frame.ts'
 import { GroupMap } from '../groups/group-map.ts'
+import { addTo, removeFrom } from '../set-map.ts'
+import type { Steps } from '../steps.ts'
 import {
   prefixRange,
   shareGroupKey,
   shareGroupRanges,
   sharePageKey,
   sharePartitionKey,
-} from '../keys.ts'
-import { packRow } from '../row-bytes.ts'
-import { addTo, removeFrom } from '../set-map.ts'
-import type { Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
+} from '../store/keys.ts'
+import { packRow } from '../store/row-bytes.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import { type ShareGroup, topicPartitionKey } from './share-group.ts'
 import { type Delivery, offsetsPerPage, recordLocksMax, SharePartition } from './share-partition.ts'

@@ -7,9 +7,9 @@
 
 import { putU64, readU64 } from '../../../wire/bytes/u64.ts'
 import type { PendingCommit } from '../steps.ts'
-import type { StateStore } from '../store.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
-import type { PartitionState } from '../topics.ts'
+import type { StateStore } from '../store/store.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { PartitionState } from '../topics/topics.ts'
 import { type PartitionRow, PartitionRows } from './partition-rows.ts'
 import type { TransactionRegistry } from './registry.ts'
 import { TransactionEnds } from './transaction-ends.ts'

@@ -7,8 +7,8 @@ import { upperBound } from '../../../loglets/upper-bound.ts'
 import { getU64, setU64 } from '../../../wire/bytes/u64.ts'
 import { viewOf } from '../../../wire/bytes/view.ts'
 import { type PendingCommit, rowsPerStep, type Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
-import type { PartitionState } from '../topics.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import type { PartitionState } from '../topics/topics.ts'
 
 /** `at` only increases within a partition. */
 export interface PartitionRow {

@@ -3,18 +3,18 @@
 import { getU32, readU64 } from '../../../wire/bytes/u64.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { ClassicOffset } from '../groups/commands.ts'
+import { addTo } from '../set-map.ts'
+import { topicPartitionKey } from '../share/share-group.ts'
+import { rowsPerStep, type Steps } from '../steps.ts'
 import {
   prefixRange,
   transactionKey,
   transactionPartitionKey,
   transactionPartitionRange,
-} from '../keys.ts'
-import { addTo } from '../set-map.ts'
-import { topicPartitionKey } from '../share/share-group.ts'
-import { rowsPerStep, type Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
-import type { TopicRegistry } from '../topic-registry.ts'
-import type { PartitionState } from '../topics.ts'
+} from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import type { PartitionState } from '../topics/topics.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
 import {
   type FormerIdentity,

@@ -3,7 +3,6 @@
 // A transaction's batches and offsets take effect atomically. Nothing is added to a transaction that has ended, and a
 // request to end one transaction never ends another.
 
-import type { BatchSummary } from '../batch-summary.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
@@ -14,13 +13,14 @@ import {
   unknownTopic,
   wrongGroupKind,
 } from '../decisions.ts'
-import type { ProducerMachine } from '../producer-machine.ts'
-import type { Producer } from '../producers.ts'
+import type { BatchSummary } from '../entry/batch-summary.ts'
+import type { ProducerMachine } from '../producers/producer-machine.ts'
+import type { Producer } from '../producers/producers.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import type { StateParts } from '../state-parts.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
-import type { StateStore, StoreOp } from '../store.ts'
-import { lastStableOffset, type PartitionState, type TopicState } from '../topics.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from '../topics/topics.ts'
 import type { TransactionalProducer, TransactionCommand } from './commands.ts'
 import { TransactionHistory } from './history.ts'
 import { TransactionRegistry } from './registry.ts'

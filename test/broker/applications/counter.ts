@@ -9,7 +9,7 @@ import { proposeOrThrow } from '../../../broker/service/propose.ts'
 import { commandOf, type Rows, type StateApplication } from '../../../broker/state/application.ts'
 import { type Outcome, rejected } from '../../../broker/state/decisions.ts'
 import { applicationsLevel } from '../../../broker/state/feature-level.ts'
-import type { ProducerIdentity } from '../../../broker/state/producer-identity.ts'
+import type { ProducerIdentity } from '../../../broker/state/producers/producer-identity.ts'
 import { str, uint } from '../../../wire/frames/fields.ts'
 
 export const countMax = 1_000_000

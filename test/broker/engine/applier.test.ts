@@ -2,8 +2,8 @@
 
 import { describe, expect, it } from 'vitest'
 import { Applier } from '../../../broker/engine/applier.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { LogletLostError, LogletUnavailableError } from '../../../loglets/contract.ts'
 import { MetaStoreUnavailableError } from '../../../loglets/metastore/metastore.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'

@@ -10,8 +10,8 @@ import {
   writeCheckpoint,
 } from '../../../broker/state/checkpoint.ts'
 import { checkpointName } from '../../../broker/state/checkpoints/files.ts'
-import { allKeys, metaKey } from '../../../broker/state/keys.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { allKeys, metaKey } from '../../../broker/state/store/keys.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import type { DiskFile } from '../../../loglets/ports/ports.ts'
 import { crc32 } from '../../../wire/bytes/crc32.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'

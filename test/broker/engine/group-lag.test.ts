@@ -3,10 +3,10 @@
 import { describe, expect, it } from 'vitest'
 import { lagFrom } from '../../../broker/engine/group-lag.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
-import type { PartitionState } from '../../../broker/state/topics.ts'
-import { lostOffsets } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { PartitionState } from '../../../broker/state/topics/topics.ts'
+import { lostOffsets } from '../../../broker/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 
 describe('lag', () => {

@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { JoinedReads } from '../../../broker/engine/joined-reads.ts'
-import type { IndexEntry } from '../../../broker/state/topics.ts'
+import type { IndexEntry } from '../../../broker/state/topics/topics.ts'
 import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 

@@ -3,7 +3,7 @@
 
 import { afterEach, expect, it } from 'vitest'
 import { Broker } from '../../../broker/broker.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import {
   type Loglet,
   type LogletParams,

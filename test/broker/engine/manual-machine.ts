@@ -3,10 +3,10 @@
 
 import { readStoredHeader, wrapInPlace } from '../../../broker/batches/stored-batch.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
-import type { PartitionState } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { PartitionState } from '../../../broker/state/topics/topics.ts'
 import { headOf } from '../../../loglets/entry-head.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { encodeBatch, type RecordInput, readBatchHeader } from '../../../wire/index.ts'

@@ -4,7 +4,7 @@ import { expect, it, vi } from 'vitest'
 import { PlannedReads } from '../../../broker/engine/planned-reads.ts'
 import { TailCache } from '../../../broker/engine/tail-cache.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
-import type { IndexEntry } from '../../../broker/state/topics.ts'
+import type { IndexEntry } from '../../../broker/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 import { ManualMachine } from './manual-machine.ts'
 

@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import { Broker } from '../../../broker/broker.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
 import { LogletRegistry } from '../../../loglets/registry.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'

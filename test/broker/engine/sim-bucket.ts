@@ -2,7 +2,7 @@
 
 import { Broker } from '../../../broker/broker.ts'
 import type { BrokerOptions } from '../../../broker/engine/broker-options.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import { type BlockStore, StoreError } from '../../../loglets/block/block-store.ts'
 import { type Chain, decodeChain } from '../../../loglets/chain.ts'

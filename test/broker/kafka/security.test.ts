@@ -9,7 +9,7 @@ import {
   ResourcePatternTypes,
 } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { producersPerOwnerMax } from '../../../broker/state/producers.ts'
+import { producersPerOwnerMax } from '../../../broker/state/producers/producers.ts'
 import { connect } from '../../../client/index.ts'
 import {
   consumerGroupDescribe,

@@ -7,7 +7,7 @@ import { ClusterMetadata } from '../../../broker/kafka/cluster-metadata.ts'
 import { TopicResolver } from '../../../broker/kafka/topic-resolver.ts'
 import type { GatewayContext } from '../../../broker/service/context.ts'
 import { TopicDirectory } from '../../../broker/service/topic-directory.ts'
-import type { TopicState } from '../../../broker/state/topics.ts'
+import type { TopicState } from '../../../broker/state/topics/topics.ts'
 
 /** A broker that discovers one more topic with each catch-up. */
 function laggingBroker() {

@@ -3,8 +3,8 @@
 import { expect, it } from 'vitest'
 import { ClientThrottle, clientBucketsMax } from '../../../broker/load/client-throttle.ts'
 import type { QuotaEntity } from '../../../broker/security/client-quota.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { SecurityRegistry } from '../../../broker/state/security/security-registry.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 
 const kind = 'producerByteRate'
 

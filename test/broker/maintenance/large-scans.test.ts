@@ -4,8 +4,8 @@
 import { describe, expect, it } from 'vitest'
 import { Retention } from '../../../broker/maintenance/retention.ts'
 import { sweepGroupsOnce, sweepShareGroupsOnce } from '../../../broker/maintenance/sweeps.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
 import { scanLimits } from '../../../wire/async/time-slicer.ts'
 

@@ -1,9 +1,9 @@
 import { describe, expect, it } from 'vitest'
 import { sweepProducersOnce } from '../../../broker/maintenance/sweeps.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
-import { transactionalIdExpirationMs } from '../../../broker/state/producers.ts'
+import { transactionalIdExpirationMs } from '../../../broker/state/producers/producers.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 
 const idleMs = 1000
 

@@ -2,15 +2,15 @@
 // one cannot exhaust broker memory or the shared limits.
 
 import { expect, it } from 'vitest'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import {
   Producers,
   producersPerOwnerMax,
   transactionalIdsMax,
   transactionalIdsPerOwnerMax,
-} from '../../../broker/state/producers.ts'
+} from '../../../broker/state/producers/producers.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
-import type { StoreOp } from '../../../broker/state/store.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { StoreOp } from '../../../broker/state/store/store.ts'
 
 const ids = (producers: Producers): number[] => [...producers.all()].map(({ id }) => id)
 

@@ -6,9 +6,9 @@ import type { ReadResult } from '../../../broker/engine/reader.ts'
 import { MemoryBudget } from '../../../broker/load/memory-budget.ts'
 import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
 import { SequentialReader } from '../../../broker/service/sequential-reader.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
-import { TopicRegistry } from '../../../broker/state/topic-registry.ts'
-import type { PartitionState, TopicState } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'
+import type { PartitionState, TopicState } from '../../../broker/state/topics/topics.ts'
 
 const batchBytes = 1000
 const budgetBytes = 16 * 100 * batchBytes

@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
-import { partitionEpochsMax } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { partitionEpochsMax } from '../../../broker/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 
 const ok = { ok: true }

@@ -9,19 +9,22 @@ import {
   type StateApplication,
   type TopicHooks,
 } from '../../../broker/state/application.ts'
-import { conditionalPublishCode, EntryFormatError } from '../../../broker/state/command-format.ts'
 import type { Command, Decision, ParsedEntry } from '../../../broker/state/commands.ts'
 import { rejected } from '../../../broker/state/decisions.ts'
+import {
+  conditionalPublishCode,
+  EntryFormatError,
+} from '../../../broker/state/entry/command-format.ts'
 import {
   encodeEntry,
   encodeEntryWithHead,
   entryHeaderBytes,
   parseEntry,
-} from '../../../broker/state/entry.ts'
+} from '../../../broker/state/entry/entry.ts'
 import { applicationsLevel } from '../../../broker/state/feature-level.ts'
-import { allKeys, metaKey } from '../../../broker/state/keys.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { allKeys, metaKey } from '../../../broker/state/store/keys.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { lsn } from '../../../loglets/contract.ts'
 import { headOf } from '../../../loglets/entry-head.ts'
 import { MemoryLogletProvider } from '../../../loglets/memory/memory-provider.ts'

@@ -4,10 +4,10 @@
 import { describe, expect, it } from 'vitest'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import { coordinatorOf } from '../../../broker/state/coordinator.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import type { ClassicMemberRow } from '../../../broker/state/groups/classic.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { Rng } from '../../simulation/world.ts'
 
 const nodes = ['n1', 'n2', 'n3'] as const

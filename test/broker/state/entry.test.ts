@@ -1,9 +1,9 @@
 // Corrupt or malicious entries are rejected with one error class, and never misread.
 
 import { describe, expect, it } from 'vitest'
-import { EntryFormatError } from '../../../broker/state/command-format.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { EntryFormatError } from '../../../broker/state/entry/command-format.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 

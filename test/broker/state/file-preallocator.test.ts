@@ -7,9 +7,9 @@ import { join } from 'node:path'
 import { array, assert, asyncProperty, constantFrom, integer, record } from 'fast-check'
 import { open, type RootDatabase } from 'lmdb'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { pagesNeeded, type TreePages } from '../../../broker/state/file-preallocator.ts'
-import { allKeys } from '../../../broker/state/keys.ts'
-import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/lmdb-store.ts'
+import { pagesNeeded, type TreePages } from '../../../broker/state/store/file-preallocator.ts'
+import { allKeys } from '../../../broker/state/store/keys.ts'
+import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/store/lmdb-store.ts'
 import { canMount } from '../../acceptance/can-mount.ts'
 
 let directory: string

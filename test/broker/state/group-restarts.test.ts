@@ -1,9 +1,9 @@
 // Cached rebalance state must not affect results: a restarted broker computes the same assignment.
 
 import { expect, it } from 'vitest'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { Rng } from '../../simulation/world.ts'
 import { groupEntries } from '../group-commands.ts'
 

@@ -2,10 +2,10 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { offsetsPerCommitMax } from '../../../broker/state/group-limits.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 
 const partitions = 10_000
 

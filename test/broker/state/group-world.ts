@@ -2,8 +2,8 @@
 
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import type { Assignor, Group } from '../../../broker/state/groups/group.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 
 export class GroupWorld {
   readonly store = new MemoryStore()

@@ -16,8 +16,8 @@ import { claimKey } from '../../../broker/state/groups/claim.ts'
 import type { Group } from '../../../broker/state/groups/group.ts'
 import { memberViewOf } from '../../../broker/state/groups/member-view.ts'
 import { topicsOf } from '../../../broker/state/groups/subscription.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 
 const sessionTimeoutMs = 1000

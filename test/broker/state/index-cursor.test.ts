@@ -1,10 +1,10 @@
 // A reader with a cursor must see the same entries as one without.
 
 import { describe, expect, it } from 'vitest'
-import { IndexCursor } from '../../../broker/state/index-cursor.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
-import { TopicRegistry } from '../../../broker/state/topic-registry.ts'
-import type { IndexEntry, PartitionState } from '../../../broker/state/topics.ts'
+import { IndexCursor } from '../../../broker/state/index/index-cursor.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'
+import type { IndexEntry, PartitionState } from '../../../broker/state/topics/topics.ts'
 import { FuzzRandom } from '../../fuzz/random.ts'
 
 class World {

@@ -6,10 +6,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { open } from 'lmdb'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { journalOf } from '../../../broker/state/commit-journal.ts'
-import { allKeys, journalKey, metaKey, prefixRange } from '../../../broker/state/keys.ts'
-import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/lmdb-store.ts'
-import type { StateStore, StoreOp } from '../../../broker/state/store.ts'
+import { journalOf } from '../../../broker/state/store/commit-journal.ts'
+import { allKeys, journalKey, metaKey, prefixRange } from '../../../broker/state/store/keys.ts'
+import { openLmdbStore, opsPerTransactionMax } from '../../../broker/state/store/lmdb-store.ts'
+import type { StateStore, StoreOp } from '../../../broker/state/store/store.ts'
 
 const old = 1.5 * opsPerTransactionMax
 const added = opsPerTransactionMax

@@ -1,8 +1,8 @@
 // Rows with long lists are packed in steps, to the same bytes as a single call, so earlier releases can read them.
 
 import { describe, expect, it } from 'vitest'
-import { listOf, packLongRow } from '../../../broker/state/long-row.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
+import { listOf, packLongRow } from '../../../broker/state/store/long-row.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 
 const numbers = (length: number): Map<number, number> =>

@@ -3,10 +3,10 @@
 import { expect, it } from 'vitest'
 import type { Command } from '../../../broker/state/commands.ts'
 import { baseLevel, integrityLevel } from '../../../broker/state/feature-level.ts'
-import { isPowerCut } from '../../../broker/state/lost-ranges.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
-import type { IndexEntry, PartitionState } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { isPowerCut } from '../../../broker/state/topics/lost-ranges.ts'
+import type { IndexEntry, PartitionState } from '../../../broker/state/topics/topics.ts'
 import type { Chain } from '../../../loglets/chain.ts'
 
 /** A chain from which the segment with the loss was trimmed. */

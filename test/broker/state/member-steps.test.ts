@@ -1,12 +1,12 @@
 // Incremental assignment updates give a member the same view as full ones.
 
 import { expect, it } from 'vitest'
-import { encodeEntry, parseEntry } from '../../../broker/state/entry.ts'
+import { encodeEntry, parseEntry } from '../../../broker/state/entry/entry.ts'
 import { claimKey } from '../../../broker/state/groups/claim.ts'
 import type { Group } from '../../../broker/state/groups/group.ts'
 import { type MemberView, memberViewOf } from '../../../broker/state/groups/member-view.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { Rng } from '../../simulation/world.ts'
 import { groupEntries } from '../group-commands.ts'
 

@@ -2,8 +2,8 @@
 
 import { expect, it } from 'vitest'
 import type { Command } from '../../../broker/state/commands.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'
 
 it('unused partitions are not stored individually, and exist after a restart', async () => {

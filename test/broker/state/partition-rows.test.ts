@@ -1,10 +1,10 @@
 // The rows of the transaction history against a plain list, with changes at each stage of a commit.
 
 import { expect, test } from 'vitest'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
-import type { StoreOp } from '../../../broker/state/store.ts'
-import { newPartitions, type PartitionState } from '../../../broker/state/topics.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { StoreOp } from '../../../broker/state/store/store.ts'
+import { newPartitions, type PartitionState } from '../../../broker/state/topics/topics.ts'
 import { PartitionRows, type RowCodec } from '../../../broker/state/transactions/partition-rows.ts'
 import { FuzzRandom } from '../../fuzz/random.ts'
 

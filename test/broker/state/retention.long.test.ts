@@ -3,9 +3,9 @@
 import { setTimeout as sleep } from 'node:timers/promises'
 import { array, assert, integer, property } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
-import { retained } from '../../../broker/state/retained-batches.ts'
-import { TopicRegistry } from '../../../broker/state/topic-registry.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { retained } from '../../../broker/state/topics/retained-batches.ts'
+import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'
 import { until } from '../../until.ts'
 import { useFileBroker } from '../file-broker.ts'
 

@@ -4,9 +4,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { openLmdbStore } from '../../../broker/state/lmdb-store.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
-import type { StateStore, StoreOp } from '../../../broker/state/store.ts'
+import { openLmdbStore } from '../../../broker/state/store/lmdb-store.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { StateStore, StoreOp } from '../../../broker/state/store/store.ts'
 
 const key = (n: number): Uint8Array => Uint8Array.of(1, n)
 const put = (n: number, value: number): StoreOp => ({

@@ -1,8 +1,8 @@
 // Which readers are woken when partitions change, and how much work that takes.
 
 import { expect, it } from 'vitest'
-import type { PartitionState } from '../../../broker/state/topics.ts'
-import { TouchedPartitions } from '../../../broker/state/touched-partitions.ts'
+import type { PartitionState } from '../../../broker/state/topics/topics.ts'
+import { TouchedPartitions } from '../../../broker/state/topics/touched-partitions.ts'
 
 const partitionsOf = (topicId: number, count: number): readonly PartitionState[] =>
   Array.from({ length: count }, (_, partition) => ({ topicId, partition }) as PartitionState)

@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import { committed } from '../../../broker/state/groups/group.ts'
-import { lastStableOffset } from '../../../broker/state/topics.ts'
+import { lastStableOffset } from '../../../broker/state/topics/topics.ts'
 import { transactionalBatch } from '../engine/kafka-batches.ts'
 import { ManualMachine } from '../engine/manual-machine.ts'
 

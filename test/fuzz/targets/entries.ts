@@ -1,4 +1,4 @@
-// Log entries and state checkpoints (broker/state/entry.ts, broker/state/checkpoint.ts).
+// Log entries and state checkpoints (broker/state/entry/entry.ts, broker/state/checkpoint.ts).
 //
 // Invariants: ENTRY_FORMAT is the only rejection; an accepted entry survives a round trip, and its commands have the
 // encoded types. A checkpoint loads completely or not at all, and loading never throws.
@@ -9,8 +9,8 @@ import {
   writeCheckpoint,
 } from '../../../broker/state/checkpoint.ts'
 import type { Command } from '../../../broker/state/commands.ts'
-import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry.ts'
-import { MemoryStore } from '../../../broker/state/memory-store.ts'
+import { encodeEntry, encodeEntryWithHead, parseEntry } from '../../../broker/state/entry/entry.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { headLength, headPrefixBytes, writeHeadPrefix } from '../../../loglets/entry-head.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
 import { crc32 } from '../../../wire/bytes/crc32.ts'

@@ -4,7 +4,7 @@
 import { tableConfigKey } from '../../../../wire/tables.ts'
 import type { TopicChange } from '../../../state/application.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { mergeConfig, type TopicState } from '../../../state/topics.ts'
+import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
 import { noKafkaTransactions } from './table-batch.ts'
 
 type Config = TopicState['config']

@@ -4,7 +4,7 @@ import { partitionPoint } from '../../../../wire/partition-point.ts'
 import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
 import type { Broker } from '../../../broker.ts'
 import type { PushScheduler } from '../../../gateway/push-scheduler.ts'
-import type { PartitionState } from '../../../state/topics.ts'
+import type { PartitionState } from '../../../state/topics/topics.ts'
 import { openTableBatch } from '../state/table-batch.ts'
 import { type Change, changeOf } from './change.ts'
 

@@ -13,7 +13,7 @@ import type { PushScheduler, PushSource } from '../../../gateway/push-scheduler.
 import { deferRequest } from '../../../load/request-scheduler.ts'
 import type { Call, Caller } from '../../../service/caller.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
-import type { PartitionState, TopicState } from '../../../state/topics.ts'
+import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
 import { lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
 import { type Change, sizeOf } from './change.ts'

@@ -5,7 +5,7 @@ import { tableConfigKey } from '../../../../wire/tables.ts'
 import { verifiableConfigKey } from '../../../../wire/verifiable.ts'
 import type { TopicChange } from '../../../state/application.ts'
 import { type Rejection, rejected } from '../../../state/decisions.ts'
-import { mergeConfig, type TopicState } from '../../../state/topics.ts'
+import { mergeConfig, type TopicState } from '../../../state/topics/topics.ts'
 
 export function isVerifiable({ config }: Pick<TopicState, 'config'>): boolean {
   return config[verifiableConfigKey] === 'true'

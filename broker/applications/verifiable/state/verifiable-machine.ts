@@ -25,7 +25,7 @@ import {
   unknownTopic,
 } from '../../../state/decisions.ts'
 import { verifiableLevel } from '../../../state/feature-level.ts'
-import type { TopicState } from '../../../state/topics.ts'
+import type { TopicState } from '../../../state/topics/topics.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 import { checkConfigChange, isVerifiable } from './topic-rules.ts'
 import { hashedTo, type Tree, treeLevels } from './tree.ts'

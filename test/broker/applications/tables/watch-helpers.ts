@@ -8,7 +8,7 @@ import {
   type StartBrokerOptions,
   startBroker,
 } from '../../../../broker/index.ts'
-import type { PartitionState } from '../../../../broker/state/topics.ts'
+import type { PartitionState } from '../../../../broker/state/topics/topics.ts'
 import {
   type Client,
   type ClientOptions,

@@ -11,7 +11,7 @@ import { IoThrottle } from '../../../../broker/maintenance/cleaner/io-throttle.t
 import { hashWords, KeyHash } from '../../../../broker/maintenance/cleaner/key-hash.ts'
 import { KeyMap } from '../../../../broker/maintenance/cleaner/key-map.ts'
 import type { Command } from '../../../../broker/state/commands.ts'
-import { partitionKey } from '../../../../broker/state/keys.ts'
+import { partitionKey } from '../../../../broker/state/store/keys.ts'
 import { unpackTrusted } from '../../../../broker/state/trusted-frame.ts'
 import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../../loglets/ports/ports.ts'

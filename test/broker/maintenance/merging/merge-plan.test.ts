@@ -4,7 +4,7 @@ import {
   isFragmented,
   isSealDue,
 } from '../../../../broker/maintenance/merging/merge-plan.ts'
-import type { TopicState } from '../../../../broker/state/topics.ts'
+import type { TopicState } from '../../../../broker/state/topics/topics.ts'
 import { segmentsMax } from '../../../../loglets/chain.ts'
 
 const hour = 3_600_000

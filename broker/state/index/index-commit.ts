@@ -1,0 +1,126 @@
+// Turns a partition's uncommitted index changes into store operations. New entries fill up the last block, a block with
+// a replaced entry is rewritten, and blocks below the partition's start are deleted. Adjacent blocks are rewritten
+// together, which merges those that compaction has thinned out.
+
+import type { Steps } from '../steps.ts'
+import { baseOfKey, batchKey } from '../store/keys.ts'
+import type { StateStore, StoreOp, StorePair } from '../store/store.ts'
+import { type IndexEntry, type PartitionState, unchanged } from '../topics/topics.ts'
+import { current, dropRecent, entriesOf, rowsUpTo } from './batch-index.ts'
+import { encodeBlocks, encodeSingles, type IndexRow } from './index-block.ts'
+import type { IndexEntries } from './index-entries.ts'
+
+/** A snapshot of one partition's changes. Apply can continue while it is encoded and stored. */
+export class IndexCommit {
+  private readonly partition: PartitionState
+  private readonly start: number
+  private readonly isTrimmed: boolean
+  /** Apply may add more entries after the first `recentCount`. */
+  private readonly recent: IndexEntries
+  private readonly recentCount: number
+  private readonly changed: PartitionState['changed']
+
+  /** `isTrimmed` says whether the partition's start has advanced since the last commit. */
+  constructor(partition: PartitionState, isTrimmed: boolean) {
+    this.partition = partition
+    this.start = partition.start
+    this.isTrimmed = isTrimmed
+    this.recent = partition.recent
+    this.recentCount = partition.recent.size
+    this.changed = partition.changed.size === 0 ? unchanged : new Map(partition.changed)
+  }
+
+  /** The store must not change between the steps. Without `isCompact`, each entry gets its own row. */
+  *encode(store: StateStore, isCompact: boolean, ops: StoreOp[]): Steps {
+    const { changed, partition, recent, recentCount } = this
+    if (this.isTrimmed) this.deleteTrimmed(store, ops)
+    const recentFrom = recentCount > 0 ? recent.first : undefined
+    const offsets = [...changed.keys()].filter(base => base < (recentFrom ?? Infinity))
+    if (isCompact && recentFrom !== undefined) offsets.push(recentFrom)
+    const encode = isCompact ? encodeBlocks : encodeSingles
+    const rewrite = (rows: readonly StorePair[], added: number): Steps => {
+      const bases = rows.map(([key]) => baseOfKey(key))
+      return replaceRows(partition, bases, encode(this.entries(rows, added)), ops)
+    }
+    let adjacent: StorePair[] = []
+    let coveredTo = 0
+    for (const offset of Float64Array.from(offsets).sort()) {
+      if (offset < coveredTo) continue
+      const last = adjacent.at(-1)
+      const [row, previous] = rowsUpTo(store, partition, offset, last === undefined ? 1 : 2)
+      if (row === undefined || isSameRow(row, last)) continue
+      if (last !== undefined && !isSameRow(previous, last)) {
+        yield* rewrite(adjacent, 0)
+        adjacent = []
+      }
+      adjacent.push(row)
+      if (offset !== recentFrom) coveredTo = endOfRow(row)
+      yield
+    }
+    yield* rewrite(adjacent, recentCount)
+  }
+
+  /** Drops the stored changes from memory. */
+  done(): void {
+    const { partition, recent, recentCount } = this
+    if (recentCount > 0) dropRecent(partition, recent.endOf(recentCount - 1))
+    const changed = partition.changed as Map<number, IndexEntry | undefined>
+    for (const [base, entry] of this.changed) if (changed.get(base) === entry) changed.delete(base)
+    if (changed.size === 0) partition.changed = unchanged
+  }
+
+  /** The current versions of the live entries in `rows`, and of the first `added` new ones. */
+  private *entries(rows: readonly StorePair[], added: number): Generator<IndexEntry> {
+    for (let n = 0; n <= rows.length; n++) {
+      const row = rows[n]
+      const entries = row === undefined ? this.recent : entriesOf([row])
+      const count = row === undefined ? added : entries.size
+      for (let i = entries.endingAfter(this.start); i < count; i++) {
+        const entry = current(this.changed, entries.entryOf(i))
+        if (entry !== undefined) yield entry
+      }
+    }
+  }
+
+  private deleteTrimmed(store: StateStore, ops: StoreOp[]): void {
+    const { topicId, partition } = this.partition
+    const [row] = rowsUpTo(store, this.partition, this.start - 1, 1)
+    if (row === undefined) return
+    const isLive = endOfRow(row) > this.start
+    const last = baseOfKey(row[0]) - (isLive ? 1 : 0)
+    if (last < 0) return
+    const [low, high] = [batchKey(topicId, partition, 0), batchKey(topicId, partition, last)]
+    ops.push({ type: 'deleteRange', low, high })
+  }
+}
+
+function endOfRow(row: StorePair): number {
+  const entries = entriesOf([row])
+  return entries.endOf(entries.size - 1)
+}
+
+function isSameRow(a: StorePair | undefined, b: StorePair | undefined): boolean {
+  return a !== undefined && b !== undefined && baseOfKey(a[0]) === baseOfKey(b[0])
+}
+
+/**
+ * Replaces the adjacent rows at `bases`. Readers can see part of a large commit, and they look up the last row at or
+ * before an offset. That row always has the offset's entry, because new rows are put in descending order, and old ones
+ * are then deleted in ascending order.
+ */
+export function* replaceRows(
+  { topicId, partition }: Pick<PartitionState, 'topicId' | 'partition'>,
+  bases: readonly number[],
+  rows: Iterable<IndexRow>,
+  ops: StoreOp[],
+): Steps {
+  const obsolete = new Set(bases)
+  const puts: StoreOp[] = []
+  for (const [base, value] of rows) {
+    obsolete.delete(base)
+    puts.push({ type: 'put', key: batchKey(topicId, partition, base), value })
+    yield
+  }
+  for (const put of puts.reverse()) ops.push(put)
+  for (const base of obsolete) ops.push({ type: 'delete', key: batchKey(topicId, partition, base) })
+}

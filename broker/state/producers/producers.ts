@@ -1,0 +1,336 @@
+// Idempotent producers (architecture.md 5.3; KIP-98). The first decision applied for a request is final.
+//
+// A lane is an ordered sequence of requests from one producer id and epoch. There is one lane per partition for
+// `produce`, and one command lane for publish and admin requests. A lane keeps its next sequence number and its last
+// five decisions, so a retry gets the original decision before any condition is checked.
+
+import { type Frame, packFrame } from '../../../wire/frames/frame.ts'
+import type { Decision } from '../commands.ts'
+import { rejectedUnstored } from '../decisions.ts'
+import type { PendingCommit, Steps } from '../steps.ts'
+import { prefixRange, producerKey } from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import { unpackTrusted } from '../trusted-frame.ts'
+import { Lane } from './lane.ts'
+import { legacyLane, loadLane, packLane } from './lane-rows.ts'
+import { PartitionLanes } from './partition-lanes.ts'
+
+/** Sequences wrap here, as Kafka's do. */
+export const sequenceModulus = 2 ** 31
+/** Maximum transactional ids in the cluster. */
+export const transactionalIdsMax = 100_000
+export const transactionalIdsPerOwnerMax = 10_000
+/** Maximum non-transactional producers per owner. Beyond this, the least recently used ones are evicted. */
+export const producersPerOwnerMax = 10_000
+/** Producers evicted at a time. */
+const evictionBatchSize = producersPerOwnerMax / 10
+/** Log time after which an idle transactional id expires (Kafka's transactional.id.expiration.ms). */
+export const transactionalIdExpirationMs = 7 * 86_400_000
+
+export interface Producer {
+  readonly id: number
+  epoch: number
+  /** Log time of the last decision, ms. */
+  lastSeen: number
+  readonly commands: Lane
+  /** Kafka's transactional.id. */
+  readonly transactionalId?: string
+  /** The principal that created it. If absent, any client that knows the id may use it. Immutable. */
+  readonly owner?: string
+}
+
+interface Owned {
+  named: number
+  readonly unnamed: Set<Producer>
+}
+
+export class Producers {
+  nextProducerId = 1
+  private readonly store: StateStore
+  private readonly producers = new Map<number, Producer>()
+  private readonly byTransactionalId = new Map<string, Producer>()
+  private readonly byOwner = new Map<string, Owned>()
+  private readonly lanes: PartitionLanes
+  private readonly dirtyProducers = new Set<Producer>()
+  private deletions: StoreOp[] = []
+
+  constructor(store: StateStore) {
+    this.store = store
+    this.lanes = new PartitionLanes(store)
+  }
+
+  load(): void {
+    for (const [, value] of this.store.range(prefixRange(5))) {
+      const row = unpackTrusted(value)
+      const id = row.id as number
+      const commands = new Lane(id, 0)
+      loadLane(commands, row.l as Uint8Array | Frame)
+      const name = row.x as string | undefined
+      const owner = row.o as string | undefined
+      const producer: Producer = {
+        id,
+        epoch: row.e as number,
+        lastSeen: row.s as number,
+        commands,
+        ...(name === undefined ? {} : { transactionalId: name }),
+        ...(owner === undefined ? {} : { owner }),
+      }
+      this.index(producer)
+    }
+  }
+
+  /** Number of transactional ids of an owner. */
+  namedCountOf(owner: string): number {
+    return this.byOwner.get(owner)?.named ?? 0
+  }
+
+  get namedCount(): number {
+    return this.byTransactionalId.size
+  }
+
+  /** Whether the producer may expire. Transactional ones are kept longer, so that earlier clients stay fenced. */
+  isIdle({ lastSeen, transactionalId }: Producer, logTime: number, idleMs: number): boolean {
+    const minIdleMs = transactionalId === undefined ? 0 : transactionalIdExpirationMs
+    return logTime - lastSeen >= Math.max(idleMs, minIdleMs)
+  }
+
+  /** The producer of a transactional id. */
+  named(transactionalId: string): Producer | undefined {
+    return this.byTransactionalId.get(transactionalId)
+  }
+
+  get(id: number): Producer | undefined {
+    return this.producers.get(id)
+  }
+
+  all(): Iterable<Producer> {
+    return this.producers.values()
+  }
+
+  allocate(logTime: number, transactionalId?: string, owner?: string): Producer {
+    return this.insert(this.nextProducerId++, 0, logTime, { transactionalId, owner })
+  }
+
+  /** Restores a transactional producer from another cluster. It keeps its id unless that is taken. */
+  restore(id: number, epoch: number, logTime: number, transactionalId: string): Producer {
+    if (this.producers.has(id) || id >= this.nextProducerId)
+      return this.allocate(logTime, transactionalId)
+    return this.insert(id, epoch, logTime, { transactionalId })
+  }
+
+  /** Sets a new epoch, which fences earlier clients. Recreates the producer if it has expired. */
+  bump(id: number, epoch: number, logTime: number, owner?: string): Producer {
+    const producer = this.producers.get(id) ?? this.insert(id, epoch, logTime, { owner })
+    producer.epoch = epoch
+    this.touch(producer, logTime)
+    return producer
+  }
+
+  /** Gives the transactional id a new producer id, because the old one has exhausted its epochs. */
+  renew(producer: Producer, logTime: number): Producer {
+    const { owner, transactionalId } = producer
+    this.expire([producer])
+    return this.allocate(logTime, transactionalId, owner)
+  }
+
+  touch(producer: Producer, logTime: number): void {
+    producer.lastSeen = logTime
+    this.dirtyProducers.add(producer)
+  }
+
+  /** Removes producers and their lanes. */
+  expire(producers: readonly Producer[]): void {
+    for (const producer of producers) {
+      const { id } = producer
+      this.unindex(producer)
+      this.dirtyProducers.delete(producer)
+      this.deletions.push({ type: 'delete', key: producerKey(id) })
+      this.lanes.delete(id)
+    }
+  }
+
+  /**
+   * Runs one request on a lane: returns the recorded decision for a retry, or calls `decide` and records the result.
+   * `count` is how far the sequence advances. Rejections of the producer identity, and those that `decide` marks as
+   * rejectedUnstored, are not recorded.
+   */
+  run(
+    identity: { readonly id: number; readonly epoch: number; readonly sequence: number },
+    target: { readonly topicId: number; readonly partition: number } | 'command',
+    count: number,
+    logTime: number,
+    decide: () => Decision,
+  ): Decision {
+    let producer = this.producers.get(identity.id)
+    if (producer === undefined || identity.epoch > producer.epoch) {
+      if (identity.sequence !== 0 || identity.id >= this.nextProducerId)
+        return rejectedUnstored(
+          'UNKNOWN_PRODUCER',
+          `producer ${identity.id} with epoch ${identity.epoch} is unknown`,
+          { producerId: identity.id, producerEpoch: identity.epoch },
+        )
+      producer = this.bump(identity.id, identity.epoch, logTime)
+    }
+    if (identity.epoch < producer.epoch)
+      return rejectedUnstored(
+        'PRODUCER_FENCED',
+        `producer ${identity.id} is at epoch ${producer.epoch}, but the request has epoch ${identity.epoch}`,
+        { producerEpoch: producer.epoch },
+      )
+    const lane =
+      target === 'command'
+        ? producer.commands
+        : this.lanes.get(producer.id, producer.epoch, target.topicId, target.partition)
+    if (lane.epoch < identity.epoch) lane.reset(identity.epoch)
+    if (identity.sequence !== lane.next) {
+      const recorded = lane.find(identity.sequence, count)
+      if (recorded !== undefined) return recorded.ok ? { ...recorded, duplicate: true } : recorded
+      return rejectedUnstored(
+        'OUT_OF_ORDER_SEQUENCE',
+        `sequence ${identity.sequence} is neither the next one nor a recent duplicate`,
+        { expected: lane.next, actual: identity.sequence },
+      )
+    }
+    const decision = decide()
+    if (!decision.ok && !decision.decided) return decision
+    lane.next = (lane.next + count) % sequenceModulus
+    lane.record(identity.sequence, count, decision)
+    this.touch(producer, logTime)
+    if (target !== 'command') this.lanes.markDirty(lane)
+    return decision
+  }
+
+  /**
+   * Runs one batch from a Kafka client, by Kafka's rules:
+   * - Without a transactional id, each partition has its own epoch, because clients bump theirs while other partitions
+   *   still receive the old one.
+   * - An expired producer may continue with any sequence number.
+   * - A rejection does not consume a sequence number.
+   */
+  runKafka(
+    identity: { readonly id: number; readonly epoch: number; readonly sequence: number },
+    target: { readonly topicId: number; readonly partition: number },
+    count: number,
+    logTime: number,
+    decide: () => Decision,
+  ): Decision {
+    const { id, epoch, sequence } = identity
+    if (id >= this.nextProducerId)
+      return rejectedUnstored('UNKNOWN_PRODUCER', `producer ${id} was never issued`, {
+        producerId: id,
+      })
+    const producer = this.producers.get(id) ?? this.insert(id, epoch, logTime)
+    const lane = this.lanes.get(id, producer.epoch, target.topicId, target.partition)
+    const isNew = lane.size === 0 && lane.next === 0
+    const isNamed = producer.transactionalId !== undefined
+    const current = isNamed ? producer.epoch : isNew ? epoch : lane.epoch
+    if (epoch < current || (isNamed && epoch > current))
+      return rejectedUnstored(
+        'PRODUCER_FENCED',
+        `producer ${id} is at epoch ${current}, but the request has epoch ${epoch}`,
+        { producerEpoch: current },
+      )
+    const isNewEpoch = epoch > lane.epoch
+    const expected = isNewEpoch ? 0 : lane.next
+    if (!isNew && sequence !== expected) {
+      const recorded = isNewEpoch ? undefined : lane.find(sequence, count)
+      if (recorded?.ok === true) return { ...recorded, duplicate: true }
+      return rejectedUnstored(
+        'OUT_OF_ORDER_SEQUENCE',
+        `sequence ${sequence} is neither the next one nor a recent duplicate`,
+        { expected, actual: sequence },
+      )
+    }
+    const decision = decide()
+    if (!decision.ok) return { ...decision, decided: false }
+    if (isNewEpoch) lane.reset(epoch)
+    lane.epoch = epoch
+    lane.next = (sequence + count) % sequenceModulus
+    lane.record(sequence, count, decision)
+    producer.epoch = Math.max(producer.epoch, epoch)
+    this.touch(producer, logTime)
+    this.lanes.markDirty(lane)
+    return decision
+  }
+
+  /** `isCompact` selects the form of lanes: true from `compactStateLevel` on. The result encodes the produce lanes. */
+  *takeChanges(ops: StoreOp[], isCompact: boolean): Steps<PendingCommit> {
+    for (const deletion of this.deletions) ops.push(deletion)
+    this.deletions = []
+    for (const producer of this.dirtyProducers) {
+      const value = encodeProducer(producer, isCompact)
+      ops.push({ type: 'put', key: producerKey(producer.id), value })
+      yield
+    }
+    this.dirtyProducers.clear()
+    return this.lanes.takeChanges(ops, isCompact)
+  }
+
+  private insert(
+    id: number,
+    epoch: number,
+    logTime: number,
+    {
+      transactionalId,
+      owner,
+    }: { readonly transactionalId?: string | undefined; readonly owner?: string | undefined } = {},
+  ): Producer {
+    const producer: Producer = {
+      id,
+      epoch,
+      lastSeen: logTime,
+      commands: new Lane(id, epoch),
+      ...(transactionalId === undefined ? {} : { transactionalId }),
+      ...(owner === undefined ? {} : { owner }),
+    }
+    if (owner !== undefined) this.evictIfOverLimit(owner)
+    this.index(producer)
+    this.dirtyProducers.add(producer)
+    return producer
+  }
+
+  /** Evicts by replicated data only, never by insertion order, so that all brokers evict the same producers. */
+  private evictIfOverLimit(owner: string): void {
+    const { unnamed } = this.byOwner.get(owner) ?? {}
+    if (unnamed === undefined || unnamed.size < producersPerOwnerMax) return
+    const byIdleTime = [...unnamed].sort((a, b) => a.lastSeen - b.lastSeen || a.id - b.id)
+    this.expire(byIdleTime.slice(0, evictionBatchSize))
+  }
+
+  private index(producer: Producer): void {
+    const { id, transactionalId, owner } = producer
+    this.producers.set(id, producer)
+    if (transactionalId !== undefined) this.byTransactionalId.set(transactionalId, producer)
+    if (owner === undefined) return
+    let owned = this.byOwner.get(owner)
+    if (owned === undefined) {
+      owned = { named: 0, unnamed: new Set() }
+      this.byOwner.set(owner, owned)
+    }
+    if (transactionalId === undefined) owned.unnamed.add(producer)
+    else owned.named++
+  }
+
+  private unindex(producer: Producer): void {
+    const { id, transactionalId, owner } = producer
+    this.producers.delete(id)
+    if (transactionalId !== undefined) this.byTransactionalId.delete(transactionalId)
+    const owned = owner === undefined ? undefined : this.byOwner.get(owner)
+    if (owner === undefined || owned === undefined) return
+    if (transactionalId === undefined) owned.unnamed.delete(producer)
+    else owned.named--
+    if (owned.named === 0 && owned.unnamed.size === 0) this.byOwner.delete(owner)
+  }
+}
+
+function encodeProducer(producer: Producer, isCompact: boolean): Uint8Array {
+  const { id, epoch, lastSeen, commands, transactionalId: x, owner: o } = producer
+  return packFrame({
+    id,
+    e: epoch,
+    s: lastSeen,
+    l: isCompact ? packLane(commands) : legacyLane(commands),
+    ...(x === undefined ? {} : { x }),
+    ...(o === undefined ? {} : { o }),
+  })
+}

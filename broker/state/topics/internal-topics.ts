@@ -1,0 +1,35 @@
+// Creates and deletes the internal topics of applications (application.ts). Runs inside apply.
+
+import { sourceTopicName } from '../../../wire/topic-name.ts'
+import type { InternalTopics } from '../application.ts'
+import { limitReached } from '../decisions.ts'
+import type { StateHash } from '../state-hash.ts'
+import type { TopicRegistry } from './topic-registry.ts'
+import { partitionsMax, type TopicState } from './topics.ts'
+
+export function internalTopicsIn(topics: TopicRegistry, hash: StateHash): InternalTopics {
+  return {
+    get: (source, suffix) => topics.internal.get(`${source.name}/${suffix}`),
+    create(source, suffix, { partitions, config }, { time, effectLsn }) {
+      const count = topics.partitionCount + partitions
+      if (count > partitionsMax)
+        return limitReached('partitions', partitionsMax, 'partitionsMax', count - 1)
+      const name = `${source.name}/${suffix}`
+      const kept = { ...config, 'retention.ms': '-1' }
+      const topic = topics.create(name, partitions, kept, time, effectLsn)
+      hash.string(name)
+      hash.number(topic.id)
+      return topic
+    },
+    delete(topic) {
+      topics.delete(topic)
+      hash.number(topic.id)
+    },
+  }
+}
+
+/** Deletes the internal topics of a deleted source. */
+export function deleteInternalTopics(topics: TopicRegistry, source: TopicState): void {
+  for (const topic of topics.internal.values())
+    if (sourceTopicName(topic.name) === source.name) topics.delete(topic)
+}

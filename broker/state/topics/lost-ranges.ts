@@ -1,0 +1,56 @@
+// Distinguishes offsets skipped after a power cut from those skipped after another loss (corruption, a `memory`
+// loglet).
+//
+// Both are empty index entries that span `lostOffsets`. They differ as follows:
+//
+//   applied at integrityLevel    other losses have `start` = `otherLossMark`
+//   applied before that level    the chain records a power cut as a segment's lost end, until it is trimmed
+//   archived or restored         other losses are two ranges, [1][lostOffsets - 1], which all releases can read
+//
+// An entry from release 0.2.0 whose cause can no longer be determined counts as a power cut.
+
+import { type Chain, lostEndOf, segmentAt } from '../../../loglets/chain.ts'
+import type { Lsn } from '../../../loglets/contract.ts'
+import { type IndexEntry, lostOffsets } from './topics.ts'
+
+/** No batch can start at this byte of a log entry. */
+export const otherLossMark = 2 ** 32 - 1
+
+/** Whether the entry represents offsets that were skipped after a power cut. */
+export function isPowerCut({ length, span, start, lsn }: IndexEntry, chain: Chain): boolean {
+  if (length > 0 || span !== lostOffsets || start === otherLossMark) return false
+  // The entry was restored from a snapshot, so its position says nothing about the cause.
+  if (start > 0) return true
+  const segment = segmentAt(chain, lsn as Lsn)
+  if (segment === undefined || segment.isTrimmed === true || lsn < (segment.trimmedTo ?? 0))
+    return true
+  return lsn >= (lostEndOf(segment)?.from ?? Number.POSITIVE_INFINITY)
+}
+
+/** Whether the entry is the second part of a loss that an archive has split. */
+export function continuesLoss({ length, span }: IndexEntry): boolean {
+  return length === 0 && span === lostOffsets - 1
+}
+
+/** The ranges that represent the lost offsets `[offset, next)` in an archive. */
+export function archivedLoss(
+  offset: number,
+  next: number,
+  wasPowerCut: boolean,
+): readonly (readonly [offset: number, next: number])[] {
+  // Keep the full span, even if the partition starts inside it.
+  if (wasPowerCut) return [[next - lostOffsets, next]]
+  if (next - offset !== lostOffsets) return [[offset, next]]
+  return [
+    [offset, offset + 1],
+    [offset + 1, next],
+  ]
+}
+
+/**
+ * Whether a partition whose `lost` gaps have this many offsets in total has batches that were applied and then became
+ * unreadable. Positions that apply has skipped took no effect, and always account for a multiple of `lostOffsets`.
+ */
+export function hasUnreadableBatches(offsets: number): boolean {
+  return offsets % lostOffsets !== 0
+}

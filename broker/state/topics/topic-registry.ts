@@ -1,0 +1,387 @@
+// Topics, partitions and their batches. All topics and partitions are in memory, and their number is bounded. The batch
+// index is mostly in the store (batch-index.ts).
+
+import { isInternalTopicName } from '../../../wire/topic-name.ts'
+import { BatchIndex, dropRecent, type EntryVisitor } from '../index/batch-index.ts'
+import { BatchLocations } from '../index/batch-locations.ts'
+import { IndexCommit } from '../index/index-commit.ts'
+import { isIndexMigrated } from '../index/index-migration.ts'
+import type { PendingCommit, Steps } from '../steps.ts'
+import { partitionKey, prefixRange, topicKey, topicRanges } from '../store/keys.ts'
+import type { StateStore, StoreOp } from '../store/store.ts'
+import { unpackTrusted } from '../trusted-frame.ts'
+import { decodeTopic, encodePartition, encodeTopic, loadPartition } from './topic-rows.ts'
+import {
+  type CompactingState,
+  type CompactionState,
+  endOf,
+  type IndexEntry,
+  isHidden,
+  lastStableOffset,
+  lostOffsets,
+  newPartitions,
+  type PartitionState,
+  type PartitionTransactions,
+  type TopicRestore,
+  type TopicState,
+  unchanged,
+} from './topics.ts'
+
+/** The final properties of a topic that is being restored. */
+export interface HiddenTopic {
+  readonly restore: string
+  readonly index: number
+  readonly topic: string
+  readonly config: Readonly<Record<string, string>>
+  readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
+  readonly ranges: Uint8Array
+}
+
+export class TopicRegistry {
+  readonly byId = new Map<number, TopicState>()
+  /** Hidden and internal topics are not included. */
+  readonly byName = new Map<string, TopicState>()
+  /** The internal topics of applications, by name. Hidden ones are not included. */
+  readonly internal = new Map<string, TopicState>()
+  /** Topics that are being restored, by the names that they will have. */
+  readonly hidden = new Map<string, TopicState>()
+  /** Topics created by restores, by restore id and index in the archive. */
+  readonly restores = new Map<string, Map<number, TopicState>>()
+  nextTopicId = 1
+  partitionCount = 0
+  /** Bytes of all live batches. */
+  bytes = 0
+  /** Index entries that were added or replaced since the state was loaded. */
+  indexChanges = 0
+  readonly locations: BatchLocations
+  private readonly index: BatchIndex
+  private readonly dirtyTopics = new Set<number>()
+  /** Excludes new, unchanged partitions, which the topic's row implies. */
+  private readonly dirtyPartitions = new Set<PartitionState>()
+  /** Those of `dirtyPartitions` whose start has advanced. */
+  private readonly trimmedPartitions = new Set<PartitionState>()
+  private deletions: StoreOp[] = []
+  private readonly store: StateStore
+  private readonly isCompact: () => boolean
+
+  /** `isCompact` says whether `compactStateLevel` is finalized. */
+  constructor(store: StateStore, isCompact: () => boolean = () => true) {
+    this.store = store
+    this.isCompact = isCompact
+    this.index = new BatchIndex(store)
+    this.locations = new BatchLocations(store, isCompact)
+  }
+
+  load(): void {
+    this.locations.load()
+    for (const [, value] of this.store.range(prefixRange(2))) this.add(decodeTopic(value))
+    for (const [, value] of this.store.range(prefixRange(3))) {
+      const row = unpackTrusted(value)
+      const partition = this.partition(row.t as number, row.p as number)
+      if (partition === undefined) continue
+      loadPartition(partition, row)
+      partition.records = (row.q as number | undefined) ?? this.countRecords(partition)
+      this.bytes += partition.bytes
+    }
+  }
+
+  /** Counts the records of a partition stored before the count existed. Without holes, it is the offset range. */
+  private countRecords(partition: PartitionState): number {
+    const { start, next, compaction } = partition
+    if (compaction.to === 0 && next - start < lostOffsets) return next - start
+    let records = 0
+    for (const entry of this.entriesFrom(partition, start)) records += entry.count
+    this.dirtyPartitions.add(partition)
+    return records
+  }
+
+  /** Whether the stored index consists only of blocks. */
+  get isIndexMigrated(): boolean {
+    return isIndexMigrated(this.store)
+  }
+
+  partition(topicId: number, partition: number): PartitionState | undefined {
+    return this.byId.get(topicId)?.partitions[partition]
+  }
+
+  create(
+    name: string,
+    partitions: number,
+    config: Readonly<Record<string, string>>,
+    createdAt: number,
+    lsn: number,
+  ): TopicState {
+    const id = this.nextTopicId++
+    const topic: TopicState = {
+      id,
+      name,
+      partitions: newPartitions(id, 0, partitions),
+      epochs: [{ partitions, lsn, ends: [] }],
+      config,
+      createdAt,
+    }
+    this.add(topic)
+    this.dirtyTopics.add(id)
+    return topic
+  }
+
+  /** Creates a topic that cannot be found by name yet. `lsn` is the effect LSN. */
+  createHidden(restored: HiddenTopic, createdAt: number, lsn: number): TopicState {
+    const { restore: id, index, ranges, topic: name, config } = restored
+    const topicId = this.nextTopicId++
+    const count = restored.epochs.at(-1)?.[0] ?? 0
+    const topic: TopicState = {
+      id: topicId,
+      name,
+      partitions: newPartitions(topicId, 0, count),
+      epochs: restored.epochs.map(([partitions, ends]) => ({ partitions, lsn, ends })),
+      config,
+      createdAt,
+      restore: { id, index, done: false, ranges: ranges.slice() },
+    }
+    this.add(topic)
+    this.dirtyTopics.add(topicId)
+    return topic
+  }
+
+  /** Completes a restore: makes the topic visible, as if created at `lsn`, and sets its partitions' ranges. */
+  reveal(
+    topic: TopicState,
+    rangeOf: (partition: number) => { readonly start: number; readonly end: number },
+    lsn: number,
+  ): void {
+    for (const partition of topic.partitions) {
+      const { start, end } = rangeOf(partition.partition)
+      partition.next = end
+      this.trim(partition, start, lsn)
+      this.dirtyPartitions.add(partition)
+    }
+    const { id, index } = topic.restore as TopicRestore
+    topic.restore = { id, index, done: true, ranges: new Uint8Array() }
+    topic.epochs = topic.epochs.map(epoch => ({ ...epoch, lsn }))
+    this.hidden.delete(topic.name)
+    this.namesOf(topic).set(topic.name, topic)
+    this.dirtyTopics.add(topic.id)
+  }
+
+  delete(topic: TopicState): void {
+    const { restore } = topic
+    this.byId.delete(topic.id)
+    this.namesOf(topic).delete(topic.name)
+    if (restore !== undefined) {
+      const byIndex = this.restores.get(restore.id)
+      if (byIndex?.get(restore.index) === topic) byIndex.delete(restore.index)
+      if (byIndex?.size === 0) this.restores.delete(restore.id)
+    }
+    this.partitionCount -= topic.partitions.length
+    this.dirtyTopics.delete(topic.id)
+    this.deletions.push({ type: 'delete', key: topicKey(topic.id) })
+    for (const range of topicRanges(topic.id))
+      this.deletions.push({ type: 'deleteRange', ...range })
+    for (const partition of topic.partitions) {
+      if (this.dirtyPartitions.size > 0) this.dirtyPartitions.delete(partition)
+      this.bytes -= partition.bytes
+      partition.changed = unchanged
+    }
+  }
+
+  /** Starts a new partition epoch with `partitions` in total. */
+  addPartitions(topic: TopicState, partitions: number, lsn: number): void {
+    const before = topic.partitions
+    const added = newPartitions(topic.id, before.length, partitions)
+    topic.partitions = [...before, ...added]
+    topic.epochs = [...topic.epochs, { partitions, lsn, ends: before.map(p => p.next) }]
+    this.partitionCount += added.length
+    this.dirtyTopics.add(topic.id)
+  }
+
+  configure(topic: TopicState, config: Readonly<Record<string, string>>): void {
+    topic.config = config
+    this.dirtyTopics.add(topic.id)
+  }
+
+  /** Adds a batch at the partition's end. */
+  append(partition: PartitionState, entry: IndexEntry): void {
+    partition.recent.push(entry)
+    this.indexChanges++
+    partition.next = endOf(entry)
+    partition.bytes += entry.length
+    partition.records += entry.count
+    this.bytes += entry.length
+    this.addLocation(partition, entry)
+    partition.maxTimestamp = entry.maxTimestamp
+    this.dirtyPartitions.add(partition)
+  }
+
+  /** Advances the partition's end to `next`, leaving a hole. */
+  skipTo(partition: PartitionState, next: number): void {
+    partition.next = next
+    this.dirtyPartitions.add(partition)
+  }
+
+  /** Advances the start to `offset`, and drops the index entries entirely below it. `lsn` is the effect LSN. */
+  trim(partition: PartitionState, offset: number, lsn: number): void {
+    if (offset <= partition.start) return
+    partition.changes++
+    const { compaction } = partition
+    partition.trimmedAt = lsn
+    let dropped = 0
+    let compactedBytes = compaction.bytes
+    for (const entry of this.entriesFrom(partition, partition.start)) {
+      if (endOf(entry) > offset) break
+      dropped += entry.length
+      partition.records -= entry.count
+      if (entry.base < compaction.to) compactedBytes -= entry.length
+    }
+    partition.start = offset
+    partition.compaction = {
+      ...compaction,
+      to: Math.max(compaction.to, offset),
+      bytes: offset < compaction.to ? Math.max(0, compactedBytes) : 0,
+    }
+    this.subtractBytes(partition, dropped)
+    dropRecent(partition, offset)
+    this.trimmedPartitions.add(partition)
+  }
+
+  /** The entry that starts at `base`, if it still exists. */
+  at(partition: PartitionState, base: number): IndexEntry | undefined {
+    return this.index.at(partition, base)
+  }
+
+  /** Replaces an entry with `replacement`, which has the same offsets. Undefined removes the entry. */
+  replace(partition: PartitionState, entry: IndexEntry, replacement: IndexEntry | undefined): void {
+    const { compaction } = partition
+    partition.changes++
+    this.indexChanges++
+    const freedBytes = entry.length - (replacement?.length ?? 0)
+    if (partition.changed === unchanged) partition.changed = new Map()
+    writable(partition).set(entry.base, replacement)
+    partition.records -= entry.count - (replacement?.count ?? 0)
+    if (entry.base < compaction.to)
+      partition.compaction = { ...compaction, bytes: Math.max(0, compaction.bytes - freedBytes) }
+    this.subtractBytes(partition, freedBytes)
+    partition.movedTo = Math.max(partition.movedTo, endOf(entry))
+    if (replacement !== undefined) this.addLocation(partition, replacement)
+  }
+
+  setTransactions(partition: PartitionState, transactions: PartitionTransactions): void {
+    partition.transactions = transactions
+    this.dirtyPartitions.add(partition)
+  }
+
+  setCompaction(partition: PartitionState, compaction: CompactionState): void {
+    partition.compaction = compaction
+    this.dirtyPartitions.add(partition)
+  }
+
+  setCompacting(partition: PartitionState, compacting: CompactingState): void {
+    partition.compacting = compacting
+    this.dirtyPartitions.add(partition)
+  }
+
+  setHistoryFrom(partition: PartitionState, lsn: number): void {
+    partition.historyFrom = lsn
+    this.dirtyPartitions.add(partition)
+  }
+
+  /** Indexes the locations of all batches, for a state that predates the location index. */
+  indexAllLocations(): void {
+    for (const topic of this.byId.values())
+      for (const partition of topic.partitions)
+        for (const entry of this.entriesFrom(partition, partition.start))
+          this.addLocation(partition, entry)
+  }
+
+  private addLocation(partition: PartitionState, entry: IndexEntry): void {
+    if (entry.length > 0) this.locations.add(partition, entry)
+  }
+
+  private subtractBytes(partition: PartitionState, bytes: number): void {
+    partition.bytes -= bytes
+    this.bytes -= bytes
+    this.dirtyPartitions.add(partition)
+  }
+
+  /** The entry that covers `offset`, or the last one before it if `offset` is in a hole. */
+  floor(partition: PartitionState, offset: number): IndexEntry | undefined {
+    return this.index.floor(partition, offset)
+  }
+
+  /** Index entries in offset order, from the one that covers `from`. */
+  entriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
+    return this.index.entriesFrom(partition, from)
+  }
+
+  /** See {@link BatchIndex.scan}. */
+  scanEntries(partition: PartitionState, from: number, visit: EntryVisitor): void {
+    this.index.scan(partition, from, visit)
+  }
+
+  /** Like {@link entriesFrom}, but stops at the last stable offset. */
+  *stableEntriesFrom(partition: PartitionState, from: number): Generator<IndexEntry> {
+    const end = lastStableOffset(partition)
+    for (const entry of this.entriesFrom(partition, from)) {
+      if (entry.base >= end) return
+      yield entry
+    }
+  }
+
+  /** Adds the changed topics and partitions to `ops`. Returns the changes of their batches. */
+  *takeChanges(ops: StoreOp[]): Steps<PendingCommit> {
+    for (const deletion of this.deletions) ops.push(deletion)
+    this.deletions = []
+    for (const id of this.dirtyTopics) {
+      const topic = this.byId.get(id)
+      if (topic !== undefined)
+        ops.push({ type: 'put', key: topicKey(id), value: encodeTopic(topic) })
+      yield
+    }
+    this.dirtyTopics.clear()
+    const commits: IndexCommit[] = []
+    for (const partition of this.dirtyPartitions) {
+      const key = partitionKey(partition.topicId, partition.partition)
+      ops.push({ type: 'put', key, value: encodePartition(partition) })
+      commits.push(new IndexCommit(partition, this.trimmedPartitions.has(partition)))
+      yield
+    }
+    this.dirtyPartitions.clear()
+    this.trimmedPartitions.clear()
+    const { index, store } = this
+    const isCompact = this.isCompact()
+    const locations = this.locations.takeChanges()
+    return {
+      *encode(indexOps) {
+        for (const commit of commits) yield* commit.encode(store, isCompact, indexOps)
+        yield* locations.encode(indexOps)
+      },
+      done() {
+        for (const commit of commits) commit.done()
+        locations.done()
+        index.invalidate()
+      },
+    }
+  }
+
+  private namesOf(topic: TopicState): Map<string, TopicState> {
+    if (isHidden(topic)) return this.hidden
+    return isInternalTopicName(topic.name) ? this.internal : this.byName
+  }
+
+  private add(topic: TopicState): void {
+    this.byId.set(topic.id, topic)
+    this.namesOf(topic).set(topic.name, topic)
+    if (topic.restore !== undefined) {
+      const { id, index } = topic.restore
+      const byIndex = this.restores.get(id)
+      if (byIndex === undefined) this.restores.set(id, new Map([[index, topic]]))
+      else byIndex.set(index, topic)
+    }
+    this.partitionCount += topic.partitions.length
+  }
+}
+
+/** The partition's mutable `changed` map. It MUST NOT be the shared `unchanged` map. */
+function writable({ changed }: PartitionState): Map<number, IndexEntry | undefined> {
+  return changed as Map<number, IndexEntry | undefined>
+}

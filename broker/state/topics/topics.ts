@@ -1,0 +1,160 @@
+// The state of topics and partitions. topic-registry.ts maintains it.
+
+import { IndexEntries, type IndexEntry } from '../index/index-entries.ts'
+
+export type { IndexEntry }
+
+/** The progress of key compaction in a partition. */
+export interface CompactionState {
+  /** Below this offset, only the latest record of each key remains. */
+  readonly to: number
+  /** Batch bytes below it. */
+  readonly bytes: number
+  /** Tombstones below it. */
+  readonly tombstones: number
+  /** Tombstones below this offset may be removed `delete.retention.ms` after `horizonTime` (log time). */
+  readonly horizon: number
+  readonly horizonTime: number
+}
+
+/** Bounds on the newest records that may have caused compaction to remove older ones. */
+export interface CompactingState {
+  /** The records are below this offset. */
+  readonly to: number
+  /** The records took effect at or before this LSN. */
+  readonly lsn: number
+}
+
+/** The transaction state of a partition. */
+export interface PartitionTransactions {
+  /** First offset of the oldest open transaction; `Number.MAX_SAFE_INTEGER` if there is none. */
+  unstable: number
+  /** There are no aborted records at or after this offset. */
+  abortedTo: number
+}
+
+export interface PartitionState {
+  readonly topicId: number
+  readonly partition: number
+  /** First readable offset. */
+  start: number
+  /** Offset of the next record. */
+  next: number
+  /** Stored batch bytes between start and next. */
+  bytes: number
+  /** Records in these batches; includes records below `start` in the first batch. */
+  records: number
+  maxTimestamp: number
+  /** No batch from this offset on was relocated, so their locations increase with offsets, unless held back. */
+  movedTo: number
+  compaction: CompactionState
+  /** Undefined if compaction has removed nothing since `integrityLevel`. */
+  compacting: CompactingState | undefined
+  /** Before this log position it is no longer known which transactions were open. */
+  historyFrom: number
+  /** Effect LSN of the last advance of `start`; 0 if it never advanced. */
+  trimmedAt: number
+  /** Undefined if no transaction ever wrote to it. */
+  transactions?: PartitionTransactions
+  /** Increases whenever an index entry is removed or changed. Not part of the replicated state. */
+  changes: number
+  /** Index entries that the store does not have yet. */
+  recent: IndexEntries
+  /** Replacements for entries in `recent` or the store, by base offset; undefined if the entry is gone. */
+  changed: ReadonlyMap<number, IndexEntry | undefined>
+}
+
+/** A topic's partition count from one log position onward. */
+export interface PartitionEpoch {
+  readonly partitions: number
+  /** Effect LSN of the change: batches that took effect below it belong to earlier epochs. */
+  readonly lsn: number
+  /** Next offset of each earlier partition at the time of the change. */
+  readonly ends: readonly number[]
+}
+
+/** The restore that created a topic. The topic cannot be found by its name until the restore is complete. */
+export interface TopicRestore {
+  readonly id: string
+  /** The topic's index in the archive. */
+  readonly index: number
+  readonly done: boolean
+  /** Final start and end of each partition, u64 each; empty once the restore is complete. */
+  readonly ranges: Uint8Array
+}
+
+export interface TopicState {
+  readonly id: number
+  readonly name: string
+  /** Never shrinks. */
+  partitions: readonly PartitionState[]
+  /** Oldest first, starting with the topic's creation. The last one is current. */
+  epochs: readonly PartitionEpoch[]
+  config: Readonly<Record<string, string>>
+  /** Log time, ms. */
+  readonly createdAt: number
+  /** Undefined if no restore created it. */
+  restore?: TopicRestore
+}
+
+type Config = TopicState['config']
+
+/** A topic's configuration after a command has set `config` and removed `unset`. */
+export function mergeConfig(before: Config, config: Config, unset: readonly string[] = []): Config {
+  const kept = Object.entries(before).filter(([key]) => !unset.includes(key))
+  return { ...Object.fromEntries(kept), ...config }
+}
+
+/** The offset after a batch. */
+export function endOf({ base, span }: IndexEntry): number {
+  return base + span
+}
+
+/** Kafka's last stable offset: all transactions below it have ended. Only read-uncommitted readers see past it. */
+export function lastStableOffset({ next, start, transactions }: PartitionState): number {
+  const unstable = transactions?.unstable ?? next
+  return unstable >= next ? next : Math.max(start, unstable)
+}
+
+/** Whether the topic is being restored. It then accepts only restored batches and is invisible to clients. */
+export function isHidden({ restore }: TopicState): boolean {
+  return restore !== undefined && !restore.done
+}
+
+/** Maximum partitions in the cluster. */
+export const partitionsMax = 200_000
+/** How many times a topic's partition count can be set, including at creation. */
+export const partitionEpochsMax = 16
+/** How far offsets jump over a lost range, so that no offset is ever used twice. */
+export const lostOffsets = 2 ** 32
+
+// Shared by all partitions that were never compacted.
+const uncompacted: CompactionState = {
+  to: 0,
+  bytes: 0,
+  tombstones: 0,
+  horizon: 0,
+  horizonTime: 0,
+}
+export const unchanged: ReadonlyMap<number, IndexEntry | undefined> = new Map()
+
+/** Empty partitions with the numbers `[from, to)`. */
+export function newPartitions(topicId: number, from: number, to: number): PartitionState[] {
+  return Array.from({ length: to - from }, (_, i) => ({
+    topicId,
+    partition: from + i,
+    start: 0,
+    next: 0,
+    bytes: 0,
+    records: 0,
+    maxTimestamp: 0,
+    movedTo: 0,
+    trimmedAt: 0,
+    changes: 0,
+    compaction: uncompacted,
+    compacting: undefined,
+    historyFrom: 0,
+    recent: new IndexEntries(),
+    changed: unchanged,
+  }))
+}
