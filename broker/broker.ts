@@ -20,8 +20,10 @@ import {
   defaultBrokerSettings,
   type EngineOptions,
 } from './engine/broker-options.ts'
-import { CheckpointUploader } from './engine/checkpoint-uploader.ts'
-import { Checkpointer, firstScrubMs, scrubIntervalMs } from './engine/checkpointer.ts'
+import { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
+import { Checkpointer, firstScrubMs, scrubIntervalMs } from './engine/checkpoints/checkpointer.ts'
+import { loadState, restoreEmptyStore } from './engine/checkpoints/load-state.ts'
+import { deleteBatchesMax, LogTrimmer } from './engine/checkpoints/log-trimmer.ts'
 import { lagFrom, lagRecords } from './engine/group-lag.ts'
 import { GroupWatch } from './engine/group-watch.ts'
 import { HashChecks, hashCheckEvery } from './engine/hash-checks.ts'
@@ -34,35 +36,33 @@ import {
 } from './engine/health-findings.ts'
 import { createHeartbeat } from './engine/heartbeats.ts'
 import { finalizeCheckMs, LevelGate } from './engine/level-gate.ts'
-import { LiveBatches } from './engine/live-batches.ts'
-import { loadState, restoreEmptyStore } from './engine/load-state.ts'
 import {
   type LogDescription,
   LogOperations,
   type SwitchCheck,
   type SwitchResult,
 } from './engine/log-operations.ts'
-import { deleteBatchesMax, LogTrimmer } from './engine/log-trimmer.ts'
 import { MemberWatch } from './engine/member-watch.ts'
-import { type PastResult, pastResult } from './engine/past-read.ts'
 import { runWithApplyPaused } from './engine/paused-scan.ts'
 import { Persister } from './engine/persister.ts'
-import type { PlannedReads } from './engine/planned-reads.ts'
 import { type ProposalResult, Proposer } from './engine/proposer.ts'
+import { LiveBatches } from './engine/read/live-batches.ts'
+import { type PastResult, pastResult } from './engine/read/past-read.ts'
+import type { PlannedReads } from './engine/read/planned-reads.ts'
 import {
   type GapItem,
   type OffsetSpec,
   Reader,
   type ReadOptions,
   type ReadResult,
-} from './engine/reader.ts'
+} from './engine/read/reader.ts'
+import { nearTailMs, TailCache } from './engine/read/tail-cache.ts'
+import type { TimedOffset } from './engine/read/time-search.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
 import { waitForLogTime } from './engine/stale-log-time.ts'
-import { nearTailMs, TailCache } from './engine/tail-cache.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
-import type { TimedOffset } from './engine/time-search.ts'
 import { type VerifyResult, verifyLog } from './engine/verify-log.ts'
 import { WallClock } from './engine/wall-clock.ts'
 import { BackgroundJobs, type Job, jobDone } from './host/background-jobs.ts'

@@ -15,7 +15,7 @@
 import type { Message, Net, NodeId } from '../../loglets/ports/net.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Progress } from '../engine/replay-cost.ts'
+import type { Progress } from '../engine/checkpoints/replay-cost.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { receiveCheckpoint } from '../state/checkpoint.ts'
 import { writeDataFile } from '../state/checkpoints/data-file.ts'

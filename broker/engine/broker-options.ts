@@ -9,8 +9,8 @@ import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
 import type { TrackedStore } from '../state/checkpoints/tracked-store.ts'
 import type { NodeLevel } from '../state/feature-level.ts'
 import type { StateStore } from '../state/store/store.ts'
+import type { Progress } from './checkpoints/replay-cost.ts'
 import type { ReadOnlyMode } from './read-only.ts'
-import type { Progress } from './replay-cost.ts'
 
 /** Limits of the broker core. docs/configuration.md explains what happens when each is reached. */
 export interface BrokerSettings {

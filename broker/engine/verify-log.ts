@@ -2,7 +2,7 @@ import type { Lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { isUnavailable } from './healer.ts'
-import { readWithRefresh } from './read-with-refresh.ts'
+import { readWithRefresh } from './read/read-with-refresh.ts'
 
 export interface VerifyResult {
   readonly ok: boolean

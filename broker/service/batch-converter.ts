@@ -4,7 +4,7 @@
 import { isKafkaBatch, kafkaCodecOf } from '../../wire/kafka/kafka-batch.ts'
 import { toKafka, toNative } from '../batches/convert.ts'
 import { readStoredHeader } from '../batches/stored-batch.ts'
-import type { ReadItem, ReadResult } from '../engine/reader.ts'
+import type { ReadItem, ReadResult } from '../engine/read/reader.ts'
 import { batchBytesOf, type ReadFormat } from './items.ts'
 
 export const convertedBytesMax = 16 << 20

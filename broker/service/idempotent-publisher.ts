@@ -15,7 +15,7 @@
 import { createHash } from 'node:crypto'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { detachFromCache } from '../engine/reader.ts'
+import { detachFromCache } from '../engine/read/reader.ts'
 import { integrityLevel } from '../state/feature-level.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'

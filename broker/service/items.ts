@@ -7,8 +7,8 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import type { StoredHeader } from '../../wire/kafka/kafka-batch.ts'
 import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { walkStored } from '../batches/stored-batch.ts'
-import type { PastResult } from '../engine/past-read.ts'
-import type { GapItem, ReadResult } from '../engine/reader.ts'
+import type { PastResult } from '../engine/read/past-read.ts'
+import type { GapItem, ReadResult } from '../engine/read/reader.ts'
 import type { FormatOptions } from './requests.ts'
 
 export interface ReadFormat {

@@ -3,7 +3,7 @@
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { DecodeOutput, EncodedRecord } from '../../wire/schemas.ts'
-import type { OffsetSpec } from '../engine/reader.ts'
+import type { OffsetSpec } from '../engine/read/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { ClientQuota, QuotaEntity } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'

@@ -12,7 +12,7 @@
 // read-ahead at the tail, which is in memory, or before the second sequential read.
 
 import type { Broker } from '../broker.ts'
-import { detachFromCache, type ReadItem, type ReadResult } from '../engine/reader.ts'
+import { detachFromCache, type ReadItem, type ReadResult } from '../engine/read/reader.ts'
 import type { ReadAheadBudget, ReadAheadReservation } from '../load/read-ahead-budget.ts'
 import { IndexCursor } from '../state/index/index-cursor.ts'
 import { lastStableOffset, type PartitionState } from '../state/topics/topics.ts'

@@ -4,7 +4,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { visibleEnd } from '../engine/read-plan.ts'
+import { visibleEnd } from '../engine/read/read-plan.ts'
 import type { KafkaAcquireOptions } from '../state/share/commands.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import {

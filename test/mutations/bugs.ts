@@ -474,7 +474,7 @@ export const plantedBugs: readonly PlantedBug[] = [
   },
   {
     name: 'brokers: a state that ends before the log starts is used',
-    file: 'broker/engine/load-state.ts',
+    file: 'broker/engine/checkpoints/load-state.ts',
     find: `  const isBehind = (): boolean => machine.applied < start`,
     replace: `  const isBehind = (): boolean => start < 0`,
     scenario: 'brokers',

@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { array, map, optArray, optBool, optStr, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { OffsetSpec } from '../../engine/reader.ts'
+import type { OffsetSpec } from '../../engine/read/reader.ts'
 import type { FormatOptions } from '../../service/requests.ts'
 import type { ProducerIdentity } from '../../state/producers/producer-identity.ts'
 

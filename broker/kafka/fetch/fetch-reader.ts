@@ -6,8 +6,8 @@
 // waits for the log, so that the client progresses however short its wait time is.
 
 import { runSliced } from '../../../wire/async/time-slice.ts'
-import type { PlannedRead } from '../../engine/planned-read.ts'
-import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { ReadAheadReservation } from '../../load/read-ahead-budget.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'

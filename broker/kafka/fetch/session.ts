@@ -7,7 +7,7 @@
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { fetch } from '../../../wire/kafka/messages/records.ts'
-import { visibleEnd, type WantedRead } from '../../engine/read-plan.ts'
+import { visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import {

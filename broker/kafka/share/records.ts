@@ -2,7 +2,7 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { detachFromCache, type ReadItem } from '../../engine/reader.ts'
+import { detachFromCache, type ReadItem } from '../../engine/read/reader.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { PartitionRuns } from '../../service/share-delivery.ts'
 import type { OffsetRun } from '../../state/share/commands.ts'

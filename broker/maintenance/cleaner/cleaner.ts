@@ -5,7 +5,7 @@
 import { sleepUnless } from '../../../wire/async/abortable.ts'
 import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { LiveBatches } from '../../engine/live-batches.ts'
+import type { LiveBatches } from '../../engine/read/live-batches.ts'
 import type { JobReporter } from '../../host/background-jobs.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
 import { AbortedBatches } from './aborted-batches.ts'

@@ -10,8 +10,8 @@
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { readStoredHeader } from '../../batches/stored-batch.ts'
-import { isMissing, readBatches } from '../../engine/batch-reads.ts'
-import type { LiveBatch, LiveBatches } from '../../engine/live-batches.ts'
+import { isMissing, readBatches } from '../../engine/read/batch-reads.ts'
+import type { LiveBatch, LiveBatches } from '../../engine/read/live-batches.ts'
 import type { Move } from '../../state/commands.ts'
 import { summaryBytes } from '../../state/entry/batch-summary.ts'
 import { moveHeaderBytes } from '../../state/entry/command-format.ts'

@@ -2,7 +2,7 @@
 // its index cursor and as its cache. It is valid until the partition is trimmed, compacted or relocated.
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
-import type { PlannedRead } from '../../engine/planned-read.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
 

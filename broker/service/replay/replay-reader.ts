@@ -4,9 +4,9 @@
 //   while (…) { await reader.prepare(end, maxBytes); result = await reader.read(…); reader.advance(result.next) }
 
 import type { Broker } from '../../broker.ts'
-import type { PlannedRead } from '../../engine/planned-read.ts'
-import type { WantedRead } from '../../engine/read-plan.ts'
-import type { ReadResult } from '../../engine/reader.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import type { WantedRead } from '../../engine/read/read-plan.ts'
+import type { ReadResult } from '../../engine/read/reader.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { PartitionReader, SequenceOptions } from '../sequential-reader.ts'
 import { largeBatchBytes, PrefetchBuffer } from './prefetch-buffer.ts'

@@ -13,7 +13,7 @@
 import { setImmediate as nextLoopIteration, setTimeout as sleep } from 'node:timers/promises'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { Broker } from '../../broker.ts'
-import type { PlannedRead } from '../../engine/planned-read.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import type { PartitionState } from '../../state/topics/topics.ts'
 import type { GatewayContext } from '../context.ts'
 import { SequentialReader } from '../sequential-reader.ts'

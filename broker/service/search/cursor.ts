@@ -6,8 +6,8 @@
 
 import { VarintReader, VarintWriter } from '../../../wire/bytes/varint-buffer.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { OffsetRange } from '../../engine/batch-window.ts'
-import { partitionOf } from '../../engine/reader.ts'
+import type { OffsetRange } from '../../engine/read/batch-window.ts'
+import { partitionOf } from '../../engine/read/reader.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 
 /** The ranges MUST be in partition order. */

@@ -8,7 +8,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { type DecodedFields, hasSchema } from '../../../wire/schemas.ts'
 import type { SearchGap } from '../../../wire/search.ts'
 import { walkStored } from '../../batches/stored-batch.ts'
-import type { OffsetRange } from '../../engine/batch-window.ts'
+import type { OffsetRange } from '../../engine/read/batch-window.ts'
 import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
 import { chunkLength, type TextMatcher } from './text-matcher.ts'
 

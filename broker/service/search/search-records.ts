@@ -10,10 +10,10 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Decoded, DecodedFields } from '../../../wire/schemas.ts'
 import { type FoundRecord, type SearchPage, searchLimits } from '../../../wire/search.ts'
 import type { Broker } from '../../broker.ts'
-import type { BatchWindow, OffsetRange } from '../../engine/batch-window.ts'
-import type { PlannedRead } from '../../engine/planned-read.ts'
-import { sizeOf } from '../../engine/read-plan.ts'
-import { detachFromCache } from '../../engine/reader.ts'
+import type { BatchWindow, OffsetRange } from '../../engine/read/batch-window.ts'
+import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import { sizeOf } from '../../engine/read/read-plan.ts'
+import { detachFromCache } from '../../engine/read/reader.ts'
 import {
   endOf,
   type IndexEntry,

@@ -1,7 +1,7 @@
 // A batch that fails its CRC is read again with its whole entry, which the loglet verifies.
 
 import { expect, it } from 'vitest'
-import { readBatches } from '../../../broker/engine/batch-reads.ts'
+import { readBatches } from '../../../broker/engine/read/batch-reads.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { rawBatch } from '../gateway/raw-client.ts'
 

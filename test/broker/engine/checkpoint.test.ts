@@ -3,7 +3,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { EngineOptions } from '../../../broker/engine/broker-options.ts'
-import { restoreEmptyStore } from '../../../broker/engine/load-state.ts'
+import { restoreEmptyStore } from '../../../broker/engine/checkpoints/load-state.ts'
 import {
   isCheckpoint,
   restoreCheckpoint,

@@ -1,7 +1,7 @@
 // Uncached reads that start together share their `readSlices` calls, but not their failures.
 
 import { describe, expect, it } from 'vitest'
-import { JoinedReads } from '../../../broker/engine/joined-reads.ts'
+import { JoinedReads } from '../../../broker/engine/read/joined-reads.ts'
 import type { IndexEntry } from '../../../broker/state/topics/topics.ts'
 import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'

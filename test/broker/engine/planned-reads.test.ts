@@ -1,8 +1,8 @@
 // Neighbors in a log entry are read as one slice, and are still verified one by one.
 
 import { expect, it, vi } from 'vitest'
-import { PlannedReads } from '../../../broker/engine/planned-reads.ts'
-import { TailCache } from '../../../broker/engine/tail-cache.ts'
+import { PlannedReads } from '../../../broker/engine/read/planned-reads.ts'
+import { TailCache } from '../../../broker/engine/read/tail-cache.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
 import type { IndexEntry } from '../../../broker/state/topics/topics.ts'
 import { encodeBatch, readBatchHeader } from '../../../wire/index.ts'

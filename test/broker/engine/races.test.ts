@@ -2,11 +2,11 @@
 // held-back batches below the trim point, and concurrent checkpoints.
 
 import { describe, expect, it } from 'vitest'
-import { Checkpointer } from '../../../broker/engine/checkpointer.ts'
-import { LiveBatches } from '../../../broker/engine/live-batches.ts'
-import { LogTrimmer } from '../../../broker/engine/log-trimmer.ts'
+import { Checkpointer } from '../../../broker/engine/checkpoints/checkpointer.ts'
+import { LogTrimmer } from '../../../broker/engine/checkpoints/log-trimmer.ts'
 import { Persister } from '../../../broker/engine/persister.ts'
 import { Proposer } from '../../../broker/engine/proposer.ts'
+import { LiveBatches } from '../../../broker/engine/read/live-batches.ts'
 import { ephemeralDisk } from '../../../broker/host/ephemeral-disk.ts'
 import { restoreCheckpoint, writeCheckpoint } from '../../../broker/state/checkpoint.ts'
 import { TrackedStore } from '../../../broker/state/checkpoints/tracked-store.ts'

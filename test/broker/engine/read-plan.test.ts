@@ -2,8 +2,8 @@
 
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { planReads, type ReadPlan, sizeOf } from '../../../broker/engine/read-plan.ts'
-import { TailCache } from '../../../broker/engine/tail-cache.ts'
+import { planReads, type ReadPlan, sizeOf } from '../../../broker/engine/read/read-plan.ts'
+import { TailCache } from '../../../broker/engine/read/tail-cache.ts'
 import { runSteps } from '../../../broker/state/steps.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'

@@ -1,8 +1,8 @@
 // How the reader reports missing bytes: as corrupt, or as trimmed by another broker whose trim is not yet applied here.
 
 import { describe, expect, it } from 'vitest'
-import { Reader } from '../../../broker/engine/reader.ts'
-import { TailCache } from '../../../broker/engine/tail-cache.ts'
+import { Reader } from '../../../broker/engine/read/reader.ts'
+import { TailCache } from '../../../broker/engine/read/tail-cache.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'
 import { TransactionHistory } from '../../../broker/state/transactions/history.ts'

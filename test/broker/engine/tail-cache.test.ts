@@ -1,6 +1,6 @@
 import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { TailCache } from '../../../broker/engine/tail-cache.ts'
+import { TailCache } from '../../../broker/engine/read/tail-cache.ts'
 
 const batchBytes = 700
 const batchOf = (lsn: number, index: number): Uint8Array =>

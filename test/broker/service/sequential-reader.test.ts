@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'
-import type { ReadResult } from '../../../broker/engine/reader.ts'
+import type { ReadResult } from '../../../broker/engine/read/reader.ts'
 import { MemoryBudget } from '../../../broker/load/memory-budget.ts'
 import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
 import { SequentialReader } from '../../../broker/service/sequential-reader.ts'

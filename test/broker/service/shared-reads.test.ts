@@ -2,7 +2,7 @@
 
 import { describe, expect, it } from 'vitest'
 import type { Broker } from '../../../broker/broker.ts'
-import type { ReadResult } from '../../../broker/engine/reader.ts'
+import type { ReadResult } from '../../../broker/engine/read/reader.ts'
 import { BatchConverter } from '../../../broker/service/batch-converter.ts'
 import { readFormat } from '../../../broker/service/items.ts'
 import { type PackedRead, SharedReads } from '../../../broker/service/shared-reads.ts'

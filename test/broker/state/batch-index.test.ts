@@ -2,7 +2,7 @@
 // restarts, the switch to blocks, and the migration of older rows.
 
 import { expect, test } from 'vitest'
-import { LiveBatches } from '../../../broker/engine/live-batches.ts'
+import { LiveBatches } from '../../../broker/engine/read/live-batches.ts'
 import { isBlock } from '../../../broker/state/index/index-block.ts'
 import { isIndexMigrated, migrateIndex } from '../../../broker/state/index/index-migration.ts'
 import { compareLocations, isWindow } from '../../../broker/state/index/location-window.ts'

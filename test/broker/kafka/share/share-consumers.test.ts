@@ -2,7 +2,7 @@
 // compaction and lost records.
 
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { detachFromCache } from '../../../../broker/engine/reader.ts'
+import { detachFromCache } from '../../../../broker/engine/read/reader.ts'
 import { kafkaError } from '../../../../broker/kafka/errors.ts'
 import type { AckTopics } from '../../../../broker/kafka/share/acks.ts'
 import { type Client, connect } from '../../../../client/index.ts'

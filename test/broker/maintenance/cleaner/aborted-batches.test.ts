@@ -2,9 +2,9 @@
 
 import { describe, expect, it } from 'vitest'
 import { walkStored } from '../../../../broker/batches/stored-batch.ts'
-import { pastResult } from '../../../../broker/engine/past-read.ts'
-import { Reader } from '../../../../broker/engine/reader.ts'
-import { TailCache } from '../../../../broker/engine/tail-cache.ts'
+import { pastResult } from '../../../../broker/engine/read/past-read.ts'
+import { Reader } from '../../../../broker/engine/read/reader.ts'
+import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
 import {
   AbortedBatches,
   abortedRetentionMs,

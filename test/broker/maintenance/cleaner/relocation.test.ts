@@ -2,9 +2,9 @@
 
 import { array, assert, asyncProperty, constantFrom, nat, record } from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { LiveBatches } from '../../../../broker/engine/live-batches.ts'
-import { Reader } from '../../../../broker/engine/reader.ts'
-import { TailCache } from '../../../../broker/engine/tail-cache.ts'
+import { LiveBatches } from '../../../../broker/engine/read/live-batches.ts'
+import { Reader } from '../../../../broker/engine/read/reader.ts'
+import { TailCache } from '../../../../broker/engine/read/tail-cache.ts'
 import { IoThrottle } from '../../../../broker/maintenance/cleaner/io-throttle.ts'
 import {
   Relocation,

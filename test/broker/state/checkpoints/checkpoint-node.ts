@@ -1,7 +1,7 @@
 // One node's state store and checkpoints, with a workload shaped like the batch index and a model of each position.
 
 import { expect } from 'vitest'
-import { Checkpointer } from '../../../../broker/engine/checkpointer.ts'
+import { Checkpointer } from '../../../../broker/engine/checkpoints/checkpointer.ts'
 import { restoreCheckpoint } from '../../../../broker/state/checkpoint.ts'
 import { checkpointName, checkpointsIn } from '../../../../broker/state/checkpoints/files.ts'
 import type { CheckpointSizes } from '../../../../broker/state/checkpoints/incremental.ts'

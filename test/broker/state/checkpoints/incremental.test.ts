@@ -2,7 +2,7 @@
 
 import { describe, expect, it, vi } from 'vitest'
 import type { EngineOptions } from '../../../../broker/engine/broker-options.ts'
-import { restoreEmptyStore } from '../../../../broker/engine/load-state.ts'
+import { restoreEmptyStore } from '../../../../broker/engine/checkpoints/load-state.ts'
 import { hasCheckpoint, restoreCheckpoint } from '../../../../broker/state/checkpoint.ts'
 import { checkpointName } from '../../../../broker/state/checkpoints/files.ts'
 import { readFullFile } from '../../../../broker/state/checkpoints/full-file.ts'

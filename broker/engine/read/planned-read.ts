@@ -1,9 +1,9 @@
 // One partition's part of a read plan (read-plan.ts). A plan has many thousands of batches and lives until its response
 // is sent, so it has no object per batch: neighbors in the log share one extent.
 
-import { IndexEntries } from '../state/index/index-entries.ts'
-import type { PartitionState } from '../state/topics/topics.ts'
-import type { AbortedRange } from '../state/transactions/history.ts'
+import { IndexEntries } from '../../state/index/index-entries.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
+import type { AbortedRange } from '../../state/transactions/history.ts'
 import type { Location } from './batch-reads.ts'
 
 /** A batch's bytes once they are read from the log, or the error of that read. A `gap` has no readable records. */

@@ -4,21 +4,21 @@
 // back when it is written, each checkpoint checks the sizes of the files that it inherits, and a periodic scrub
 // verifies their content. After a failed check, a full checkpoint is written from the state store.
 
-import { SerialQueue } from '../../wire/async/serial-queue.ts'
-import { LogloomError } from '../../wire/errors.ts'
-import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../state/checkpoint.ts'
-import { readContent } from '../state/checkpoints/data-file.ts'
-import { checkpointName, checkpointsIn, readFile } from '../state/checkpoints/files.ts'
+import { SerialQueue } from '../../../wire/async/serial-queue.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { hasCheckpoint, removeObsoleteFiles, writeCheckpoint } from '../../state/checkpoint.ts'
+import { readContent } from '../../state/checkpoints/data-file.ts'
+import { checkpointName, checkpointsIn, readFile } from '../../state/checkpoints/files.ts'
 import {
   defaultCheckpointSizes,
   type WrittenCheckpoint,
   writeIncremental,
-} from '../state/checkpoints/incremental.ts'
-import { type Manifest, readManifest } from '../state/checkpoints/manifest.ts'
-import { compactStateLevel } from '../state/feature-level.ts'
-import type { StateMachine } from '../state/state-machine.ts'
-import type { EngineOptions } from './broker-options.ts'
-import type { Persister } from './persister.ts'
+} from '../../state/checkpoints/incremental.ts'
+import { type Manifest, readManifest } from '../../state/checkpoints/manifest.ts'
+import { compactStateLevel } from '../../state/feature-level.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
+import type { EngineOptions } from '../broker-options.ts'
+import type { Persister } from '../persister.ts'
 
 export const firstScrubMs = 60_000
 export const scrubIntervalMs = 3_600_000

@@ -4,16 +4,16 @@
 // A dead location never becomes live again, because batches are only written at the tail. The lowest live location
 // therefore only rises, and a new search only scans the windows that have died since the last one.
 
-import type { Clock } from '../../loglets/ports/ports.ts'
-import { scanLimits, TimeSlicer } from '../../wire/async/time-slicer.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { scanLimits, TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import {
   type BatchLocation,
   compareLocations,
   type LocationWindow,
   type LogLocation,
-} from '../state/index/location-window.ts'
-import type { StateMachine } from '../state/state-machine.ts'
-import type { IndexEntry, PartitionState } from '../state/topics/topics.ts'
+} from '../../state/index/location-window.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 
 export interface LiveBatch extends BatchLocation {
   readonly entry: IndexEntry

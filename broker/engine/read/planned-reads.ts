@@ -1,10 +1,10 @@
 // Reads many partitions together: plans the batches (read-plan.ts) and loads the uncached ones in log order. They
 // become available chunk by chunk, so that a caller with a deadline can use what has arrived.
 
-import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import type { Steps } from '../state/steps.ts'
-import type { IndexEntry, PartitionState } from '../state/topics/topics.ts'
+import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
 import { chunksOf, isIntact, type Location } from './batch-reads.ts'
 import {

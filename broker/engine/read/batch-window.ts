@@ -1,10 +1,10 @@
 // Selects the oldest or the newest batches in offset ranges of many partitions, by merging their indexes in log order.
 // It reads no records.
 
-import { upperBound } from '../../loglets/upper-bound.ts'
-import type { Steps } from '../state/steps.ts'
-import type { TopicRegistry } from '../state/topics/topic-registry.ts'
-import { endOf, type IndexEntry, type PartitionState } from '../state/topics/topics.ts'
+import { upperBound } from '../../../loglets/upper-bound.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
+import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
 
 /** The offsets `[from, to)` of a partition. */
 export interface OffsetRange {

@@ -1,14 +1,14 @@
 // Reads batches from their indexed log locations, as scattered slices, and verifies each CRC. Missing batches are
 // reported, and the caller determines the cause.
 
-import type { Chain } from '../../loglets/chain.ts'
-import type { Lsn } from '../../loglets/contract.ts'
-import { upperBound } from '../../loglets/upper-bound.ts'
-import type { LsnSlice } from '../../loglets/virtual-log/segment.ts'
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { isIntactKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
-import { checkStored, verifyStored } from '../batches/stored-batch.ts'
-import type { IndexEntry } from '../state/topics/topics.ts'
+import type { Chain } from '../../../loglets/chain.ts'
+import type { Lsn } from '../../../loglets/contract.ts'
+import { upperBound } from '../../../loglets/upper-bound.ts'
+import type { LsnSlice } from '../../../loglets/virtual-log/segment.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { isIntactKafkaBatch } from '../../../wire/kafka/kafka-batch.ts'
+import { checkStored, verifyStored } from '../../batches/stored-batch.ts'
+import type { IndexEntry } from '../../state/topics/topics.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 
 /** Why a batch cannot be read. */

@@ -8,15 +8,15 @@
 // Batches only ever lose records, so the largest timestamp seen in an offset range remains an upper bound for it. Long
 // scans cache these bounds, so that later searches can skip the ranges.
 
-import type { Lsn } from '../../loglets/contract.ts'
-import { upperBound } from '../../loglets/upper-bound.ts'
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
-import { LogloomError } from '../../wire/errors.ts'
-import { storedHeaderBytes, timestampBound, walkStored } from '../batches/stored-batch.ts'
-import type { TopicRegistry } from '../state/topics/topic-registry.ts'
-import type { IndexEntry, PartitionState } from '../state/topics/topics.ts'
-import type { AbortedRange, TransactionHistory } from '../state/transactions/history.ts'
+import type { Lsn } from '../../../loglets/contract.ts'
+import { upperBound } from '../../../loglets/upper-bound.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { storedHeaderBytes, timestampBound, walkStored } from '../../batches/stored-batch.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
+import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
 import { isAborted } from './aborted.ts'
 import { readWithRefresh } from './read-with-refresh.ts'
 

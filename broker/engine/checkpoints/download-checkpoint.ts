@@ -1,9 +1,9 @@
 // Downloads a checkpoint from the log's storage backend (architecture.md 5.2). It writes to the local disk only.
 
-import { type CheckpointRecord, ownLogletOf } from '../../loglets/checkpoint-record.ts'
-import { receiveCheckpoint } from '../state/checkpoint.ts'
-import { writeDataFile } from '../state/checkpoints/data-file.ts'
-import type { BrokerOptions } from './broker-options.ts'
+import { type CheckpointRecord, ownLogletOf } from '../../../loglets/checkpoint-record.ts'
+import { receiveCheckpoint } from '../../state/checkpoint.ts'
+import { writeDataFile } from '../../state/checkpoints/data-file.ts'
+import type { BrokerOptions } from '../broker-options.ts'
 
 export type DownloadOptions = Pick<BrokerOptions, 'log' | 'disk' | 'checkpointsDir' | 'logger'>
 

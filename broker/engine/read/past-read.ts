@@ -3,9 +3,9 @@
 // Records of transactions that were open at that position are hidden, even if they committed later. The result is
 // flagged if compaction may have removed a record in favor of one written after the position.
 
-import { transactionalProducerOf } from '../../wire/kafka/kafka-batch.ts'
-import { type PastState, pastLimits } from '../state/topics/past.ts'
-import type { PartitionState } from '../state/topics/topics.ts'
+import { transactionalProducerOf } from '../../../wire/kafka/kafka-batch.ts'
+import { type PastState, pastLimits } from '../../state/topics/past.ts'
+import type { PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
 import type { ReadItem, ReadResult } from './reader.ts'
 

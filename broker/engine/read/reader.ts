@@ -4,22 +4,22 @@
 // Batches read from the log are verified against their CRC. A corrupt batch is reported as a `lost` gap, never skipped
 // silently.
 
-import type { Chain } from '../../loglets/chain.ts'
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { LogloomError } from '../../wire/errors.ts'
-import { pluralize } from '../../wire/text/plural.ts'
-import type { IndexCursor } from '../state/index/index-cursor.ts'
-import { continuesLoss, isPowerCut } from '../state/topics/lost-ranges.ts'
-import { type PastRange, pastRange } from '../state/topics/past.ts'
-import { cleanupPolicy } from '../state/topics/topic-policy.ts'
-import type { TopicRegistry } from '../state/topics/topic-registry.ts'
+import type { Chain } from '../../../loglets/chain.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import type { IndexCursor } from '../../state/index/index-cursor.ts'
+import { continuesLoss, isPowerCut } from '../../state/topics/lost-ranges.ts'
+import { type PastRange, pastRange } from '../../state/topics/past.ts'
+import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import {
   type IndexEntry,
   lastStableOffset,
   type PartitionState,
   type TopicState,
-} from '../state/topics/topics.ts'
-import type { AbortedRange, TransactionHistory } from '../state/transactions/history.ts'
+} from '../../state/topics/topics.ts'
+import type { AbortedRange, TransactionHistory } from '../../state/transactions/history.ts'
 import { isAborted } from './aborted.ts'
 import { isMissing, type MissingBatch } from './batch-reads.ts'
 import { JoinedReads } from './joined-reads.ts'

@@ -1,8 +1,8 @@
 // Recognizes the batches of aborted transactions by the producer in their header. They stay in the log until the
 // cleaner removes them.
 
-import { transactionalProducerOf } from '../../wire/kafka/kafka-batch.ts'
-import type { AbortedRange } from '../state/transactions/history.ts'
+import { transactionalProducerOf } from '../../../wire/kafka/kafka-batch.ts'
+import type { AbortedRange } from '../../state/transactions/history.ts'
 
 /** Whether the batch at `base` belongs to one of the aborted transactions. Only its header is needed. */
 export function isAborted(

@@ -5,8 +5,8 @@
 // chunks that hold its batches, and a chunk stays within one segment, so slow storage does not delay other segments. A
 // caller fails only if its own batches cannot be read.
 
-import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import type { IndexEntry } from '../state/topics/topics.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import type { IndexEntry } from '../../state/topics/topics.ts'
 import { byLocation, chunksOf, type FoundBatch, readBatches } from './batch-reads.ts'
 
 /** Bounds the time for sorting. Further reads start another join. */

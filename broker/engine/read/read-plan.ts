@@ -6,11 +6,11 @@
 // Cached batches cost no I/O, so they are taken first, in the order of the partitions. The first few partitions also
 // get one batch wherever it is in the log. A caller that moves served partitions to the end therefore starves none.
 
-import { wrapperBytes } from '../../wire/kafka/kafka-batch.ts'
-import type { Steps } from '../state/steps.ts'
-import type { TopicRegistry } from '../state/topics/topic-registry.ts'
-import { endOf, lastStableOffset, type PartitionState } from '../state/topics/topics.ts'
-import type { TransactionHistory } from '../state/transactions/history.ts'
+import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
+import type { Steps } from '../../state/steps.ts'
+import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
+import { endOf, lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
+import type { TransactionHistory } from '../../state/transactions/history.ts'
 import { byLocation } from './batch-reads.ts'
 import { type Extent, PlannedRead } from './planned-read.ts'
 import type { TailCache } from './tail-cache.ts'

@@ -1,14 +1,14 @@
 // Loads a broker's initial state (architecture.md 5.2) from its state store. If the store ends before the log begins,
 // or a long replay can be saved, the state comes from a checkpoint: on this disk, the storage backend or another node.
 
-import { LogloomError } from '../../wire/errors.ts'
-import { restoreCheckpoint } from '../state/checkpoint.ts'
-import { checkpointName, checkpointsIn } from '../state/checkpoints/files.ts'
-import { baseOf, defaultCheckpointSizes } from '../state/checkpoints/incremental.ts'
-import { readManifest } from '../state/checkpoints/manifest.ts'
-import { StateMachine } from '../state/state-machine.ts'
-import { allKeys, metaKey } from '../state/store/keys.ts'
-import type { EngineOptions } from './broker-options.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { restoreCheckpoint } from '../../state/checkpoint.ts'
+import { checkpointName, checkpointsIn } from '../../state/checkpoints/files.ts'
+import { baseOf, defaultCheckpointSizes } from '../../state/checkpoints/incremental.ts'
+import { readManifest } from '../../state/checkpoints/manifest.ts'
+import { StateMachine } from '../../state/state-machine.ts'
+import { allKeys, metaKey } from '../../state/store/keys.ts'
+import type { EngineOptions } from '../broker-options.ts'
 import { downloadCheckpoint } from './download-checkpoint.ts'
 import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
 

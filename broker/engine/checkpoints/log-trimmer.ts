@@ -1,17 +1,17 @@
 // Trims the log, once enough checkpoints cover the new trim point (architecture.md 5.2).
 
-import type { Lsn } from '../../loglets/contract.ts'
-import { LogloomError } from '../../wire/errors.ts'
-import { pluralize } from '../../wire/text/plural.ts'
-import { sourceTopicName } from '../../wire/topic-name.ts'
-import type { Command, Decision } from '../state/commands.ts'
-import type { StateMachine } from '../state/state-machine.ts'
-import { endOf, type TopicState } from '../state/topics/topics.ts'
-import type { BrokerOptions } from './broker-options.ts'
+import type { Lsn } from '../../../loglets/contract.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { sourceTopicName } from '../../../wire/topic-name.ts'
+import type { Command, Decision } from '../../state/commands.ts'
+import type { StateMachine } from '../../state/state-machine.ts'
+import { endOf, type TopicState } from '../../state/topics/topics.ts'
+import type { BrokerOptions } from '../broker-options.ts'
+import type { Persister } from '../persister.ts'
+import type { LiveBatches } from '../read/live-batches.ts'
 import type { CheckpointUploader } from './checkpoint-uploader.ts'
 import type { Checkpointer } from './checkpointer.ts'
-import type { LiveBatches } from './live-batches.ts'
-import type { Persister } from './persister.ts'
 
 export interface LogTrimmerOptions extends Pick<BrokerOptions, 'log' | 'clock' | 'checkpoints'> {
   readonly machine: StateMachine
