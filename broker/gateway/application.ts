@@ -2,6 +2,7 @@
 // the same request pipeline as the built-in ones, so they are authorized, admitted, audited and measured alike.
 
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { Settings } from '../config/settings.ts'
 import type { Job } from '../host/background-jobs.ts'
 import type { Finding } from '../host/health.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
@@ -19,6 +20,8 @@ import type { SocketProtocol } from './protocol-detection.ts'
 export interface Application {
   /** Absent if it only uses the operations of others. */
   readonly state?: StateApplication
+  /** Called before the data directory is opened. @throws if the application cannot run with these settings */
+  checkSettings?(settings: Settings): void
   /** Called once for each broker, before it accepts clients. */
   start(context: GatewayContext): ApplicationService
 }

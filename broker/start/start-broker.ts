@@ -6,7 +6,6 @@ import { randomBytes } from 'node:crypto'
 import type { Engines } from '../../loglets/backends.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { applications as registered } from '../applications/index.ts'
-import { requireDuckDb } from '../applications/sql/session/installation.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
@@ -117,7 +116,7 @@ async function startOnce(
   const given = resolveSettings({ flags })
   const settings = given.storage === '' ? given : withoutOldLog(given)
   checkBind(settings)
-  if (settings.sql) requireDuckDb()
+  for (const application of applications) application.checkSettings?.(settings)
   const inMemory = options.data === undefined && settings.loglet.split(',')[0] === 'memory'
   if (inMemory) rejectLogDirs(settings)
   const config = clusterConfigOf(settings)

@@ -9,7 +9,7 @@ import { codeOf, type Import, importsOf, packageOf, rootDirectory, sourceFiles }
 const importers: Readonly<Record<string, RegExp>> = {
   ws: /^wire\/transport\/(socket\.node|server|peer-socket)\.ts$/,
   msgpackr: /^wire\//,
-  lmdb: /^broker\/state\/lmdb-store\.ts$/,
+  lmdb: /^broker\/state\/store\/lmdb-store\.ts$/,
   'prom-client': /^broker\/metrics\//,
   pino: /^broker\/host\/logger\.ts$/,
   jose: /^broker\/security\/(jwt|jwks)\.ts$/,
@@ -119,9 +119,7 @@ describe('folders', () => {
     'security',
     'load',
     'batches',
-    'tlog',
     'schemas',
-    'sql',
     'state',
     'engine',
     'backends',
@@ -188,16 +186,30 @@ describe('folders', () => {
     const wrong = fromState.filter(
       ({ target }) =>
         !isApplicationState(target) &&
-        !/^(wire|broker\/(state|batches))\/|\/(jute|ip-range)\.ts$/.test(target),
+        !/^(wire|broker\/(state|batches))\/|\/ip-range\.ts$/.test(target),
     )
     expect(fromState).not.toEqual([])
     expect(wrong).toEqual([])
   })
 
+  /** The parts of applications that the CLI runs without a broker. */
+  const isStandalone = (file: string): boolean =>
+    /^broker\/applications\/(sql\/(session|duckdb)|verifiable\/tlog)\//.test(file)
+
+  it('keep what the CLI shares with applications free of the state and the layers above it', () => {
+    const outward = imports.filter(
+      ({ file, target }) =>
+        isStandalone(file) && projectOf(target) === 'broker' && !isStandalone(target),
+    )
+    expect(outward.filter(({ target }) => layerOf(target) >= order.indexOf('state'))).toEqual([])
+  })
+
   it('reach the applications only through their list', () => {
     const inward = imports.filter(
       ({ file, target }) =>
-        target.startsWith('broker/applications/') && !file.startsWith('broker/applications/'),
+        target.startsWith('broker/applications/') &&
+        !file.startsWith('broker/applications/') &&
+        !(projectOf(file) === 'broker/cli' && isStandalone(target)),
     )
     expect(new Set(inward.map(({ target }) => target))).toEqual(
       new Set(['broker/applications/index.ts']),
@@ -206,7 +218,7 @@ describe('folders', () => {
 
   it('keep the SDK and what it shares with browsers free of Node', () => {
     const wire =
-      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
+      /^wire\/(?!bytes\/native-crc\.ts|kafka\/codec\/|zookeeper\/|transport\/(\w+\.node|masking|binary-frame|server|frame-gate|peer-socket)\.ts)/
     const shared = imports.filter(({ file }) => file.startsWith('client/') || wire.test(file))
     expect(shared.filter(({ target }) => target.startsWith('node:'))).toEqual([])
     const offenders = [

@@ -29,11 +29,13 @@ async function releaseIn(folder: string): Promise<Release> {
   }
   const { MemoryStore } = (await load(
     'broker/state/store/memory-store.js',
+    'broker/state/memory-store.js',
   )) as typeof import('../../broker/state/store/memory-store.ts')
   return {
     makeMachine: () => new states.StateMachine(new MemoryStore()),
     entries: (await load(
       'broker/state/entry/entry.js',
+      'broker/state/entry.js',
       'broker/engine/entry.js',
     )) as Release['entries'],
     batches: (await load('wire/batches/batch.js', 'wire/batches/batch.js')) as Release['batches'],

@@ -5,8 +5,12 @@ import { sqlRoute, sqlSchemas } from './http.ts'
 import { sqlOperations } from './operations.ts'
 import { postgresProtocol } from './postgres/index.ts'
 import { SqlService } from './service.ts'
+import { requireDuckDb } from './session/installation.ts'
 
 export const sql: Application = {
+  checkSettings: settings => {
+    if (settings.sql) requireDuckDb()
+  },
   start: context => {
     const service = new SqlService(context)
     return {

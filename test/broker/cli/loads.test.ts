@@ -46,7 +46,9 @@ describe('loading', () => {
   )
 
   it('the SQL engine needs no WebSocket library', () => {
-    expect(packagesOf(loadedBy(join(builtCli, '../sql/engine/main.js')))).toEqual(['fzstd'])
+    expect(packagesOf(loadedBy(join(builtCli, '../applications/sql/duckdb/main.js')))).toEqual([
+      'fzstd',
+    ])
   })
 
   it('detects the packages that the broker imports', () => {

@@ -1,4 +1,4 @@
-// Runs DuckDB in a child process (engine/main.ts), so that a statement that crashes or hangs costs only itself.
+// Runs DuckDB in a child process (duckdb/main.ts), so that a statement that crashes or hangs costs only itself.
 //
 // The process stores nothing. A job that does not run to its end, for whatever reason, therefore kills it, and the next
 // job starts another.
