@@ -7,19 +7,8 @@ export interface PlantedBug {
   readonly file: string
   readonly find: string
   readonly replace: string
-  /** The scenario that must detect it. */
-  readonly scenario:
-    | 'log'
-    | 'broker'
-    | 'interval'
-    | 'brokers'
-    | 'brokers-interval'
-    | 'tables'
-    | 'cluster'
-    | 'blocks'
-    | 'block-loglet'
-    | 'register'
-    | 'zookeeper'
+  /** The scenario that must detect it: a key of `scenarios`. */
+  readonly scenario: string
 }
 
 export const plantedBugs: readonly PlantedBug[] = [

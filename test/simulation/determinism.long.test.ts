@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { rotated } from '../rotation.ts'
+import { withAppliedCommands } from './applied-commands.ts'
 import type { RunResult } from './log-scenario.ts'
 import { runSeeds, scenarios } from './run.ts'
 
@@ -224,8 +225,8 @@ describe.each(rotated(Object.entries(scenarios), 3))('the %s scenario', (name, r
   it('is deterministic for one seed, and differs for another', async () => {
     const digests = new Set<string>()
     for (const seed of [3, 4, 5]) {
-      const again = await run(seed)
-      expect(again).toEqual(results.get(seed) ?? (await run(seed)))
+      const again = await withAppliedCommands(() => run(seed))
+      expect(again).toEqual(results.get(seed) ?? (await withAppliedCommands(() => run(seed))))
       digests.add(again.digest)
     }
     expect(digests.size).toBe(3)

@@ -6,6 +6,7 @@
 // register (the Paxos metastore), zookeeper.
 
 import { pathToFileURL } from 'node:url'
+import { withAppliedCommands } from './applied-commands.ts'
 import { blockLogletScenario } from './block-loglet-scenario.ts'
 import { blocksScenario } from './blocks-scenario.ts'
 import { brokerScenario, intervalScenario } from './broker-scenario.ts'
@@ -64,7 +65,7 @@ export async function runSeeds(
     seed++
   ) {
     try {
-      const result = await run(seed)
+      const result = await withAppliedCommands(() => run(seed))
       onResult(seed, result)
       events += result.events
       for (const [state, count] of result.states)
