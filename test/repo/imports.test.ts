@@ -240,6 +240,7 @@ describe('time, randomness and files', () => {
   const adapters = new Set([
     'loglets/ports/node-disk.ts',
     'loglets/ports/node-clock.ts',
+    'loglets/ports/timers.ts',
     'loglets/ports/node-frames.ts',
     'loglets/etcd/grpc.ts',
     'loglets/kafka/connection.ts',

@@ -1,0 +1,65 @@
+// Callback timers on a `Clock`. On the system clock they are Node's timers, which need no promise or abort signal and
+// can be unreferenced. On any other clock they use `sleep`, so that an implementation needs no further methods.
+
+import { nodeClock } from './node-clock.ts'
+import type { Clock } from './ports.ts'
+
+/** Idempotent. The callback is not called afterwards. */
+export type CancelTimer = () => void
+
+export interface TimerOptions {
+  /** The timer does not keep the process alive. */
+  readonly unref?: boolean
+}
+
+/** Like `setTimeout`. */
+export function runAfter(
+  clock: Clock,
+  ms: number,
+  fn: () => void,
+  options?: TimerOptions,
+): CancelTimer {
+  if (clock === nodeClock) return toCancel(setTimeout(fn, ms), options)
+  const cancellation = new AbortController()
+  const { signal } = cancellation
+  void clock.sleep(Math.max(0, ms), signal).then(
+    () => {
+      if (!signal.aborted) fn()
+    },
+    error => {
+      if (!signal.aborted) throw error
+    },
+  )
+  return () => cancellation.abort('canceled')
+}
+
+/** Like `setInterval`. */
+export function runEvery(
+  clock: Clock,
+  ms: number,
+  fn: () => void,
+  options?: TimerOptions,
+): CancelTimer {
+  if (clock === nodeClock) return toCancel(setInterval(fn, ms), options)
+  let isCanceled = false
+  const tick = (): void => {
+    if (isCanceled) return
+    void clock.sleep(ms).then(tick)
+    fn()
+  }
+  void clock.sleep(ms).then(tick)
+  return () => {
+    isCanceled = true
+  }
+}
+
+/** Like `setImmediate`. */
+export function runSoon(clock: Clock, fn: () => void): void {
+  if (clock === nodeClock) setImmediate(fn)
+  else void clock.sleep(0).then(fn)
+}
+
+function toCancel(timer: NodeJS.Timeout, options: TimerOptions | undefined): CancelTimer {
+  if (options?.unref === true) timer.unref()
+  return () => clearTimeout(timer)
+}
