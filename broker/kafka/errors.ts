@@ -159,10 +159,16 @@ export function kafkaCodeOf(error: unknown): number {
   return codes[error.code as ErrorCode] ?? kafkaError.unknownServerError
 }
 
+/** Retriable errors of a partition leader. Clients treat them as fatal if a coordinator sends them. */
+const leaderCodes: ReadonlySet<number> = new Set([
+  kafkaError.notLeaderOrFollower,
+  kafkaError.requestTimedOut,
+  kafkaError.kafkaStorageError,
+])
+
 /** Maps retriable partition leader errors to COORDINATOR_NOT_AVAILABLE, for coordinator APIs. */
 export function coordinatorCode(code: number): number {
-  const isTransient = code === kafkaError.notLeaderOrFollower || code === kafkaError.requestTimedOut
-  return isTransient ? kafkaError.coordinatorNotAvailable : code
+  return leaderCodes.has(code) ? kafkaError.coordinatorNotAvailable : code
 }
 
 /** Whether the error is meant for the client, unlike an internal one. */
