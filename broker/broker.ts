@@ -66,6 +66,7 @@ import { TailTimeout } from './engine/tail-timeout.ts'
 import { type VerifyResult, verifyLog } from './engine/verify-log.ts'
 import { WallClock } from './engine/wall-clock.ts'
 import { BackgroundJobs, type Job, jobDone } from './host/background-jobs.ts'
+import { logUnexpected, unavailableCodes } from './host/background-proposals.ts'
 import { type BrokerHealth, type Finding, summarizeHealth, unavailable } from './host/health.ts'
 import { LogThrottle } from './host/log-throttle.ts'
 import type { CleaningStats } from './maintenance/cleaner/cleaner.ts'
@@ -907,7 +908,7 @@ export class Broker {
       isMetered: () => this.isMetered,
     })
     this.loops.push(
-      followTail(log, applier, clock, signal),
+      followTail(log, applier, clock, this.options.logger, signal),
       jobs.every('session-watch', stampEveryMs, heartbeat),
       jobs.every('feature-level', finalizeCheckMs, async () => {
         for (const command of this.levels.finalizeCommands()) await proposer.propose(command)
@@ -1107,7 +1108,9 @@ export class Broker {
     if (!this.settings.shared || own === undefined || live.size === 1) return
     const command = { type: 'expire', session: own.id, next: own.next } as const
     // If this fails, the session times out instead.
-    await this.proposer.propose(command).catch(() => {})
+    await this.proposer
+      .propose(command)
+      .catch(logUnexpected(this.options.logger, 'end the session', unavailableCodes))
   }
 
   private async shutDown(drainMs: number, hopeless?: AbortSignal): Promise<void> {

@@ -18,6 +18,7 @@ import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Broker } from '../broker.ts'
+import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { type Finding, noted } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
@@ -419,7 +420,7 @@ export class ClusterNode {
     // If this fails, the sessions time out instead.
     await Promise.all([this.roster.broadcast(), this.metaStore.read()])
       .then(() => broker.endSessions(node => discovery.isDead(node)))
-      .catch(() => {})
+      .catch(logUnexpected(this.logger, 'end the sessions of stopped brokers', unavailableCodes))
   }
 
   /** The brokers that are up, in the form sent to clients. */

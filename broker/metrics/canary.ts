@@ -4,7 +4,10 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { decodeBatch, encodeBatch, readBatchHeader } from '../../wire/batches/batch.ts'
 import type { Broker } from '../broker.ts'
+import { logUnexpected } from '../host/background-proposals.ts'
+import type { BrokerLogger } from '../host/logger.ts'
 import { Histogram } from '../load/stats.ts'
+import { rejectionError } from '../service/propose.ts'
 
 /** Has a ten-minute retention: the records are not needed once they have been read back. */
 export const canaryTopic = '__canary'
@@ -22,6 +25,7 @@ export class CanaryStats {
 export interface CanaryOptions {
   readonly broker: Broker
   readonly clock: Clock
+  readonly logger: BrokerLogger
   readonly nodeId: string
   readonly intervalMs: number
   readonly stats: CanaryStats
@@ -29,7 +33,8 @@ export interface CanaryOptions {
 
 /** Runs until the signal is aborted. Never rejects. */
 export async function runCanary(options: CanaryOptions, signal: AbortSignal): Promise<void> {
-  const { clock, intervalMs, stats } = options
+  const { clock, intervalMs, logger, stats } = options
+  const report = logUnexpected(logger, 'canary probe', ['SHUTTING_DOWN', 'OUTCOME_UNKNOWN'])
   for (let serial = 0; !signal.aborted; serial++) {
     try {
       await clock.sleep(intervalMs, signal)
@@ -38,8 +43,9 @@ export async function runCanary(options: CanaryOptions, signal: AbortSignal): Pr
     }
     try {
       await probe(options, serial)
-    } catch {
+    } catch (error) {
       stats.failed++
+      report(error)
     }
   }
 }
@@ -55,7 +61,7 @@ async function probe(
   const startedMs = clock.now()
   const produce = { type: 'produce', topicId, partition: 0, batch } as const
   const decision = await broker.propose({ ...produce, header: readBatchHeader(batch) })
-  if (!decision.ok) throw new Error(decision.message)
+  if (!decision.ok) throw rejectionError(decision)
   const offset = decision.offsets?.[0]?.offset ?? 0
   const { items } = await broker.read(topicId, 0, offset, readBytesMax)
   const [item] = items
@@ -77,6 +83,6 @@ async function ensureTopic(broker: Broker): Promise<number> {
     config: { 'retention.ms': String(retentionMs) },
     ifNotExists: true,
   })
-  if (!decision.ok) throw new Error(decision.message)
+  if (!decision.ok) throw rejectionError(decision)
   return decision.result?.['topicId'] as number
 }

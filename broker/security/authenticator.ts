@@ -6,6 +6,7 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { LogloomError } from '../../wire/errors.ts'
+import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { type AdminToken, administrator } from './admin-token.ts'
 import { checkApiKey, type KnownKeys, principalOf } from './api-keys.ts'
@@ -50,6 +51,7 @@ export type AuthFailures = Map<Mechanism | 'missing', number>
 
 const mintTtlMsDefault = 900_000
 const keysWarningIntervalMs = 30_000
+const logUnreachable = Symbol('log unreachable')
 const scramMissing = 'the key predates SCRAM support: use PLAIN, or create a new key'
 
 export class Authenticator {
@@ -90,7 +92,11 @@ export class Authenticator {
     const found = await this.check(kind, token)
     if (typeof found === 'string') return this.reject(kind, address, found)
     if (typeof found !== 'symbol') return found
-    return this.reject(kind, address, 'the JWT signing keys are unavailable', true)
+    const cause =
+      found === logUnreachable
+        ? 'the latest API keys cannot be read from the log'
+        : 'the JWT signing keys are unavailable'
+    return this.reject(kind, address, cause, true)
   }
 
   /** Logs the cause and, after a delay that grows with each failure, throws a generic AUTHENTICATION_FAILED. */
@@ -108,7 +114,7 @@ export class Authenticator {
 
   /** Handles SCRAM's client-first message. @throws AUTHENTICATION_FAILED */
   async beginScram(hash: ScramHash, message: string, address: string): Promise<ScramExchange> {
-    const { catchUp, keys } = this.options
+    const { keys } = this.options
     const begin = (): ScramExchange =>
       new ScramExchange(
         hash,
@@ -118,7 +124,7 @@ export class Authenticator {
     try {
       const exchange = begin()
       if (keys.apiKey(exchange.user) !== undefined) return exchange
-      await catchUp().catch(() => {})
+      await this.catchUp()
       return begin()
     } catch (error) {
       if (!(error instanceof ScramError)) throw error
@@ -260,11 +266,25 @@ export class Authenticator {
    * Catches up with the log and checks again before rejecting a token. This is done for every cause, so that all
    * failures take the same time.
    */
-  private async withFreshKeys(check: () => Principal | string): Promise<Principal | string> {
+  private async withFreshKeys(
+    check: () => Principal | string,
+  ): Promise<Principal | string | symbol> {
     const found = check()
     if (typeof found !== 'string') return found
-    await this.options.catchUp().catch(() => {})
-    return check()
+    const isFresh = await this.catchUp()
+    const again = check()
+    return isFresh || typeof again !== 'string' ? again : logUnreachable
+  }
+
+  /** @returns false if the log could not be read, so that recent keys may be unknown */
+  private async catchUp(): Promise<boolean> {
+    try {
+      await this.options.catchUp()
+      return true
+    } catch (error) {
+      logUnexpected(this.options.logger, 'read the latest credentials', ['SHUTTING_DOWN'])(error)
+      return false
+    }
   }
 
   private async checkJwt(token: string): Promise<Principal | string | symbol> {

@@ -7,15 +7,16 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { logUnexpected, proposeWithRetry, unavailableCodes } from '../host/background-proposals.ts'
 import type { Access } from '../security/authorizer.ts'
 import { claimKey } from '../state/groups/claim.ts'
+import type { Member } from '../state/groups/group.ts'
 import type { MemberView } from '../state/groups/member-view.ts'
 import type { MemberCaller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { memberKey } from './memberships.ts'
+import { proposeOrThrow } from './propose.ts'
 
-/** Backoff before retrying a failed proposal. */
-const retryMs = 500
 const withheldCheckMs = 100
 
 type Assigned = MemberView['assigned']
@@ -110,9 +111,10 @@ export class Membership {
       this.caller.reportDenied('joinGroup', denial)
       this.caller.push({ op: 'assignment', group, memberId, error: denial.toWire() })
       // Free its partitions now. If that cannot be proposed, the session timeout frees them.
-      this.context.broker
-        .propose({ type: 'leaveGroup', group, memberId })
-        .catch(() => this.proposeDetach())
+      this.context.broker.propose({ type: 'leaveGroup', group, memberId }).catch(error => {
+        logUnexpected(this.context.logger, 'remove a group member', unavailableCodes)(error)
+        this.proposeDetach()
+      })
       return false
     }
   }
@@ -120,13 +122,19 @@ export class Membership {
   /** Retried until it is in the log, because otherwise the member would never expire. */
   private proposeDetach(): void {
     const { group, memberId, attachment } = this.options
-    this.context.broker
-      .propose({ type: 'detachMember', group, memberId, attachment })
-      .catch(error => {
-        // This broker is shutting down. The end of its session detaches its members anyway.
-        if ((error as LogloomError).code === 'SHUTTING_DOWN') return
-        this.context.timers.after(retryMs, () => this.proposeDetach())
-      })
+    const member = this.currentMember()
+    // At shutdown, the end of this broker's session detaches its members.
+    void proposeWithRetry(this.context, {
+      operation: 'detach a group member',
+      propose: () =>
+        proposeOrThrow(this.context, { type: 'detachMember', group, memberId, attachment }),
+      isNeeded: () => member !== undefined && this.currentMember() === member,
+    })
+  }
+
+  /** The member in the state. Each join replaces the object. */
+  private currentMember(): Member | undefined {
+    return this.context.broker.group(this.options.group)?.members.get(this.options.memberId)
   }
 
   /** Stops all notifications. */
@@ -176,12 +184,14 @@ export class Membership {
     if (this.attaching) return
     this.attaching = true
     const { group, memberId, attachment } = this.options
-    this.context.broker
-      .propose({ type: 'attachMember', group, memberId, attachment })
-      .catch(() => this.context.timers.after(retryMs, () => this.pushChanges()))
-      .finally(() => {
-        this.attaching = false
-      })
+    void proposeWithRetry(this.context, {
+      operation: 'attach a group member',
+      propose: () =>
+        proposeOrThrow(this.context, { type: 'attachMember', group, memberId, attachment }),
+      isNeeded: () => !this.ended,
+    }).finally(() => {
+      this.attaching = false
+    })
   }
 
   /**

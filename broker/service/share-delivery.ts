@@ -8,6 +8,7 @@ import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { detachFromCache, type ReadResult } from '../engine/read/reader.ts'
+import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { OffsetRun } from '../state/share/commands.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
 import type { Acquired } from '../state/share/share-partition.ts'
@@ -170,7 +171,7 @@ function before(read: ReadResult, end: number): ReadResult {
  * complement of `runs`.
  */
 async function releaseUndelivered(
-  { broker }: GatewayContext,
+  { broker, logger }: GatewayContext,
   { group: name, memberId }: Member,
   runs: readonly OffsetRun[],
 ): Promise<void> {
@@ -195,5 +196,5 @@ async function releaseUndelivered(
   // If this fails, the records are redelivered when their locks expire.
   await broker
     .propose({ type: 'releaseRecords', group: name, memberId, except })
-    .catch(() => undefined)
+    .catch(logUnexpected(logger, 'release queue records', unavailableCodes))
 }

@@ -5,6 +5,7 @@
 // that expires groups may run another release.
 
 import type { Broker } from '../broker.ts'
+import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import type { GatewayContext } from './context.ts'
 
@@ -39,6 +40,6 @@ export function keepAlive(context: GatewayContext, group: ShareGroup, memberId: 
       lockMs: 0,
     })
     // The next request tries again.
-    .catch(() => {})
+    .catch(logUnexpected(context.logger, 'keep a queue alive', unavailableCodes))
     .finally(() => names.delete(group.name))
 }

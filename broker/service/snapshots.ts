@@ -6,6 +6,7 @@ import { randomBytes } from 'node:crypto'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
+import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import { chunkTypes } from '../snapshot/format.ts'
 import { ItemsError, parseItems } from '../snapshot/items.ts'
 import {
@@ -59,7 +60,10 @@ export async function openSnapshot(
   const hold = { type: 'holdSnapshot', hold: id, ms, maxMs, begins: true } as const
   const decision = await proposeOrThrow(context, hold)
   // The client cannot renew before it has the id, and a large image takes long. Its own renewal reports a lost hold.
-  const renew = (): void => void broker.propose({ ...hold, begins: false }).catch(() => {})
+  const renew = (): void =>
+    void broker
+      .propose({ ...hold, begins: false })
+      .catch(logUnexpected(context.logger, 'renew a snapshot hold', unavailableCodes))
   const renewals = setInterval(renew, Math.max(ms / renewalsPerHold, renewalMsMin))
   try {
     // Include everything that any broker acknowledged before the request.
@@ -81,7 +85,9 @@ export async function openSnapshot(
       version,
     }
   } catch (error) {
-    await broker.propose({ type: 'releaseSnapshot', hold: id }).catch(() => {})
+    await broker
+      .propose({ type: 'releaseSnapshot', hold: id })
+      .catch(logUnexpected(context.logger, 'release a snapshot hold', unavailableCodes))
     throw error
   } finally {
     clearInterval(renewals)

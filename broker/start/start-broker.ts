@@ -282,8 +282,12 @@ async function start(
   log.onChain(chain => history.onChain(chain))
   void history.run(stopping.signal)
   const { canaryIntervalMs: intervalMs } = settings
-  if (intervalMs > 0 && !settings.readOnly)
-    void runCanary({ broker, clock: nodeClock, nodeId, intervalMs, stats: canary }, stopping.signal)
+  if (intervalMs > 0 && !settings.readOnly) {
+    void runCanary(
+      { broker, logger, clock: nodeClock, nodeId, intervalMs, stats: canary },
+      stopping.signal,
+    )
+  }
   const monitoring = monitor?.(stopping.signal)
   let closing: Promise<void> | undefined
   const close = (): Promise<void> => {

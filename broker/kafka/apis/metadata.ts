@@ -7,6 +7,7 @@ import {
   metadata as metadataApi,
   operationsOmitted,
 } from '../../../wire/kafka/messages/cluster.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
@@ -52,7 +53,9 @@ async function allTopics(
   const { broker } = ctx.context
   const { access } = ctx.caller
   // If the log is unreachable, serve possibly stale metadata.
-  await broker.fresh().catch(() => {})
+  await broker
+    .fresh()
+    .catch(logUnexpected(ctx.context.logger, 'check the log tail', unavailableCodes))
   const visible = [...broker.topics()].filter(
     ({ name }) => access === undefined || access.mayDescribe('topic', name),
   )
@@ -120,7 +123,9 @@ export const findCoordinator = defineHandler({
   async handle(ctx, { key, keyType, keys }) {
     const { context, metadata, localEndpoint, version } = ctx
     // Catch up first, so that all brokers name the same coordinator. If that fails, use the local state.
-    await context.broker.fresh().catch(() => {})
+    await context.broker
+      .fresh()
+      .catch(logUnexpected(context.logger, 'check the log tail', unavailableCodes))
     const brokers = metadata.brokers(localEndpoint)
     const find = (name: string): CoordinatorResult => {
       const errorCode = checkKey(ctx, keyType, name)

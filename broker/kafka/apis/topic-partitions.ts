@@ -3,6 +3,7 @@
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { describeTopicPartitions as api } from '../../../wire/kafka/messages/topics.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
 import { authorizedOperations } from '../authorized-operations.ts'
 import { kafkaCodeOf, kafkaError } from '../errors.ts'
@@ -23,7 +24,9 @@ export const describeTopicPartitions = defineHandler({
     const { cursor, partitionsMax } = request
     if (!hasValidCursor(request)) return errorResponse(request, kafkaError.invalidRequest)
     // As for Metadata, serve possibly stale data if the log is unreachable.
-    await ctx.topics.fresh().catch(() => {})
+    await ctx.topics
+      .fresh()
+      .catch(logUnexpected(context.logger, 'check the log tail', unavailableCodes))
     const brokers = metadata.brokers(ctx.localEndpoint)
     const topics: Topic[] = []
     let remaining = Math.max(1, Math.min(partitionsMax, partitionsPerPageMax))

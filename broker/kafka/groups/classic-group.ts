@@ -38,7 +38,7 @@ export interface ClassicGroupDependencies {
   readonly membersMax: number
   /** True if the members' subscriptions may use this many bytes in total. */
   readonly hasCapacity: (bytes: number) => boolean
-  /** Writes the assignment to the log. Resolves with an error code, or 0. */
+  /** Writes the assignment to the log, with retries if it has no members. Resolves with an error code, or 0. */
   readonly store: (arrangement: ClassicArrangement, generation: number) => Promise<number>
   /** Called when the group has no members and no pending members. */
   readonly onIdle: () => void
@@ -496,7 +496,8 @@ export class ClassicGroup {
     // Keep the protocol, because DescribeGroups reports the last one used.
     this.state = 'Empty'
     this.leader = ''
-    if (this.isStored) void this.store().then(() => this.notifyIfIdle())
+    // A write in flight may still store members.
+    if (this.isStored || this.isStoring) void this.store()
     else this.notifyIfIdle()
   }
 
@@ -519,6 +520,7 @@ export class ClassicGroup {
     const code = await this.deps.store({ leader, protocol, protocolType, members }, generation)
     this.storing--
     if (code === 0) this.isStored = members.size > 0
+    this.notifyIfIdle()
     return code
   }
 

@@ -7,12 +7,14 @@
 import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isLegacyGroupName } from '../../../wire/group-name.ts'
+import { proposeWithRetry } from '../../host/background-proposals.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { serveShareConsumers } from '../../service/share-members.ts'
 import { checkGroupName } from '../../service/validation.ts'
 import { kafka4Level } from '../../state/feature-level.ts'
 import { type ClassicArrangement, rowOf } from '../../state/groups/classic.ts'
+import type { GroupCommand } from '../../state/groups/commands.ts'
 import type { Group } from '../../state/groups/group.ts'
 import { groupsMax } from '../../state/groups/registry.ts'
 import { coordinatorCode, kafkaCodeOf, kafkaError } from '../errors.ts'
@@ -34,6 +36,8 @@ const smallSubscriptionBytes = 64 << 10
 const termCheckMs = 1000
 
 const now = (): number => performance.now()
+
+type StoreCommand = GroupCommand & { readonly type: 'arrangeClassicGroup' }
 
 export class GroupCoordinator {
   private readonly context: GatewayContext
@@ -132,10 +136,9 @@ export class GroupCoordinator {
       return undefined
     const classic = this.loaded.get(name)
     if (classic === undefined) return group
-    // The log lists a member that has left until the next rebalance completes. If this fails, its session times out.
+    // The log lists a member that has left until the next rebalance completes.
     for (const member of group.members.values())
-      if (member.isClassic === true && !classic.has(member.id))
-        this.sessions.leave(name, member).catch(() => {})
+      if (member.isClassic === true && !classic.has(member.id)) this.sessions.evict(name, member)
     this.unload(name, kafkaError.rebalanceInProgress)
     return group
   }
@@ -154,8 +157,12 @@ export class GroupCoordinator {
       const isSame = group.isStoring || broker.group(name)?.classic === this.lastStored.get(name)
       if (!isSame || !this.coordinates(name)) this.unload(name, kafkaError.notCoordinator)
     }
-    for (const group of broker.classicGroups())
-      if (!this.loaded.has(group.name) && this.coordinates(group.name)) this.load(group.name, group)
+    for (const group of broker.classicGroups()) this.loadIfCoordinator(group)
+  }
+
+  private loadIfCoordinator(group: Group | undefined): void {
+    if (group?.classic === undefined || group.classic.members.size === 0) return
+    if (!this.loaded.has(group.name) && this.coordinates(group.name)) this.load(group.name, group)
   }
 
   /** @throws LIMIT_EXCEEDED */
@@ -174,7 +181,12 @@ export class GroupCoordinator {
         initialDelayMs: settings.groupInitialRebalanceDelayMs,
         membersMax: classicMembersMax,
         hasCapacity: bytes => this.hasCapacity(group, bytes),
-        store: (arrangement, generation) => this.store(name, arrangement, generation),
+        store: (arrangement, generation) => {
+          const command = this.commandFor(name, arrangement, generation)
+          return arrangement.members.size === 0
+            ? this.storeEmpty(group, command)
+            : this.store(group, command)
+        },
         onIdle: () => {
           if (this.loaded.get(name) === group) this.remove(name)
         },
@@ -196,36 +208,68 @@ export class GroupCoordinator {
     return all <= Math.min(subscriptionsBytesMax, this.context.load.budget.hardBytes / 4)
   }
 
-  private async store(
-    name: string,
+  private commandFor(
+    group: string,
     { leader, members, protocol, protocolType }: ClassicArrangement,
     generation: number,
-  ): Promise<number> {
-    const { broker } = this.context
+  ): StoreCommand {
+    return {
+      type: 'arrangeClassicGroup',
+      group,
+      term: this.term,
+      generation,
+      protocolType,
+      protocol,
+      leader,
+      members: [...members.values()].map(rowOf),
+    }
+  }
+
+  /** @returns an error code for the members that wait, or 0 */
+  private async store(group: ClassicGroup, command: StoreCommand): Promise<number> {
     try {
-      await proposeOrThrow(this.context, {
-        type: 'arrangeClassicGroup',
-        group: name,
-        term: this.term,
-        generation,
-        protocolType,
-        protocol,
-        leader,
-        members: [...members.values()].map(rowOf),
-      })
-      this.lastStored.set(name, broker.group(name)?.classic)
-      return 0
+      return await this.propose(group, command)
     } catch (error) {
       if (!(error instanceof LogloomError)) this.context.onInternalError(error, 'kafka group')
+      return groupCodeOf(error)
+    }
+  }
+
+  /** Like {@link store}, with retries: no member is left to cause another rebalance. */
+  private async storeEmpty(group: ClassicGroup, command: StoreCommand): Promise<number> {
+    let code: number = kafkaError.coordinatorNotAvailable
+    await proposeWithRetry(this.context, {
+      operation: 'store an empty Kafka group',
+      isNeeded: () =>
+        this.loaded.get(command.group) === group && group.generation === command.generation,
+      expected: ['STALE_GENERATION'],
+      propose: async () => {
+        code = await this.propose(group, command)
+      },
+    })
+    return code
+  }
+
+  /** @returns an error code if the group was fenced and is now unloaded, or 0 @throws any other error */
+  private async propose(group: ClassicGroup, command: StoreCommand): Promise<number> {
+    const { broker } = this.context
+    const { group: name } = command
+    try {
+      await proposeOrThrow(this.context, command)
+      if (this.loaded.get(name) === group) this.lastStored.set(name, broker.group(name)?.classic)
+      return 0
+    } catch (error) {
       const code = groupCodeOf(error)
-      if (
-        code === kafkaError.inconsistentGroupProtocol &&
-        this.unloadIfUpgraded(name) !== undefined
-      )
+      const isOtherProtocol = code === kafkaError.inconsistentGroupProtocol
+      if (!isOtherProtocol && code !== kafkaError.notCoordinator) throw error
+      if (isOtherProtocol && this.unloadIfUpgraded(name) !== undefined) {
         return kafkaError.rebalanceInProgress
-      // This broker has been fenced for the group.
-      if (code === kafkaError.notCoordinator || code === kafkaError.inconsistentGroupProtocol)
+      }
+      if (this.loaded.get(name) === group) {
         this.unload(name, code)
+        // This broker may coordinate the group in the new term too, and must then time out its stored members.
+        this.loadIfCoordinator(broker.group(name))
+      }
       return code
     }
   }

@@ -1,6 +1,7 @@
 // The Kafka clients that this broker coordinates in consumer groups, with either protocol. A member that stops sending
 // heartbeats is removed. Nothing here has to survive a failover: a member's next heartbeat attaches it again.
 
+import { proposeWithRetry } from '../../host/background-proposals.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { clientFields } from '../../service/groups.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
@@ -16,8 +17,11 @@ import type { MemberIdentity, Protocol } from './messages.ts'
 import type { SetTimer } from './pause-tolerant-timer.ts'
 
 export interface MemberSession {
-  /** The member's attachment number in the state. It changes when another broker takes over the member. */
-  readonly attachment: number
+  /**
+   * The member as this broker attached it; undefined if it was replaced at once. Each join creates a new object, while
+   * attachment numbers repeat once a member has been removed.
+   */
+  readonly member: Member | undefined
   /** The assignment revision last sent to the member. */
   sentRevision: number
   /** The partitions that the member last reported, plus those sent to it since. Undefined until it reports them. */
@@ -40,6 +44,8 @@ export class MemberSessions {
   private readonly context: GatewayContext
   private readonly after: SetTimer
   private readonly sessions = new Map<string, MemberSession>()
+  /** The joins that are proposed but not yet applied. */
+  private readonly joining = new Set<JoinFields>()
 
   constructor(context: GatewayContext, after: SetTimer) {
     this.context = context
@@ -49,21 +55,23 @@ export class MemberSessions {
   /** The member's session, unless another broker has taken it over. */
   get(group: string, member: Member | undefined): MemberSession | undefined {
     const session = member && this.sessions.get(keyOf(group, member.id))
-    return session?.attachment === member?.attachment ? session : undefined
+    return session?.member === member ? session : undefined
   }
 
   /** Adds or updates a member, and attaches it to this broker with a new session. */
   async join(sender: Sender, fields: JoinFields): Promise<MemberSession> {
     const { group, memberId, sessionTimeoutMs } = fields
+    this.joining.add(fields)
     const { result = {} } = await proposeOrThrow(this.context, {
       type: 'joinGroup',
       ...fields,
       ...clientFields(this.context, sender.clientId, sender.caller.address),
       readsAtOnce: true,
-    })
+    }).finally(() => this.joining.delete(fields))
     this.end(group, memberId)
+    const member = this.context.broker.group(group)?.members.get(memberId)
     const session: MemberSession = {
-      attachment: Number(result['attachment']),
+      member: member?.attachment === result['attachment'] ? member : undefined,
       sentRevision: -1,
       connection: new MemberConnection(),
       cancel: () => {},
@@ -75,22 +83,38 @@ export class MemberSessions {
 
   /** Restarts the member's session timeout. */
   keepAlive({ caller }: Sender, group: string, memberId: string, timeoutMs: number): void {
-    const { broker } = this.context
     const session = this.sessions.get(keyOf(group, memberId))
     if (session === undefined) return
     session.connection.set(caller.memberCounter)
     session.cancel()
     session.cancel = this.after(timeoutMs, () => {
       this.end(group, memberId)
-      // Skip the removal if another broker has taken over the member.
-      const { attachment } = broker.group(group)?.members.get(memberId) ?? {}
-      if (attachment !== session.attachment) return
-      // If neither command can be proposed now, the periodic group sweep removes the member.
-      broker
-        .propose({ type: 'leaveGroup', group, memberId })
-        .catch(() => broker.propose({ type: 'detachMember', group, memberId, attachment }))
-        .catch(() => {})
+      if (session.member !== undefined) this.evict(group, session.member)
     })
+  }
+
+  /** Removes a member in the background, unless it joins again first, here or on another broker. */
+  evict(group: string, member: Member): void {
+    const { context } = this
+    const { attachment, id: memberId } = member
+    const isCurrent = (): boolean => context.broker.group(group)?.members.get(memberId) === member
+    if (!isCurrent()) return
+    void proposeWithRetry(context, {
+      operation: 'remove a Kafka group member',
+      isNeeded: isCurrent,
+      expected: ['UNKNOWN_MEMBER', 'MEMBER_FENCED'],
+      propose: async () => {
+        // Only this command is fenced by the attachment. Once it is applied, so are all earlier joins on other brokers.
+        await proposeOrThrow(context, { type: 'detachMember', group, memberId, attachment })
+        // If a pending join fails, the group sweep removes the detached member.
+        if (!isCurrent() || this.isJoining(group, memberId)) return
+        await proposeOrThrow(context, { type: 'leaveGroup', group, memberId })
+      },
+    })
+  }
+
+  private isJoining(group: string, memberId: string): boolean {
+    return [...this.joining].some(each => each.group === group && each.memberId === memberId)
   }
 
   /** Releases revoked partitions to their next owners. */
@@ -112,8 +136,7 @@ export class MemberSessions {
         : { type: 'leaveGroup', group, memberId },
     )
     // If the proposal fails, the session timeout still removes the member.
-    if (this.sessions.get(keyOf(group, memberId))?.attachment === attachment)
-      this.end(group, memberId)
+    if (this.get(group, member) !== undefined) this.end(group, memberId)
   }
 
   end(group: string, memberId: string): void {

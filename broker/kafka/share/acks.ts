@@ -5,6 +5,7 @@
 
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareAcknowledge } from '../../../wire/kafka/messages/share.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
@@ -136,6 +137,20 @@ export async function proposeAcks(
     ),
   )
   return decisions.flatMap(({ result }) => (result?.['refused'] ?? []) as readonly OffsetRun[])
+}
+
+/**
+ * Like {@link proposeAcks}, for runs that no client has sent. Never rejects. If it fails, the locks expire instead: a
+ * retry could release records that the member has acquired again.
+ */
+export async function proposeBrokerAcks(
+  context: GatewayContext,
+  holder: Holder,
+  runs: readonly AckRun[],
+): Promise<void> {
+  await proposeAcks(context, holder, runs).catch(
+    logUnexpected(context.logger, 'release queue records', [...unavailableCodes, 'UNKNOWN_GROUP']),
+  )
 }
 
 export function notLocked(offset: number): ApiError {

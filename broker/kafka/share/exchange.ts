@@ -18,7 +18,7 @@ import { shareRecordsPerFetchMax } from '../../state/share-limits.ts'
 import type { PartitionState, TopicState } from '../../state/topics/topics.ts'
 import { type RequestContext, reportError } from '../api-handler.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
-import { AckParser, type AckTopics, notLocked, proposeAcks } from './acks.ts'
+import { AckParser, type AckTopics, notLocked, proposeAcks, proposeBrokerAcks } from './acks.ts'
 import { addTopics } from './open-group.ts'
 import { type AcquiredRange, type AcquiredRecords, readAcquired } from './records.ts'
 import type { SessionTopic, ShareSession } from './sessions.ts'
@@ -221,8 +221,7 @@ export class ShareExchange {
     }))
     session.unsent.delete(acquired)
     const acks = reads.flatMap(({ records, runs }) => this.addRecords(runs, records))
-    // If this fails, the offsets are acquired again when their locks expire.
-    await proposeAcks(ctx.context, session, acks).catch(() => {})
+    await proposeBrokerAcks(ctx.context, session, acks)
   }
 
   /** @returns the acknowledgments for the offsets that the member does not get */

@@ -9,7 +9,7 @@ import { ackTypes } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { KafkaCaller } from '../caller.ts'
 import { ApiError, kafkaError } from '../errors.ts'
-import { AckRuns, type Holder, proposeAcks } from './acks.ts'
+import { AckRuns, type Holder, proposeBrokerAcks } from './acks.ts'
 
 export const openEpoch = 0
 export const closeEpoch = -1
@@ -134,8 +134,7 @@ export class ShareSessions {
           if (!unsent.has(`${key}/${offset}`))
             held.add([topicId, partition, offset, 1, ackTypes.release, 0])
       }
-    // If this fails, the records are redelivered when their locks expire.
-    await proposeAcks(this.context, session, held.runs).catch(() => {})
+    await proposeBrokerAcks(this.context, session, held.runs)
   }
 
   /** Ends the session without releasing records. */
