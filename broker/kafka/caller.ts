@@ -1,5 +1,6 @@
 // Adapts a Kafka connection to the service's Caller interface.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Output } from '../gateway/output.ts'
 import { type Account, rateOf } from '../load/account.ts'
@@ -30,6 +31,7 @@ export class KafkaCaller implements Caller {
   lastProduce: Promise<void> | undefined
   readonly fetchReader: FetchReader
   private readonly context: GatewayContext
+  private readonly clock: Clock
   /** The client quota that last throttled this connection. */
   private throttledBy: readonly [clientId: string, ByteRateKind] | undefined
   private readonly closeListeners = new Set<() => void>()
@@ -37,6 +39,7 @@ export class KafkaCaller implements Caller {
 
   constructor(context: GatewayContext, principal: Principal, address: string, output: Output) {
     this.context = context
+    this.clock = context.broker.clock
     this.principal = principal
     this.address = address
     this.output = output
@@ -68,7 +71,7 @@ export class KafkaCaller implements Caller {
   chargeClient(clientId: string, direction: 'produce' | 'consume', bytes: number): number {
     const { load, stats } = this.context
     const kind = rateOf[direction]
-    const ms = load.clients.charge(this.principal.name, clientId, kind, bytes, performance.now())
+    const ms = load.clients.charge(this.principal.name, clientId, kind, bytes, this.clock.now())
     if (ms === 0) return 0
     this.throttledBy = [clientId, kind]
     stats.throttled(direction, ms / 1000)
@@ -81,7 +84,7 @@ export class KafkaCaller implements Caller {
       this.principal.name,
       ...this.throttledBy,
       0,
-      performance.now(),
+      this.clock.now(),
     )
   }
 

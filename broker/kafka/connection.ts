@@ -4,6 +4,7 @@
 
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
+import type { Clock } from '../../loglets/ports/ports.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { type RequestHeader, readHeader } from '../../wire/kafka/codec/api.ts'
 import { type ClientConnection, nextConnectionId } from '../gateway/client-connection.ts'
@@ -31,6 +32,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   readonly output: Output
   closed = false
   private readonly context: GatewayContext
+  private readonly clock: Clock
   private readonly shared: SharedState
   private readonly socket: LengthPrefixedSocket
   readonly inbound: InboundFlow
@@ -41,11 +43,11 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   private readonly cancelTimeout: () => void
   private name = 'kafka'
   readonly localEndpoint: Endpoint
-  private readonly openedAt = Date.now()
+  private readonly openedAt: number
   /** True once the client has half-closed the connection. */
   private isInputEnded = false
   private closedAt = 0
-  private lastRequestAt = performance.now()
+  private lastRequestAt: number
 
   constructor(
     context: GatewayContext,
@@ -54,6 +56,9 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     onDisconnect: (connection: ClientConnection) => void,
   ) {
     this.context = context
+    this.clock = context.broker.clock
+    this.openedAt = this.clock.wall()
+    this.lastRequestAt = this.clock.now()
     this.shared = shared
     this.socket = socket
     this.output = new Output(socket, context.settings, context.load.budget)
@@ -125,7 +130,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
 
   /** The Kafka protocol has no pings, so this only enforces the idle timeout. TCP keepalive detects dead clients. */
   ping(): void {
-    if (this.idle && performance.now() - this.lastRequestAt > idleMsMax) this.close()
+    if (this.idle && this.clock.now() - this.lastRequestAt > idleMsMax) this.close()
   }
 
   checkOutput(now: number): void {
@@ -190,7 +195,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
 
   handleMessage(bytes: Uint8Array): void {
     this.peer.onMessage()
-    this.lastRequestAt = performance.now()
+    this.lastRequestAt = this.clock.now()
     if (this.sasl?.expectsRawToken === true && this.requests === undefined) {
       this.awaitSaslStep(this.sasl.handleRawToken(bytes))
       return
@@ -248,7 +253,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
   private end(code: number): void {
     if (this.closed) return
     this.closed = true
-    this.closedAt = performance.now()
+    this.closedAt = this.clock.now()
     this.inbound.end()
     this.peer.end()
     count(this.context.stats.closed, code)

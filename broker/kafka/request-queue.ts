@@ -3,6 +3,7 @@
 // Guarantees: Produce requests are pipelined and take effect in arrival order. Any other request starts only after all
 // earlier ones have completed, as in Kafka, so a client that does not read has at most one response buffered.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import type { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -73,6 +74,7 @@ export interface QueueConnection {
 export class RequestQueue {
   readonly caller: KafkaCaller
   private readonly context: GatewayContext
+  private readonly clock: Clock
   private readonly shared: SharedState
   private readonly connection: QueueConnection
   private readonly inbound: InboundFlow
@@ -95,6 +97,7 @@ export class RequestQueue {
     caller: KafkaCaller,
   ) {
     this.context = context
+    this.clock = context.broker.clock
     this.shared = shared
     this.connection = connection
     this.inbound = connection.inbound
@@ -127,7 +130,7 @@ export class RequestQueue {
     }
     this.inbound.onRequestStart(bytes.length)
     const large = bytes.length > largeRequestBytes ? this.newLargeRequest() : this.smallRequest
-    this.queue.push({ bytes, header, handler, receivedAt: performance.now(), large })
+    this.queue.push({ bytes, header, handler, receivedAt: this.clock.now(), large })
     this.startNext(true)
     this.inbound.pauseIfFull()
   }
@@ -205,7 +208,7 @@ export class RequestQueue {
     if (isProduce) this.producing++
     let parsed: unknown
     let activeCall: Call | undefined
-    const start = performance.now()
+    const start = this.clock.now()
     const ended = (): void => {
       this.running--
       if (isProduce) this.producing--
@@ -224,7 +227,7 @@ export class RequestQueue {
         large.release()
         return
       }
-      const ms = performance.now() - start - (activeCall?.parkedMs ?? 0)
+      const ms = this.clock.now() - start - (activeCall?.parkedMs ?? 0)
       this.context.stats.kafkaRequest(handler.api.name, ms / 1000)
       this.inbound.onRequestEnd(request.bytes.length)
       const throttleMs = Math.max(outcome.throttleMs, this.chargeClient(request, activeCall))
@@ -374,7 +377,7 @@ export class RequestQueue {
 
   /** Requeues a shed request, since Kafka has no overload error. @returns false if it has waited too long */
   private retryAdmission(request: QueuedRequest, slot: ResponseSlot, error: LogloomError): boolean {
-    if (this.connection.closed || performance.now() - request.receivedAt > admissionWaitMsMax)
+    if (this.connection.closed || this.clock.now() - request.receivedAt > admissionWaitMsMax)
       return false
     this.isBlocked = true
     this.slots.splice(this.slots.indexOf(slot), 1)

@@ -15,6 +15,7 @@ import { EngineProcess } from '../../broker/applications/sql/session/engine-proc
 import type { Job, ParentCalls } from '../../broker/applications/sql/session/messages.ts'
 import { packageRoot } from '../../broker/host/package-version.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { untilMetric } from '../broker/gateway/scrape.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
@@ -52,7 +53,7 @@ describe('the pool', () => {
   const engines = (): number[] => enginesOf(sqlMemoryBytes)
   const open = (): EnginePool => {
     vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout'] })
-    const pool = new EnginePool({ sqlMemoryBytes, sqlTimeoutMs })
+    const pool = new EnginePool({ sqlMemoryBytes, sqlTimeoutMs }, nodeClock)
     onTestFinished(async () => {
       vi.useRealTimers()
       pool.close()

@@ -1,6 +1,8 @@
 // The broker's engine processes. Each runs one job at a time, and only ever for one principal, so that nothing left in
 // its memory reaches another. They start on demand and end when idle.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { type CancelTimer, runAfter } from '../../../loglets/ports/timers.ts'
 import { linkSignals, onFirstAbort } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Settings } from '../../config/settings.ts'
@@ -18,14 +20,16 @@ type PoolSettings = Pick<Settings, 'sqlTimeoutMs' | 'sqlMemoryBytes'>
 
 export class EnginePool {
   private readonly settings: PoolSettings
+  private readonly clock: Clock
   private readonly busy = new Set<EngineProcess>()
   /** The least recently used first. */
-  private readonly idle = new Map<EngineProcess, { principal: string; timer: NodeJS.Timeout }>()
+  private readonly idle = new Map<EngineProcess, { principal: string; cancelTimer: CancelTimer }>()
   /** The oldest first. Each takes an engine when it is called. */
   private readonly queue = new Set<() => void>()
   private readonly results = new Map(['ok', 'error', 'timeout', 'rejected'].map(key => [key, 0]))
 
-  constructor(settings: PoolSettings) {
+  constructor(settings: PoolSettings, clock: Clock) {
+    this.clock = clock
     this.settings = settings
   }
 
@@ -38,13 +42,15 @@ export class EnginePool {
   ): AsyncGenerator<ResultEvent, JobResult> {
     const engine = await this.acquire(principal, signal)
     const timeout = new AbortController()
-    const timer = setTimeout(() => timeout.abort(this.timedOut()), this.settings.sqlTimeoutMs)
+    const cancelTimer = runAfter(this.clock, this.settings.sqlTimeoutMs, () =>
+      timeout.abort(this.timedOut()),
+    )
     const limited = linkSignals(signal, timeout.signal)
     let isReleased = false
     const release = (result: string): void => {
       if (isReleased) return
       isReleased = true
-      clearTimeout(timer)
+      cancelTimer()
       limited.release()
       count(this.results, result)
       this.release(engine, principal)
@@ -94,7 +100,7 @@ export class EnginePool {
     return new Promise((resolve, reject) => {
       const leave = (): void => {
         this.queue.delete(grant)
-        clearTimeout(timer)
+        cancelTimer()
         unsubscribe()
       }
       const grant = (): void => {
@@ -105,9 +111,8 @@ export class EnginePool {
         leave()
         reject(error)
       }
-      const timer = setTimeout(
-        () => fail(this.rejected(`none became free within ${sqlTimeoutMs} ms (sqlTimeoutMs)`)),
-        sqlTimeoutMs,
+      const cancelTimer = runAfter(this.clock, sqlTimeoutMs, () =>
+        fail(this.rejected(`none became free within ${sqlTimeoutMs} ms (sqlTimeoutMs)`)),
       )
       const unsubscribe = onFirstAbort([signal], fail)
       this.queue.add(grant)
@@ -128,8 +133,10 @@ export class EnginePool {
   private release(engine: EngineProcess, principal: string): void {
     this.busy.delete(engine)
     if (engine.isRunning) {
-      const timer = setTimeout(() => this.end(engine), sqlEngineIdleMs).unref()
-      this.idle.set(engine, { principal, timer })
+      const cancelTimer = runAfter(this.clock, sqlEngineIdleMs, () => this.end(engine), {
+        unref: true,
+      })
+      this.idle.set(engine, { principal, cancelTimer })
     }
     const [grant] = this.queue
     grant?.()
@@ -141,7 +148,7 @@ export class EnginePool {
   }
 
   private removeIdle(engine: EngineProcess): void {
-    clearTimeout(this.idle.get(engine)?.timer)
+    this.idle.get(engine)?.cancelTimer()
     this.idle.delete(engine)
   }
 

@@ -107,13 +107,13 @@ async function run(http: HttpRequest, service: SqlService): Promise<void> {
     const session = await service.open(caller, account)
     // A slow query must not be evicted like a socket that never sent its hello.
     context.load.connectionLimiter.onHandshake(message.socket)
-    const start = performance.now()
+    const start = context.broker.clock.now()
     call.reportsDenials = true
     try {
       await stream(http, runQuery(session, query, {}))
       return {}
     } finally {
-      call.parkedMs = performance.now() - start
+      call.parkedMs = context.broker.clock.now() - start
     }
   }
   const operation = { api: 'fetch', rule: anyPrincipal, handle } as const

@@ -46,7 +46,7 @@ export function sqlOperations(service: SqlService): Record<string, ApplicationOp
     return fetch(context, id, session, call)
   }
 
-  async function fetch(_: GatewayContext, id: number, session: Session, call: Call) {
+  async function fetch({ broker }: GatewayContext, id: number, session: Session, call: Call) {
     const cursor = cursorsOf(session).get(id)
     if (cursor === undefined)
       throw new LogloomError(
@@ -55,12 +55,12 @@ export function sqlOperations(service: SqlService): Record<string, ApplicationOp
         { field: 'cursor' },
         { hint: 'run the query again, and read its rows without long pauses' },
       )
-    const start = performance.now()
+    const start = broker.clock.now()
     call.reportsDenials = true
     const { page, bytes } = await cursor.nextPage()
     // Reserved only now, so that a slow query does not hold up the connection's other responses.
     await session.output.reserve(call, bytes)
-    call.parkedMs = performance.now() - start
+    call.parkedMs = broker.clock.now() - start
     return page.summary === undefined ? { ...page, cursor: id } : { ...page }
   }
 

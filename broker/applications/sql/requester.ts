@@ -1,7 +1,6 @@
 // Runs a statement's requests through the request pipeline as its caller, so that permissions, quotas, admission
 // control, metrics and the audit log apply as if the client had sent them.
 
-import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { abortable } from '../../../wire/async/abortable.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { responseBudgetOf } from '../../gateway/http/http-caller.ts'
@@ -27,6 +26,7 @@ export function requesterFor(
   check: () => void,
   reportDenied: Caller['reportDenied'],
 ): Requester {
+  const { clock } = context.broker
   const pipeline = new RequestPipeline(
     context,
     innerCaller(context, caller, reportDenied),
@@ -49,7 +49,7 @@ export function requesterFor(
 
   const throttleMs = (): number => {
     context.load.accounts.refresh(account)
-    return Math.max(...throttleKinds.map(kind => account.debtMs(kind, performance.now())))
+    return Math.max(...throttleKinds.map(kind => account.debtMs(kind, clock.now())))
   }
 
   return async (op, fields, signal) => {
@@ -58,7 +58,7 @@ export function requesterFor(
       check()
       const waitMs = throttleMs()
       if (waitMs <= 0) return abortable(send(op, fields), signal)
-      await nodeClock.sleep(Math.min(waitMs, throttleCheckMs), signal)
+      await clock.sleep(Math.min(waitMs, throttleCheckMs), signal)
     }
   }
 }

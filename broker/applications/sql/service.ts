@@ -3,6 +3,7 @@
 // DuckDB is no sandbox, and the engine runs as the broker's user. SQL is therefore only for administrators and for
 // principals that the operator trusts as much, and never for a token that was minted to restrict its holder.
 
+import { runEvery } from '../../../loglets/ports/timers.ts'
 import { linkSignals } from '../../../wire/async/abortable.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Account } from '../../load/account.ts'
@@ -26,7 +27,7 @@ export class SqlService {
 
   constructor(context: GatewayContext) {
     this.context = context
-    this.pool = new EnginePool(context.settings)
+    this.pool = new EnginePool(context.settings, context.broker.clock)
   }
 
   /**
@@ -84,16 +85,17 @@ export class SqlService {
     check()
     const revoked = new AbortController()
     const linked = linkSignals(signal, revoked.signal)
-    const timer = setInterval(() => {
+    const recheck = (): void => {
       try {
         check()
       } catch (error) {
         revoked.abort(error)
       }
-    }, recheckMs).unref()
+    }
+    const cancelTimer = runEvery(this.context.broker.clock, recheckMs, recheck, { unref: true })
     const unsubscribe = caller.onClosing(() => revoked.abort(closing()))
     const stop = (): void => {
-      clearInterval(timer)
+      cancelTimer()
       unsubscribe()
       linked.release()
     }

@@ -173,13 +173,13 @@ function disconnectOf({ caller }: RequestContext): JoinRequest['onDisconnect'] {
 
 /** Awaits a delayed response. The wait does not count toward the request latency. */
 async function awaitDelayed<T>(
-  { call, large }: RequestContext,
+  { call, context, large }: RequestContext,
   response: T | Promise<T>,
 ): Promise<T> {
-  const start = performance.now()
+  const start = context.broker.clock.now()
   try {
     return await (response instanceof Promise ? large.withoutPermit(response) : response)
   } finally {
-    call.parkedMs += performance.now() - start
+    call.parkedMs += context.broker.clock.now() - start
   }
 }

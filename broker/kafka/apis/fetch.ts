@@ -1,6 +1,7 @@
 // Fetch: reads all partitions of the request or its session together, and long-polls until `minBytes` are available.
 // If the log is slow, the response has what was read within the wait time, and the next fetch gets the rest.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { fetch as api } from '../../../wire/kafka/messages/records.ts'
@@ -38,7 +39,7 @@ export const fetch = defineHandler({
   category: 'fetch',
   async handle(ctx, request) {
     const { caller, fetchSessions, version } = ctx
-    const startedAt = performance.now()
+    const startedAt = ctx.context.broker.clock.now()
     const session = await fetchSessions.acquire(caller, request, version)
     if (typeof session === 'number') return { errorCode: session, topics: [] }
     try {
@@ -62,6 +63,7 @@ export const fetch = defineHandler({
 /** One request. */
 class Fetch {
   private readonly ctx: RequestContext
+  private readonly clock: Clock
   private readonly session: FetchSession
   private readonly isFull: boolean
   private readonly limits: FetchLimits
@@ -75,6 +77,7 @@ class Fetch {
     const maxBytes = Math.min(request.maxBytes, fetchBytesMax)
     const waitMs = Math.min(request.maxWaitMs, fetchWaitMsMax)
     this.ctx = ctx
+    this.clock = ctx.context.broker.clock
     this.session = session
     this.isFull = isFullFetch(request)
     this.limits = { maxBytes, uncommitted: request.isolationLevel === 0 }
@@ -102,7 +105,7 @@ class Fetch {
         // If a limit ended the read, waiting for `minBytes` would add nothing.
         if (records.next < end) isUrgent = true
       }
-      const now = performance.now()
+      const now = this.clock.now()
       const isComplete =
         response.bytes >= this.minBytes || isUrgent || now >= deadline || caller.isClosing
       if (isComplete || !large.mayWait) {
@@ -117,7 +120,7 @@ class Fetch {
       caller.output.release(call)
       caller.fetchReader.drop()
       await this.waitForNews(deadline)
-      call.parkedMs += performance.now() - now
+      call.parkedMs += this.clock.now() - now
     }
   }
 
@@ -130,13 +133,13 @@ class Fetch {
     const { isFull, limits, session } = this
     const { caller } = this.ctx
     const reader = caller.fetchReader
-    const heldBackUntil = Math.min(this.readDeadline, performance.now() + holdBackMsMax)
+    const heldBackUntil = Math.min(this.readDeadline, this.clock.now() + holdBackMsMax)
     for (;;) {
       const { hasErrors, readable } = await session.refresh(caller, isFull)
       const reads = await reader.read(readable, limits)
       const result = { readable, reads, hasErrors }
       if (!reader.isLoading || caller.isClosing || !reads.some(isUnread)) return result
-      const now = performance.now()
+      const now = this.clock.now()
       if (reader.mustWait) await this.wait(now + zeroWaitReadMsMax, () => !reader.isLoading)
       else if (now < heldBackUntil) await this.wait(heldBackUntil, () => !reader.isLoading)
       else if (hasErrors || now >= this.readDeadline || reads.some(hasLoadedBatch)) return result
@@ -153,7 +156,7 @@ class Fetch {
   private wait(time: number, isDone: () => boolean): Promise<void> {
     const { session } = this
     const { caller, context, large } = this.ctx
-    const waiting = appendOrTimeout(context, caller, [], time - performance.now(), wake => {
+    const waiting = appendOrTimeout(context, caller, [], time - this.clock.now(), wake => {
       const listen = (listener: (() => void) | undefined): void => {
         session.onChange = listener
         caller.fetchReader.onLoad = listener

@@ -108,13 +108,15 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
 }
 
 function collect(
-  { call }: RequestContext,
+  { call, context }: RequestContext,
   { topics }: Request,
   results: readonly (readonly (PartitionResult | Promise<PartitionResult>)[])[],
 ): Promise<readonly TopicResult[]> {
   return allSliced([...topics.entries()], async ([i, { name }]) => {
     const partitions = await allSliced(results[i] ?? [], result => result)
-    if (partitions.some(({ errorCode }) => errorCode === 0)) call.decidedAt = performance.now()
+    if (partitions.some(({ errorCode }) => errorCode === 0)) {
+      call.decidedAt = context.broker.clock.now()
+    }
     return { name, partitions }
   })
 }
@@ -171,7 +173,7 @@ function validate(
 ): Prepared | Promise<Prepared> {
   const { start } = ctx.context.topics.partition(topic, index)
   const bytesMax = messageBytesMax(ctx.context, topic)
-  const now = Date.now()
+  const now = ctx.context.broker.clock.wall()
   const isAppendTime = topic.config['message.timestamp.type'] === 'LogAppendTime'
   const hooks = hooksOf(ctx.context, topic)
   // An application checks each record itself.

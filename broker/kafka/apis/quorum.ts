@@ -55,7 +55,7 @@ export const describeQuorum = defineHandler({
 async function describeLog({ context: { broker, cluster }, metadata }: RequestContext) {
   await broker.fresh()
   const { applied: highWatermark } = broker
-  const now = Date.now()
+  const now = broker.clock.wall()
   const others = (await cluster?.appliedPositions()) ?? new Map<string, undefined>()
   const leaderId = metadata.ownNodeId
   const voter = (replicaId: number, applied: number | undefined) => ({

@@ -5,6 +5,7 @@
 // batches count toward the read-ahead budget and expire. If that happens before the client got any of them, one fetch
 // waits for the log, so that the client progresses however short its wait time is.
 
+import { runSoon } from '../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { type ReadPlan, visibleEnd, type WantedRead } from '../../engine/read/read-plan.ts'
@@ -165,7 +166,8 @@ export class FetchReader {
     const maxBytes = limits.maxBytes - this.heldBytes()
     if (!this.reserve(limits.maxBytes) || maxBytes <= 0) return
     // Output is flushed in an immediate. Reading before that would delay the response.
-    await new Promise(resolve => setImmediate(() => setImmediate(resolve)))
+    const { clock } = this.context.broker
+    await new Promise<void>(resolve => runSoon(clock, () => runSoon(clock, resolve)))
     if (this.isEnded) return
     await this.plan(wanted, { ...limits, maxBytes }, false)
     this.reserve(this.heldBytes())

@@ -7,7 +7,6 @@
 // Guarantees: sessions and their partitions are bounded; beyond that, clients fetch without a session. A session serves
 // one request at a time, and only the principal that created it. It survives a reconnect.
 
-import { randomInt } from 'node:crypto'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
@@ -96,7 +95,7 @@ export class FetchSessionCache {
       return
     }
     cached.isBusy = false
-    cached.usedAt = performance.now()
+    cached.usedAt = this.context.broker.clock.now()
     this.sessions.delete(session.id)
     this.sessions.set(session.id, cached)
     if (cached.attached?.caller.isClosing !== false) this.detach(cached)
@@ -106,7 +105,9 @@ export class FetchSessionCache {
     while (this.sessions.size >= sessionsMax) if (!this.evictOne()) return
     if (!this.resize(cached)) return
     const { session } = cached
-    while (session.id === 0 || this.sessions.has(session.id)) session.id = randomInt(1, int32Max)
+    while (session.id === 0 || this.sessions.has(session.id)) {
+      session.id = Number.parseInt(this.context.broker.random.hex(4), 16) % int32Max
+    }
     this.sessions.set(session.id, cached)
     this.context.stats.fetchSessions.sessions++
     this.attach(cached, caller)
@@ -130,7 +131,7 @@ export class FetchSessionCache {
     if (victim === undefined)
       for (const cached of this.sessions.values()) {
         if (cached.isBusy) continue
-        if (performance.now() - cached.usedAt >= evictableAfterMs) victim = cached
+        if (this.context.broker.clock.now() - cached.usedAt >= evictableAfterMs) victim = cached
         break
       }
     if (victim !== undefined) this.evict(victim)

@@ -5,7 +5,6 @@
 // Guarantees: a revoked partition moves to its next owner once the member acknowledges the revocation. Until then, the
 // member keeps its epoch (state/groups/member-epoch.ts) and gets no new partitions.
 
-import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import type { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-groups.ts'
@@ -26,6 +25,7 @@ import { checkPattern } from '../../state/groups/pattern.ts'
 import { byTopic } from '../by-topic.ts'
 import type { ClusterMetadata } from '../cluster-metadata.ts'
 import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
+import { randomMemberId } from './member-id.ts'
 import {
   findMember,
   type MemberSessions,
@@ -66,7 +66,10 @@ export class ConsumerMembers {
   async heartbeat(ctx: HeartbeatContext, request: HeartbeatRequest): Promise<HeartbeatResponse> {
     const { groupId: group, instanceId, memberEpoch } = request
     checkGroupName(group)
-    const memberId = request.memberId === '' ? randomUUID() : checkId(request.memberId, 'memberId')
+    const memberId =
+      request.memberId === ''
+        ? randomMemberId(ctx.context.broker.random)
+        : checkId(request.memberId, 'memberId')
     if (instanceId !== null) checkId(instanceId, 'instanceId')
     const groupState = ctx.context.broker.group(group)
     if (groupState?.members.get(memberId)?.isClassic === true) throw notMember(memberId)

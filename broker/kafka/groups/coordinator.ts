@@ -4,7 +4,6 @@
 // Guarantees: once another broker coordinates a group, this broker's writes for it are fenced. The new coordinator
 // loads the group from the log without a rebalance.
 
-import { randomUUID } from 'node:crypto'
 import { LogloomError } from '../../../wire/errors.ts'
 import { isLegacyGroupName } from '../../../wire/group-name.ts'
 import { proposeWithRetry } from '../../host/background-proposals.ts'
@@ -21,6 +20,7 @@ import { coordinatorCode, kafkaCodeOf, kafkaError } from '../errors.ts'
 import { ShareMembers } from '../share/members.ts'
 import { ClassicGroup } from './classic-group.ts'
 import { ConsumerMembers } from './consumer-members.ts'
+import { randomMemberId } from './member-id.ts'
 import { MemberSessions } from './member-sessions.ts'
 import { subscriptionBytesMax } from './messages.ts'
 import { MigratingMembers } from './migrating-members.ts'
@@ -34,8 +34,6 @@ const subscriptionsBytesMax = 128 << 20
 const smallSubscriptionBytes = 64 << 10
 /** How often to check for coordinator changes, even without client requests. */
 const termCheckMs = 1000
-
-const now = (): number => performance.now()
 
 type StoreCommand = GroupCommand & { readonly type: 'arrangeClassicGroup' }
 
@@ -59,7 +57,10 @@ export class GroupCoordinator {
 
   constructor(context: GatewayContext) {
     this.context = context
-    this.after = pauseTolerant((ms, fn) => context.timers.after(ms, fn), now)
+    this.after = pauseTolerant(
+      (ms, fn) => context.timers.after(ms, fn),
+      () => context.broker.clock.now(),
+    )
     this.sessions = new MemberSessions(context, this.after)
     this.consumerMembers = new ConsumerMembers(this.sessions)
     this.migratingMembers = new MigratingMembers(context, this.sessions)
@@ -172,12 +173,12 @@ export class GroupCoordinator {
         limit: groupsMax,
         actual: this.loaded.size + 1,
       })
-    const { settings } = this.context
+    const { broker, settings } = this.context
     const group: ClassicGroup = new ClassicGroup(
       {
-        now,
+        now: () => broker.clock.now(),
         after: this.after,
-        randomId: randomUUID,
+        randomId: () => randomMemberId(broker.random),
         initialDelayMs: settings.groupInitialRebalanceDelayMs,
         membersMax: classicMembersMax,
         hasCapacity: bytes => this.hasCapacity(group, bytes),

@@ -5,7 +5,6 @@
 //   JoinGroup    reports the partitions that the member still owns; the generation is the member's epoch
 //   SyncGroup    returns the assignment
 
-import { randomUUID } from 'node:crypto'
 import type { GatewayContext } from '../../service/context.ts'
 import { type ClassicMemberRow, rowOf } from '../../state/groups/classic.ts'
 import { readOwnedPartitions, writeAssignment } from '../../state/groups/consumer-protocol.ts'
@@ -15,6 +14,7 @@ import type { MemberView } from '../../state/groups/member-view.ts'
 import { subscribedTopics } from '../../state/groups/migration.ts'
 import { byTopic } from '../by-topic.ts'
 import { ApiError, kafkaCodeOf, kafkaError } from '../errors.ts'
+import { randomMemberId } from './member-id.ts'
 import {
   findMember,
   type MemberSession,
@@ -56,7 +56,7 @@ export class MigratingMembers {
     const { instanceId, protocols } = request
     const errorCode = this.checkProtocols(group, request)
     if (errorCode !== 0) return joinError(request, errorCode)
-    const memberId = request.memberId || randomUUID()
+    const memberId = request.memberId || randomMemberId(this.context.broker.random)
     if (request.memberId === '' && request.requiresMemberId)
       return { errorCode: kafkaError.memberIdRequired, memberId }
     const { name: protocolName, metadata } = protocols[0] as Protocol

@@ -135,12 +135,13 @@ export class ShareExchange {
   /** Waits up to `waitMs` for records. @throws AUTHORIZATION_FAILED for the group */
   async fetch(request: FetchRequest, waitMs: number): Promise<void> {
     const { call, caller, context } = this.ctx
+    const { clock } = context.broker
     try {
       await this.subscribe()
-      const deadline = performance.now() + (this.hasFetchErrors ? 0 : waitMs)
+      const deadline = clock.now() + (this.hasFetchErrors ? 0 : waitMs)
       // All acquired offsets may turn out to be gaps.
-      while (await this.poll(request, deadline - performance.now())) {
-        if (call.readBytes > 0 || this.hasFetchErrors || performance.now() >= deadline) break
+      while (await this.poll(request, deadline - clock.now())) {
+        if (call.readBytes > 0 || this.hasFetchErrors || clock.now() >= deadline) break
         caller.output.release(call)
       }
       caller.output.release(call, call.readBytes)

@@ -1,6 +1,7 @@
 // One PostgreSQL connection: its authentication, timeouts, backpressure and closing. queries.ts runs the statements.
 
 import { randomBytes, timingSafeEqual } from 'node:crypto'
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
@@ -49,15 +50,16 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   readonly output: Output
   closed = false
   private readonly context: GatewayContext
+  readonly clock: Clock
   private readonly service: SqlService
   private readonly socket: PostgresSocket
   private readonly parameters: ReadonlyMap<string, string>
   private readonly name: string
   /** The process id and the secret key of BackendKeyData. */
   private readonly cancelKey = Buffer.concat([int32(this.id | 0), randomBytes(4)])
-  private readonly openedAt = Date.now()
+  private readonly openedAt: number
   /** When the connection began to wait for the current message, and for the rest of it. */
-  private waitingSince = performance.now()
+  private waitingSince: number
   private partialSince: number | undefined
   private caller: Session | undefined
   private queries: Queries | undefined
@@ -69,6 +71,9 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     { context, service, port }: Dependencies,
   ) {
     this.context = context
+    this.clock = context.broker.clock
+    this.openedAt = this.clock.wall()
+    this.waitingSince = this.clock.now()
     this.service = service
     this.socket = socket
     this.parameters = parameters
@@ -139,7 +144,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
 
   async receive(): Promise<MessageReader> {
     await this.drained()
-    this.waitingSince = performance.now()
+    this.waitingSince = this.clock.now()
     this.partialSince = undefined
     return this.socket.read(this.context.settings.frameBytesMax, 'frameBytesMax')
   }

@@ -1,5 +1,7 @@
 // Runs a client's statements in the catalog or in the SQL session, and ends the transactions of both together.
 
+import type { Clock } from '../../../../loglets/ports/ports.ts'
+import { runAfter } from '../../../../loglets/ports/timers.ts'
 import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
 import { sqlError } from '../session/errors.ts'
 import type { Description } from '../session/session.ts'
@@ -11,13 +13,15 @@ import type { Execution, Statement } from './portal.ts'
 
 export class Executor {
   private readonly state: ClientState
+  private readonly clock: Clock
   private readonly warn: (text: string) => void
   /** One for all portals, since the error of one ends the others too. */
   private controller = new AbortController()
   /** Whether the session has an implicit transaction that waits for Sync. */
   private isPipelineOpen = false
 
-  constructor(state: ClientState, warn: (text: string) => void) {
+  constructor(state: ClientState, clock: Clock, warn: (text: string) => void) {
+    this.clock = clock
     this.state = state
     this.warn = warn
   }
@@ -43,8 +47,8 @@ export class Executor {
   async withTimeout(run: () => Promise<void>): Promise<void> {
     const { statementTimeoutMs: ms } = this.state.settings
     const onTimeout = (): void => this.cancel('statement timeout', 'raise statement_timeout')
-    const timer = ms > 0 ? setTimeout(onTimeout, ms).unref() : undefined
-    await run().finally(() => clearTimeout(timer))
+    const cancelTimer = ms > 0 ? runAfter(this.clock, ms, onTimeout, { unref: true }) : undefined
+    await run().finally(cancelTimer)
   }
 
   async describe(

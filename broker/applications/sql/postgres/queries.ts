@@ -4,6 +4,7 @@
 // Flush, so the next message can be read first. That saves most describe jobs, since a result describes itself, and
 // lets a lone statement run in autocommit mode, where the session retries it after a conflict.
 
+import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
@@ -26,6 +27,7 @@ import { binaryFlags, checkColumns, rowDescription, rowEncoder } from './results
 import { postgresTypeOf } from './types/types.ts'
 
 export interface Channel {
+  readonly clock: Clock
   /** @throws if the connection cannot continue */
   receive(): Promise<MessageReader>
   send(...messages: readonly Buffer[]): void
@@ -55,7 +57,9 @@ export class Queries {
   constructor(channel: Channel, state: Omit<ClientState, 'statements'>) {
     this.channel = channel
     this.state = { ...state, statements: this.statements }
-    this.executor = new Executor(this.state, text => channel.send(warningNotice(text)))
+    this.executor = new Executor(this.state, channel.clock, text =>
+      channel.send(warningNotice(text)),
+    )
   }
 
   get isInTransaction(): boolean {
