@@ -19,11 +19,11 @@ export function parseMintRequest(frame: Frame): MintRequest {
 
 /** Replaces the connection's credential before it expires. */
 export async function authenticate(
-  _context: GatewayContext,
+  context: GatewayContext,
   token: string | undefined,
   session: Session,
 ): Promise<Frame> {
-  return principalReply(await session.authenticate(token))
+  return principalReply(await session.authenticate(token), context.broker.clock)
 }
 
 /** Creates a short-lived token with the requested scope, limited by the principal's own permissions. */

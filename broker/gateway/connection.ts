@@ -55,7 +55,7 @@ export class Connection
   readonly output: Output
   readonly offeredToken: string | undefined
   closed = false
-  private readonly openedAt = Date.now()
+  private readonly openedAt: number
   private closedAt = 0
   private readonly context: GatewayContext
   private readonly operations: ReadonlyMap<string, SessionOperation>
@@ -76,9 +76,10 @@ export class Connection
   ) {
     this.offeredToken = offeredToken
     this.context = context
+    this.openedAt = context.broker.clock.wall()
     this.operations = operations
     this.socket = socket
-    this.output = new Output(socket, context.settings, context.load.budget)
+    this.output = new Output(socket, context)
     this.inbound = new InboundFlow(context, socket, this)
     this.peer = new SocketMonitor(context, socket)
     socket.onMessage = bytes => this.inbound.receive(bytes)
@@ -370,7 +371,7 @@ export class Connection
   private end(code: number): void {
     if (this.closed) return
     this.closed = true
-    this.closedAt = performance.now()
+    this.closedAt = this.context.broker.clock.now()
     this.handshake.end()
     this.inbound.end()
     this.peer.end()

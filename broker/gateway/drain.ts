@@ -7,7 +7,7 @@
 // The spread grows with the number of connections, up to `drainSpreadMs` and half of `drainMs`. Clients that have not
 // been notified yet are served as usual.
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import { closeCode } from './connection.ts'
 
 const pollMs = 5
@@ -32,18 +32,27 @@ export function spreadOf(count: number, drainSpreadMs: number, drainMs: number):
 export class Drain {
   private readonly connections: Iterable<Drainable> & { readonly size: number }
   private readonly spreadMs: number
+  private readonly clock: Clock
+  private readonly random: Random
 
   /** `connections` is a live collection: the caller removes connections as their sockets close. */
-  constructor(connections: Iterable<Drainable> & { readonly size: number }, spreadMs: number) {
+  constructor(
+    connections: Iterable<Drainable> & { readonly size: number },
+    spreadMs: number,
+    clock: Clock,
+    random: Random,
+  ) {
+    this.random = random
+    this.clock = clock
     this.connections = connections
     this.spreadMs = spreadMs
   }
 
   /** Resolves when all sockets have closed, or shortly after `ms`. */
   async run(ms: number): Promise<void> {
-    const start = performance.now()
+    const start = this.clock.now()
     const deadline = start + ms
-    const pending = shuffled([...this.connections])
+    const pending = shuffled([...this.connections], this.random)
     const count = pending.length
     const spreadMs = spreadOf(count, this.spreadMs, ms)
     const notified = new Set<Drainable>()
@@ -52,22 +61,22 @@ export class Drain {
       notified.add(connection)
     }
     for (;;) {
-      const now = performance.now()
+      const now = this.clock.now()
       const progress = spreadMs === 0 ? 1 : Math.min(1, (now - start) / spreadMs)
       const due = Math.ceil(progress * count) - (count - pending.length)
       for (const each of pending.splice(0, due)) notify(each)
       // Include connections that were accepted just before the port was closed.
       if (progress === 1) for (const each of this.connections) if (!notified.has(each)) notify(each)
       if (closeIdle(notified, now >= deadline) === 0 && progress === 1) break
-      await sleep(pollMs)
+      await this.clock.sleep(pollMs)
     }
-    await this.waitUntilClosed(Math.max(deadline, performance.now() + closeGraceMs))
+    await this.waitUntilClosed(Math.max(deadline, this.clock.now() + closeGraceMs))
     for (const connection of this.connections) connection.terminate()
   }
 
   /** Lets clients read their last responses and the close code before their sockets are destroyed. */
   private async waitUntilClosed(deadline: number): Promise<void> {
-    while (this.connections.size > 0 && performance.now() < deadline) await sleep(pollMs)
+    while (this.connections.size > 0 && this.clock.now() < deadline) await this.clock.sleep(pollMs)
   }
 }
 
@@ -83,9 +92,9 @@ function closeIdle(notified: ReadonlySet<Drainable>, force: boolean): number {
   return open
 }
 
-function shuffled<T>(items: T[]): T[] {
+function shuffled<T>(items: T[], random: Random): T[] {
   for (let i = items.length - 1; i > 0; i--) {
-    const j = Math.floor(Math.random() * (i + 1))
+    const j = Math.floor(random.next() * (i + 1))
     ;[items[i], items[j]] = [items[j] as T, items[i] as T]
   }
   return items

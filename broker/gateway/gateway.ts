@@ -3,6 +3,8 @@
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import {
   createSocketServer,
@@ -94,27 +96,29 @@ const disconnectLogIntervalMs = 1000
 const reauthorizeDelayMs = 50
 
 export class Gateway {
+  readonly context: GatewayContext
   readonly services: Services
   /** The bound ports of the applications' listeners, by setting. */
   readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
   private readonly operations: ReadonlyMap<string, SessionOperation>
   private readonly options: GatewayOptions
-  private readonly context: GatewayContext
   private readonly load: LoadControl
   private readonly rules: HostRules
   private readonly http: Server
   private readonly sockets: SocketServer
-  private readonly timers = new Timers(tickMs)
+  private readonly clock: Clock
+  private readonly timers: Timers
   private readonly pipelining = new Pipelining()
   private readonly denials: DenialLog
   private readonly stopListening: () => void
   private readonly connections = new Set<ClientConnection>()
-  private readonly intervals: ReturnType<typeof setInterval>[] = []
+  private readonly intervals: CancelTimer[] = []
   private readonly httpApi: HttpApi
   private readonly status: StatusRoutes
   private readonly kafka: KafkaListener | undefined
   private readonly listeners: NetServer[] = []
-  private readonly registry: Omit<SharedPort, 'startTls'> = {
+  /** Adds the connections of any protocol to the limits and the periodic checks. */
+  readonly registry: Omit<SharedPort, 'startTls'> = {
     checkCapacity: () => this.checkCapacity(),
     register: connection => this.register(connection),
     unregister: connection => this.unregister(connection),
@@ -129,6 +133,8 @@ export class Gateway {
   constructor(options: GatewayOptions) {
     const { broker, settings, version, serverId, logger } = options
     this.options = options
+    this.clock = broker.clock
+    this.timers = new Timers(tickMs, this.clock)
     this.rules = { ...settings, requiresToken: options.authenticator.required }
     for (const name of ignoredWildcards(this.rules))
       logger.warn(
@@ -136,7 +142,7 @@ export class Gateway {
         `${name}=* has no effect without authentication, since any web page would have full access: ` +
           'list the allowed values, or set authentication=required',
       )
-    this.load = new LoadControl(settings, broker.security, options.stats.rejected)
+    this.load = new LoadControl(settings, broker.security, options.stats.rejected, this.clock)
     this.load.budget.backlog = () => broker.backlogBytes
     this.load.admission.saturatingBytes = () => broker.saturatingBytes
     options.stats.load = this.load
@@ -164,8 +170,8 @@ export class Gateway {
         settings.schemaRegistryUrl === ''
           ? undefined
           : new SchemaDecoder(settings.schemaRegistryUrl, logger),
-      joins: new JoinBatcher(),
-      snapshots: new SnapshotImageCache(() => performance.now()),
+      joins: new JoinBatcher(this.clock),
+      snapshots: new SnapshotImageCache(() => this.clock.now()),
       load: this.load,
       brokers: options.brokers ?? (() => []),
       cordon: options.cordon,
@@ -174,7 +180,7 @@ export class Gateway {
       cluster: options.cluster,
       kafkaClusterId: options.kafkaClusterId,
       logDirs: options.logDirs ?? (() => []),
-      startedAt: performance.now(),
+      startedAt: this.clock.now(),
       connections: () => this.connections,
       authorizer: new Authorizer(broker.security, settings.superUsers, settings),
       onDenied: denial => {
@@ -183,7 +189,7 @@ export class Gateway {
       },
       onAudit: line => logger.info(line, 'audit'),
       onProtocolViolation: (address, client, reason) => {
-        const now = performance.now()
+        const now = this.clock.now()
         if (now - this.disconnectLoggedAt < disconnectLogIntervalMs) return
         this.disconnectLoggedAt = now
         logger.warn({ address, client, reason }, 'disconnected a client after invalid input')
@@ -239,6 +245,7 @@ export class Gateway {
         onDisconnect: this.unregister,
       })
     routeByProtocol(this.http, {
+      clock: this.clock,
       protocols: this.services.protocols,
       timeoutMs: headersTimeoutMsMax,
       messageTimeoutMs: settings.messageTimeoutMs,
@@ -269,15 +276,20 @@ export class Gateway {
       await this.drain(0)
       throw error
     }
+    this.start()
+    return bound
+  }
+
+  /** Starts the applications' jobs and the periodic checks. A simulation calls this instead of {@link listen}. */
+  start(): void {
     for (const job of this.services.jobs) this.options.broker.startJob(job)
     this.forEachPeriodically(wireLimits.pingIntervalMs, connection => connection.ping())
     this.forEachPeriodically(connectionCheckMs, connection =>
-      connection.checkOutput(performance.now()),
+      connection.checkOutput(this.clock.now()),
     )
     if (this.options.authenticator.required) this.watchCredentials()
     this.options.stats.bufferedBytes = () =>
       [...this.connections].reduce((sum, connection) => sum + connection.output.bytes, 0)
-    return bound
   }
 
   private async listenFor({ setting, accept }: ProtocolListener): Promise<void> {
@@ -309,13 +321,14 @@ export class Gateway {
 
   /** Stops accepting connections, then waits for in-flight requests and closes the open ones (drain.ts). */
   async drain(ms: number): Promise<void> {
-    const httpDrained = this.requests.drain(ms)
+    const httpDrained = this.requests.drain(this.clock, ms)
     this.http.close()
     this.kafka?.stop()
     for (const server of this.listeners) server.close()
-    await new Drain(this.connections, this.options.settings.drainSpreadMs).run(ms)
+    const { broker, settings } = this.options
+    await new Drain(this.connections, settings.drainSpreadMs, this.clock, broker.random).run(ms)
     await httpDrained
-    for (const interval of this.intervals) clearInterval(interval)
+    for (const cancel of this.intervals) cancel()
     this.unwatch()
     this.stopListening()
     this.denials.flush()
@@ -329,11 +342,10 @@ export class Gateway {
   }
 
   private forEachPeriodically(ms: number, visit: (connection: ClientConnection) => void): void {
-    const interval = setInterval(() => {
+    const visitAll = (): void => {
       for (const connection of this.connections) visit(connection)
-    }, ms)
-    interval.unref()
-    this.intervals.push(interval)
+    }
+    this.intervals.push(runEvery(this.clock, ms, visitAll, { unref: true }))
   }
 
   private verify(request: IncomingMessage): UpgradeVerdict {
@@ -346,7 +358,7 @@ export class Gateway {
       const { status, reason = rejection.code } = rejection
       count(this.options.stats.rejected, reason)
       // Jitter, so that clients rejected together do not retry together.
-      const seconds = 1 + Math.floor(Math.random() * retryAfterSecondsMax)
+      const seconds = 1 + Math.floor(this.options.broker.random.next() * retryAfterSecondsMax)
       return { ok: false, ...rejection, ...(status === 503 ? { retryAfterSeconds: seconds } : {}) }
     }
     return { ok: true }
@@ -368,7 +380,7 @@ export class Gateway {
   private accept(socket: ServerSocket, request: IncomingMessage): void {
     const token = offeredToken(request.headers['sec-websocket-protocol'])
     const events = parseEventRequest(request)
-    const reader = events && new EventSocket(socket, events)
+    const reader = events && new EventSocket(socket, events, this.clock)
     this.register(
       new Connection(this.context, this.operations, reader ?? socket, this.unregister, token),
     )

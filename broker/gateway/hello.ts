@@ -1,5 +1,6 @@
 // The `hello` frame, the first frame on every connection (protocol.md 1.2).
 
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { supportedCodecs } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { optArray, optMap, optStr, str, uint } from '../../wire/frames/fields.ts'
@@ -43,12 +44,12 @@ export function credentialOf(frame: Frame): string | undefined {
 }
 
 /** The authenticated principal and its expiry, also as a duration to tolerate clock skew. */
-export function principalReply({ name, expiresAt }: Principal): Frame {
+export function principalReply({ name, expiresAt }: Principal, clock: Clock): Frame {
   return {
     principal: name,
     ...(expiresAt === undefined
       ? {}
-      : { expiresAt, expiresInMs: Math.max(0, expiresAt - Date.now()) }),
+      : { expiresAt, expiresInMs: Math.max(0, expiresAt - clock.wall()) }),
   }
 }
 
@@ -59,7 +60,9 @@ export function helloReply(context: GatewayContext, principal: Principal): Frame
   const { bytesInFlightMax, subscriptionsMax, creditBytesMax } = settings
   return {
     protocol: protocolVersions[0],
-    ...(context.authenticator.required ? { auth: principalReply(principal) } : {}),
+    ...(context.authenticator.required
+      ? { auth: principalReply(principal, context.broker.clock) }
+      : {}),
     serverId,
     version,
     codecs: [...supportedCodecs],

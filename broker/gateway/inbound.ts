@@ -157,7 +157,7 @@ export class InboundFlow {
 
   /** Rejecting writes also costs CPU time, so a client that ignores the rejections is muted briefly. */
   readonly onWriteShed = (): void => {
-    const now = performance.now()
+    const now = this.context.broker.clock.now()
     if (now - this.shedsSince > 1000) {
       this.sheds = 0
       this.shedsSince = now
@@ -168,7 +168,7 @@ export class InboundFlow {
   /** Stops reading for `ms`, and after that for as long as the principal is throttled. */
   mute(ms: number): void {
     if (this.handler.closed) return
-    const now = performance.now()
+    const now = this.context.broker.clock.now()
     this.mutedUntil = Math.max(this.mutedUntil ?? 0, now + ms)
     this.cancelMute ??= this.context.timers.after(Math.min(ms, throttleCheckMs), () => {
       this.cancelMute = undefined
@@ -181,7 +181,7 @@ export class InboundFlow {
     const { account, closed } = this.handler
     if (closed || account === undefined || this.mutedUntil === undefined) return
     this.context.load.accounts.refresh(account)
-    const now = performance.now()
+    const now = this.context.broker.clock.now()
     // The throttle ends early if the quota was raised, and is extended by the principal's other connections.
     const accountMs = account.isUnthrottled
       ? 0

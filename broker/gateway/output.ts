@@ -4,11 +4,14 @@
 // first, in FIFO order, so that together they use at most half of `outputBytesMax`. A read returns at least one batch,
 // so a few oversized frames do not count against that limit. The bytes are not interpreted.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
 import type { Reservation, ResponseBudget } from '../service/caller.ts'
+import type { GatewayContext } from '../service/context.ts'
 
 type OutputSocket = Pick<ServerSocket, 'bufferedAmount' | 'sendChunks' | 'cork' | 'uncork'>
 
@@ -39,11 +42,13 @@ export class Output implements ResponseBudget {
   private oversizedBytes = 0
   private reservedBytes = 0
   private waiters: Waiter[] | undefined
+  private readonly clock: Clock
 
-  constructor(socket: OutputSocket, settings: Settings, budget: MemoryBudget) {
+  constructor(socket: OutputSocket, { broker, load, settings }: GatewayContext) {
+    this.clock = broker.clock
     this.socket = socket
     this.settings = settings
-    this.budget = budget
+    this.budget = load.budget
   }
 
   /** Bytes in the send buffer. */
@@ -57,7 +62,7 @@ export class Output implements ResponseBudget {
     const { bufferedAmount } = this.socket
     if (bufferedAmount <= this.settings.outputBytesHigh * this.budget.outputShare) return false
     if (this.fullSince === undefined) {
-      this.fullSince = performance.now()
+      this.fullSince = this.clock.now()
       this.fullBytes = bufferedAmount
     }
     return true
@@ -68,7 +73,7 @@ export class Output implements ResponseBudget {
     if (!this.corked) {
       this.corked = true
       this.socket.cork()
-      setImmediate(() => this.flush())
+      runSoon(this.clock, () => this.flush())
     }
     const { batchBytesMax, outputBytesMax } = this.settings
     const before = this.socket.bufferedAmount

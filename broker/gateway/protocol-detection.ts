@@ -7,6 +7,8 @@
 import type { Server } from 'node:http'
 import type { Socket } from 'node:net'
 import { type TLSSocket, Server as TlsServer } from 'node:tls'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { runAfter } from '../../loglets/ports/timers.ts'
 import { socketName } from '../load/connection-limiter.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { tlsHandshakeMsMax } from './listen-on.ts'
@@ -43,6 +45,7 @@ export interface SharedPort {
 }
 
 export interface RoutingOptions extends Omit<SharedPort, 'startTls'> {
+  readonly clock: Clock
   readonly protocols: readonly SocketProtocol[]
   /** A client that sends nothing for this long is disconnected. */
   readonly timeoutMs: number
@@ -121,18 +124,21 @@ function intercept(
 /** Reads until one protocol matches or all have declined, and then puts the bytes back. */
 function detect(
   socket: Socket,
-  { protocols, timeoutMs, messageTimeoutMs }: RoutingOptions,
+  { clock, protocols, timeoutMs, messageTimeoutMs }: RoutingOptions,
   route: (protocol: SocketProtocol | undefined, bytes: Buffer) => void,
 ): void {
   let bytes: Buffer | undefined
-  const cancelTimer = (): void => clearTimeout(timer)
+  const cancelTimer = (): void => cancel()
+  const restartTimer = (ms: number): void => {
+    cancel()
+    cancel = runAfter(clock, ms, onTimeout)
+  }
   const decide = (received: Buffer, isFinal: boolean): void => {
     const detections = protocols.map(protocol => protocol.detect(received))
     const at = detections.findIndex(each => each === 'match' || (isFinal && each === 'ambiguous'))
     if (at < 0 && !isFinal && detections.some(each => each !== 'mismatch')) {
       if (!detections.includes('ambiguous')) return
-      cancelTimer()
-      timer = setTimeout(onTimeout, messageTimeoutMs)
+      restartTimer(messageTimeoutMs)
       return
     }
     cancelTimer()
@@ -141,12 +147,12 @@ function detect(
     route(protocols[at], received)
   }
   const onData = (chunk: Buffer): void => {
-    if (bytes === undefined) timer.refresh()
+    if (bytes === undefined) restartTimer(timeoutMs)
     bytes = bytes === undefined ? chunk : Buffer.concat([bytes, chunk])
     decide(bytes, false)
   }
   const onTimeout = (): void => (bytes === undefined ? void socket.destroy() : decide(bytes, true))
-  let timer = setTimeout(onTimeout, timeoutMs)
+  let cancel = runAfter(clock, timeoutMs, onTimeout)
   socket.on('close', cancelTimer).on('data', onData).on('end', destroy).on('error', destroy)
 }
 

@@ -2,6 +2,7 @@
 // stalled by backpressure or a quota run when it clears, longest-waiting first. Subscriptions at the tail go before
 // those that catch up.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -125,14 +126,14 @@ export class PushScheduler {
   private get throttleMs(): number {
     if (this.account.isUnthrottled) return 0
     this.context.load.accounts.refresh(this.account)
-    return this.account.debtMs('consume', performance.now())
+    return this.account.debtMs('consume', this.context.broker.clock.now())
   }
 
   /** Runs the subscription at the end of this event loop iteration. */
   pumpSoon(subscription: PushSource): void {
     if (this.ready === undefined) {
       this.ready = new Set()
-      setImmediate(() => this.pumpReady())
+      runSoon(this.context.broker.clock, () => this.pumpReady())
     }
     this.ready.add(subscription)
   }

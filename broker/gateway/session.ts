@@ -1,5 +1,6 @@
 // An authenticated WebSocket client: its principal, permissions and per-connection state.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Account } from '../load/account.ts'
@@ -87,7 +88,7 @@ export class Session implements MemberCaller, Receiver {
       return principal
     } catch (error) {
       if (++this.failedAuthentications >= credentialTriesMax)
-        setImmediate(() => this.connection.reject(toAuthError(error)))
+        runSoon(this.context.broker.clock, () => this.connection.reject(toAuthError(error)))
       throw error
     }
   }

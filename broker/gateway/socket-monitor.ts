@@ -1,6 +1,7 @@
 // Liveness and abuse checks for a WebSocket client: it must respond to pings, send few of its own, complete the
 // messages it starts, and close when requested.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
@@ -92,7 +93,8 @@ export class SocketMonitor {
     if (this.rejected) this.discardedBytes += bytes
     if (this.discardedBytes <= discardBytesMax && !isSliceOver()) return
     this.socket.pause()
-    if (this.discardedBytes <= discardBytesMax) setImmediate(() => this.socket.resume())
+    if (this.discardedBytes <= discardBytesMax)
+      runSoon(this.context.broker.clock, () => this.socket.resume())
   }
 
   end(): void {

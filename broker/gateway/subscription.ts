@@ -123,7 +123,7 @@ export class Subscription implements PushSource {
       })
     const state = this.context.topics.partition(topicState, this.partition)
     this.notifyPartitionCount(topicState, lastStableOffset(state))
-    const deadline = performance.now() + pumpMsMax
+    const deadline = this.context.broker.clock.now() + pumpMsMax
     while (!this.ended && this.credit > 0 && this.scheduler.mayPush(this)) {
       // Notify the client before the first record written after the change.
       this.notifyPartitionCount(topicState, lastStableOffset(state))
@@ -164,7 +164,7 @@ export class Subscription implements PushSource {
       this.isAtTail = read.next >= end
       this.push(read.packed, read.next, read.bytes, read.end, read.compacted)
       // If the send buffer is full, fall through and queue up after the subscriptions that are still waiting.
-      if (performance.now() < deadline || !this.scheduler.mayPush(this)) continue
+      if (this.context.broker.clock.now() < deadline || !this.scheduler.mayPush(this)) continue
       this.scheduler.pumpSoon(this)
       return
     }

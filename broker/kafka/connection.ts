@@ -61,7 +61,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     this.lastRequestAt = this.clock.now()
     this.shared = shared
     this.socket = socket
-    this.output = new Output(socket, context.settings, context.load.budget)
+    this.output = new Output(socket, context)
     this.inbound = new InboundFlow(context, socket, this)
     this.peer = new SocketMonitor(context, socket)
     this.localEndpoint = localEndpointOf(socket.stream)

@@ -1,5 +1,6 @@
 // The accounts of principals. A throttled account outlives its connections, so reconnecting does not evade a quota.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { Settings } from '../config/settings.ts'
@@ -29,8 +30,10 @@ export class Accounts {
   private readonly source: QuotaSource
   private readonly defaults: Quota
   private readonly byName = new Map<string, Account>()
+  private readonly clock: Clock
 
-  constructor(settings: Settings, source: QuotaSource) {
+  constructor(settings: Settings, source: QuotaSource, clock: Clock) {
+    this.clock = clock
     this.source = source
     this.defaults = defaultQuota(settings)
   }
@@ -48,7 +51,7 @@ export class Accounts {
 
   disconnect(account: Account): void {
     account.connections--
-    const isIdle = account.connections === 0 && !account.hasDebt(performance.now())
+    const isIdle = account.connections === 0 && !account.hasDebt(this.clock.now())
     if (isIdle && this.byName.get(account.name) === account) this.byName.delete(account.name)
   }
 
@@ -57,7 +60,7 @@ export class Accounts {
     const { version } = this.source
     if (account.version === version) return
     account.version = version
-    account.setQuota(this.quotaOf(account.name), performance.now())
+    account.setQuota(this.quotaOf(account.name), this.clock.now())
   }
 
   /** The effective quota: for each kind the principal's own limit, else that of `User:*`, else the setting. */

@@ -9,6 +9,7 @@
 // trip or two.
 
 import type { Socket } from 'node:net'
+import type { Clock } from '../../loglets/ports/ports.ts'
 import type { Settings } from '../config/settings.ts'
 import { addressKey } from '../security/address-key.ts'
 import { isLoopback } from '../security/origin.ts'
@@ -30,11 +31,13 @@ export class ConnectionLimiter {
   private readonly addresses = new Map<string, Address>()
   /** Sockets with a pending handshake, the longest idle first. */
   private readonly pending = new Map<string, Socket>()
+  private readonly clock: Clock
 
-  constructor(settings: Settings, rejected: Map<string, number>) {
+  constructor(settings: Settings, rejected: Map<string, number>, clock: Clock) {
+    this.clock = clock
     this.settings = settings
     this.rejected = rejected
-    this.handshakes = new TokenBucket(settings.handshakesPerSecondMax, performance.now())
+    this.handshakes = new TokenBucket(settings.handshakesPerSecondMax, this.clock.now())
   }
 
   /** Number of sockets that have not sent a hello. */
@@ -77,7 +80,7 @@ export class ConnectionLimiter {
 
   /** Whether the handshake rate limits allow another WebSocket upgrade now. */
   mayUpgrade(socket: Socket): boolean {
-    const now = performance.now()
+    const now = this.clock.now()
     const key = addressKey(socket.remoteAddress ?? '')
     if (!isLoopback(key) && !this.addressOf(key).handshakes.tryTake(now)) return false
     return this.handshakes.tryTake(now)
@@ -98,7 +101,7 @@ export class ConnectionLimiter {
     let address = this.addresses.get(key)
     if (address === undefined) {
       const rate = Math.max(1, this.settings.handshakesPerSecondMax * addressShare)
-      address = { sockets: 0, handshakes: new TokenBucket(rate, performance.now()) }
+      address = { sockets: 0, handshakes: new TokenBucket(rate, this.clock.now()) }
       this.addresses.set(key, address)
     }
     return address

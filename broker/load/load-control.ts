@@ -1,6 +1,8 @@
 // The limits shared by all connections: memory, write admission, principal quotas and new sockets (docs/operations.md,
 // "Under load").
 
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
 import type { Settings } from '../config/settings.ts'
 import { Accounts, type QuotaSource } from './accounts.ts'
@@ -23,15 +25,16 @@ export class LoadControl {
   readonly accounts: Accounts
   readonly clients: ClientThrottle
   readonly connectionLimiter: ConnectionLimiter
-  private readonly intervals: ReturnType<typeof setInterval>[]
+  private readonly intervals: CancelTimer[]
 
   /** `rejected` counts rejected sockets by code. */
   constructor(
     settings: Settings,
     quotas: QuotaSource & ClientQuotaSource,
     rejected: Map<string, number>,
+    clock: Clock,
   ) {
-    this.budget = new MemoryBudget(settings.memoryBudgetBytes)
+    this.budget = new MemoryBudget(settings.memoryBudgetBytes, clock)
     this.largeRequests = new WeightedSemaphore(
       Math.min(largeRequestsBytesMax, this.budget.hardBytes / 2),
     )
@@ -40,20 +43,19 @@ export class LoadControl {
       budget: this.budget,
       queueTimeTargetMs: settings.queueTimeTargetMs,
       windowBytesMax: settings.backlogBytesMax,
-      now: performance.now(),
+      now: clock.now(),
     })
-    this.accounts = new Accounts(settings, quotas)
+    this.accounts = new Accounts(settings, quotas, clock)
     this.clients = new ClientThrottle(quotas)
-    this.connectionLimiter = new ConnectionLimiter(settings, rejected)
+    this.connectionLimiter = new ConnectionLimiter(settings, rejected, clock)
     this.intervals = [
-      setInterval(() => this.admission.tick(performance.now()), loadTickMs),
-      setInterval(() => this.sweep(performance.now()), sweepMs),
+      runEvery(clock, loadTickMs, () => this.admission.tick(clock.now()), { unref: true }),
+      runEvery(clock, sweepMs, () => this.sweep(clock.now()), { unref: true }),
     ]
-    for (const interval of this.intervals) interval.unref()
   }
 
   close(): void {
-    for (const interval of this.intervals) clearInterval(interval)
+    for (const cancel of this.intervals) cancel()
   }
 
   private sweep(now: number): void {

@@ -9,6 +9,8 @@
 // (subscription-limiter.ts): they are long-lived, so waiting would not free their memory for writes.
 
 import { getHeapStatistics } from 'node:v8'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { runSoon } from '../../loglets/ports/timers.ts'
 
 /** Memory cost of a request in addition to its payload. */
 export const requestOverheadBytes = 1024
@@ -37,9 +39,11 @@ export class MemoryBudget {
   }
   private waiters: Set<() => void> | undefined
   private isWakeScheduled = false
+  private readonly clock: Clock
 
   /** If `bytes` is 0, the budget is a quarter of the memory available to the process. */
-  constructor(bytes: number) {
+  constructor(bytes: number, clock: Clock) {
+    this.clock = clock
     this.hardBytes = bytes === 0 ? defaultBudgetBytes() : bytes
     this.softBytes = Math.floor(this.hardBytes * softShare)
   }
@@ -92,7 +96,7 @@ export class MemoryBudget {
   private scheduleWake(): void {
     if (this.isWakeScheduled) return
     this.isWakeScheduled = true
-    setImmediate(() => {
+    runSoon(this.clock, () => {
       this.isWakeScheduled = false
       const { waiters } = this
       this.waiters = undefined

@@ -14,6 +14,8 @@
 // Low-priority requests are deferred, because a thousand connections with one message each would also make a long
 // slice. They run in FIFO order in a small part of each slice.
 
+import { sliceClock } from '../../wire/async/time-slice.ts'
+
 /** Length of a time slice, shared by all connections. */
 export const sliceMsMax = 5
 /** Time per slice for deferred requests. */
@@ -48,7 +50,7 @@ const begin = (): void => {
 
 /** Whether the current slice's time is used up. */
 export function isSliceOver(): boolean {
-  const now = performance.now()
+  const now = sliceClock.now()
   if (endsAt !== undefined) return now >= endsAt
   endsAt = now + sliceMsMax
   setImmediate(begin)
@@ -83,10 +85,10 @@ export function deferRequest(task: Task): void {
 }
 
 function serveDeferred(): void {
-  const until = performance.now() + deferredMsMax
+  const until = sliceClock.now() + deferredMsMax
   let served = 0
   do deferred[served++]?.()
-  while (served < deferred.length && (served < deferredCountMin || performance.now() < until))
+  while (served < deferred.length && (served < deferredCountMin || sliceClock.now() < until))
   deferred = deferred.slice(served)
   if (deferred.length > 0) setImmediate(serveDeferred)
 }

@@ -1,22 +1,26 @@
 // A coarse timer wheel for thousands of connections: one interval, with callbacks bucketed by tick. Timeouts are
 // approximate, but no request needs its own timer.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
+
 export class Timers {
   private readonly tickMs: number
   private readonly buckets = new Map<number, Set<() => void>>()
-  private readonly interval: ReturnType<typeof setInterval>
+  private readonly stop: CancelTimer
   private lastTick: number
+  private readonly clock: Clock
 
-  constructor(tickMs: number) {
+  constructor(tickMs: number, clock: Clock) {
+    this.clock = clock
     this.tickMs = tickMs
-    this.lastTick = this.tickAt(performance.now())
-    this.interval = setInterval(() => this.tick(), tickMs)
-    this.interval.unref()
+    this.lastTick = this.tickAt(this.clock.now())
+    this.stop = runEvery(clock, tickMs, () => this.tick(), { unref: true })
   }
 
   /** Runs `fn` once, after `ms` or slightly later. Returns a function that cancels it. */
   after(ms: number, fn: () => void): () => void {
-    const at = Math.max(this.lastTick + 1, this.tickAt(performance.now() + ms) + 1)
+    const at = Math.max(this.lastTick + 1, this.tickAt(this.clock.now() + ms) + 1)
     let bucket = this.buckets.get(at)
     if (bucket === undefined) {
       bucket = new Set()
@@ -27,7 +31,7 @@ export class Timers {
   }
 
   close(): void {
-    clearInterval(this.interval)
+    this.stop()
     this.buckets.clear()
   }
 
@@ -36,7 +40,7 @@ export class Timers {
   }
 
   private tick(): void {
-    const now = this.tickAt(performance.now())
+    const now = this.tickAt(this.clock.now())
     while (this.lastTick < now) {
       this.lastTick++
       const bucket = this.buckets.get(this.lastTick)

@@ -4,7 +4,8 @@
 // counted, and each failure from an address delays the response further. A principal records its credential so that
 // revocation can be detected (`isCurrent`). Sockets and authorization are handled elsewhere.
 
-import { setTimeout as sleep } from 'node:timers/promises'
+import type { Clock, Random } from '../../loglets/ports/ports.ts'
+import { sleepUnref } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -39,6 +40,8 @@ export interface AuthenticatorOptions {
   /** Catches up with the log, so that keys created on other brokers are known. */
   readonly catchUp: () => Promise<void>
   readonly logger: BrokerLogger
+  readonly clock: Clock
+  readonly random: Random
 }
 
 export interface ScramUsers {
@@ -66,16 +69,22 @@ export class Authenticator {
   private readonly options: AuthenticatorOptions
   /** Used to generate plausible SCRAM challenges for users that do not exist. */
   private readonly secret: Uint8Array
-  private readonly throttle = new AuthThrottle(() => performance.now(), Math.random)
+  private readonly clock: Clock
+  private readonly throttle: AuthThrottle
   private readonly log: FailureLog
   private jwt: Promise<JwtChecker> | undefined
   private keysWarnedAt = Number.NEGATIVE_INFINITY
 
   constructor(options: AuthenticatorOptions) {
     this.options = options
+    this.clock = options.clock
+    this.throttle = new AuthThrottle(
+      () => this.clock.now(),
+      () => options.random.next(),
+    )
     this.secret = options.scopedTokens.deriveKey('logloom scram challenges 1')
     this.required = options.settings.authentication === 'required'
-    this.log = new FailureLog(options.logger, () => performance.now())
+    this.log = new FailureLog(options.logger, () => this.clock.now())
   }
 
   /**
@@ -108,7 +117,7 @@ export class Authenticator {
   ): Promise<never> {
     if (mechanism !== 'none') this.count(mechanism)
     this.log.add({ mechanism, address, cause })
-    await sleep(this.throttle.recordFailure(address), undefined, { ref: false })
+    await sleepUnref(this.clock, this.throttle.recordFailure(address))
     throw authenticationFailed(retriable)
   }
 
@@ -154,7 +163,7 @@ export class Authenticator {
       const proof = exchange.finish(message)
       if (user === exchange.verifier) return { principal: scramPrincipal(user), proof }
       if (key === undefined) throw new ScramError('the credential changed during the exchange')
-      const principal = principalOf(key, Date.now())
+      const principal = principalOf(key, this.clock.wall())
       if (principal !== undefined) return { principal, proof }
       return await reject(`API key ${exchange.user} has expired`)
     } catch (error) {
@@ -171,7 +180,7 @@ export class Authenticator {
     const { name, scram, tokenId, expiresAt } = principal
     if (scram !== undefined)
       return this.options.keys.scramCredential(name, scram.mechanism)?.createdAt === scram.createdAt
-    const now = Date.now()
+    const now = this.clock.wall()
     if (expiresAt !== undefined && expiresAt <= now) return false
     if (tokenId === undefined) return true
     if (principal.superUser) return tokenId === this.options.adminToken?.id
@@ -222,7 +231,10 @@ export class Authenticator {
         {},
         { hint: 'request a narrower scope, or mint with an API key' },
       )
-    const expiresAt = Math.min(Date.now() + ttlMs, issuer.expiresAt ?? Number.POSITIVE_INFINITY)
+    const expiresAt = Math.min(
+      this.clock.wall() + ttlMs,
+      issuer.expiresAt ?? Number.POSITIVE_INFINITY,
+    )
     const token = this.options.scopedTokens.mint(issuer, scope, expiresAt)
     if (token.length > tokenCharactersMax)
       throw new LogloomError(
@@ -251,11 +263,11 @@ export class Authenticator {
         ? { ...administrator, tokenId: adminToken.id }
         : 'not the admin token'
     if (kind === 'api-key')
-      return this.withFreshKeys(() => checkApiKey(this.options.keys, token, Date.now()))
+      return this.withFreshKeys(() => checkApiKey(this.options.keys, token, this.clock.wall()))
     if (this.options.settings.mintedTokenLifetimeMaxMs === 0)
       return 'scoped tokens are disabled (mintedTokenLifetimeMaxMs is 0)'
     return this.withFreshKeys(() => {
-      const found = scopedTokens.check(token, Date.now())
+      const found = scopedTokens.check(token, this.clock.wall())
       if (typeof found === 'string' || this.isCurrent(found)) return found
       if (found.superUser) return 'the scoped token was minted with a different admin token'
       return `the API key ${found.tokenId} that minted the scoped token was revoked or has expired`
@@ -296,7 +308,7 @@ export class Authenticator {
       ({ JwtChecker: Checker }) =>
         new Checker(
           settings,
-          () => Date.now(),
+          () => this.clock.wall(),
           reason => this.warnAboutKeys(reason),
         ),
     )
@@ -308,7 +320,7 @@ export class Authenticator {
   }
 
   private warnAboutKeys(error: string): void {
-    const now = performance.now()
+    const now = this.clock.now()
     if (now - this.keysWarnedAt < keysWarningIntervalMs) return
     this.keysWarnedAt = now
     const { jwtJwksUrl, jwtJwksFile } = this.options.settings

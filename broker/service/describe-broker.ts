@@ -1,5 +1,6 @@
 // Broker introspection (protocol.md 7.1): its connections, and cumulative counters from which clients compute rates.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { type Histogram, latencyBuckets } from '../load/stats.ts'
 import type { GatewayContext } from './context.ts'
@@ -36,7 +37,7 @@ export function describeBroker({
     version,
     featureLevel: broker.levels.finalized,
     schemaRegistry: schemas !== undefined,
-    uptimeMs: Math.round(performance.now() - startedAt),
+    uptimeMs: Math.round(broker.clock.now() - startedAt),
     counters: { ...traffic, requests, refused: failed },
     // Upper bounds in seconds; one count per bucket, the last for values above all bounds.
     latency: { bounds: [...latencyBuckets], durations },
@@ -75,13 +76,13 @@ export function listConnections(
 
 /** Closes a connection of this broker; its client may reconnect. `closed` is false if there is no such connection. */
 export function closeConnection(
-  { connections }: GatewayContext,
+  { broker, connections }: GatewayContext,
   { connection: id }: Requests['closeConnection'],
 ): Frame {
   for (const connection of connections()) {
     if (connection.id !== id || connection.closed) continue
     // Deferred, because the response may be sent on this very connection.
-    setImmediate(() => connection.disconnect('an operator closed the connection'))
+    runSoon(broker.clock, () => connection.disconnect('an operator closed the connection'))
     return { closed: true }
   }
   return { closed: false }

@@ -50,7 +50,7 @@ export async function fetch(
   const minBytes = Math.min(request.minBytes ?? 1, maxBytes)
   const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const from = await startOffset(context, request.from, topic, partition, past)
-  const deadline = performance.now() + maxWaitMs
+  const deadline = context.broker.clock.now() + maxWaitMs
   // A client that does not wait for new records still expects a full response.
   const readDeadline = maxWaitMs === 0 ? deadline + maxWaitMsDefault : deadline
   for (;;) {
@@ -75,7 +75,7 @@ export async function fetch(
       // The topic may have been deleted and recreated since the reader was created.
       reader?.topicId === topic.id
         ? reader.read(from, maxBytes, { until, recordsMax })
-        : readInTime(context.timers, {
+        : readInTime(context, {
             from,
             maxBytes,
             recordsMax,
@@ -89,7 +89,7 @@ export async function fetch(
     const result = format.records
       ? read
       : await context.converter.asNative(topic.id, partition, read, format)
-    const now = performance.now()
+    const now = context.broker.clock.now()
     // Waiting adds nothing to a point-in-time read, or to one that a limit has ended.
     const isComplete =
       past !== undefined ||
@@ -106,7 +106,7 @@ export async function fetch(
     }
     caller.output.release(call)
     await appendOrTimeout(context, caller, [[topic.id, partition]], deadline - now)
-    call.parkedMs += performance.now() - now
+    call.parkedMs += context.broker.clock.now() - now
   }
 }
 

@@ -5,6 +5,9 @@
 // have most of it revoked. Pacing the responses also spreads out the requests that members send once they have their
 // partitions, so that other clients are not starved. A single join is barely delayed.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { runAfter, runSoon } from '../../loglets/ports/timers.ts'
+
 /** How long a group's first join waits for a second one. If many clients are starting, more are already in flight. */
 const firstJoinLingerMs = 5
 /** How long to wait for further joins after the latest one. */
@@ -33,17 +36,22 @@ export class JoinBatcher {
   /** Until when the members that already got their responses are expected to keep the broker busy. */
   private busyUntil = 0
   private queue: { readonly ms: number; readonly resolve: () => void }[] = []
+  private readonly clock: Clock
+
+  constructor(clock: Clock) {
+    this.clock = clock
+  }
 
   /** Resolves when a join should be proposed. All joins of a batch resolve in the same event loop iteration. */
   waitForBatch(group: string): Promise<void> {
-    const now = performance.now()
+    const now = this.clock.now()
     const existing = this.groups.get(group)
     const batch = existing ?? { since: now, last: now, waiting: [] }
     if (existing === undefined) {
       this.groups.set(group, batch)
-      afterPoll(firstJoinLingerMs, () => {
+      this.afterPoll(firstJoinLingerMs, () => {
         if (batch.waiting.length === 1) this.flush(batch)
-        afterPoll(lingerMs, () => this.check(group, batch))
+        this.afterPoll(lingerMs, () => this.check(group, batch))
       })
     }
     if (batch.waiting.length === 0) batch.since = now
@@ -60,14 +68,14 @@ export class JoinBatcher {
   }
 
   private tryAcquire(ms: number): boolean {
-    const now = performance.now()
+    const now = this.clock.now()
     if (this.busyUntil > now + burstMs) return false
     this.busyUntil = Math.max(this.busyUntil, now) + ms
     return true
   }
 
   private scheduleRelease(): void {
-    setTimeout(() => {
+    runAfter(this.clock, burstMs / 4, () => {
       let released = 0
       for (const { ms, resolve } of this.queue) {
         if (!this.tryAcquire(ms)) break
@@ -76,11 +84,11 @@ export class JoinBatcher {
       }
       this.queue = this.queue.slice(released)
       if (this.queue.length > 0) this.scheduleRelease()
-    }, burstMs / 4)
+    })
   }
 
   private check(group: string, batch: JoinBatch): void {
-    const now = performance.now()
+    const now = this.clock.now()
     const { since, last, waiting } = batch
     if (waiting.length === 0) {
       this.groups.delete(group)
@@ -88,7 +96,7 @@ export class JoinBatcher {
     }
     const remainingMs = Math.min(last + lingerMs, since + joinGatherMsMax) - now
     if (remainingMs <= 0) this.flush(batch)
-    afterPoll(remainingMs <= 0 ? lingerMs : remainingMs, () => this.check(group, batch))
+    this.afterPoll(remainingMs <= 0 ? lingerMs : remainingMs, () => this.check(group, batch))
   }
 
   private flush(batch: JoinBatch): void {
@@ -96,9 +104,9 @@ export class JoinBatcher {
     batch.waiting = []
     for (const resolve of waiting) resolve()
   }
-}
 
-/** Calls `fn` after `ms` and one more I/O poll, since joins wait in their sockets while the event loop is busy. */
-function afterPoll(ms: number, fn: () => void): void {
-  setTimeout(() => setImmediate(fn), ms)
+  /** Calls `fn` after `ms` and one more I/O poll, since joins wait in their sockets while the event loop is busy. */
+  private afterPoll(ms: number, fn: () => void): void {
+    runAfter(this.clock, ms, () => runSoon(this.clock, fn))
+  }
 }

@@ -45,7 +45,7 @@ async function produceTo(
     const keyCheck = hooks === undefined ? checkKeys(topic, header, batch) : undefined
     if (keyCheck !== undefined) await keyCheck
     if (needsDecoding(context, topic)) await checkDecodable(batch)
-    const timestampCheck = checkTimestamps(topic, header, batch)
+    const timestampCheck = checkTimestamps(topic, header, batch, context.broker.clock)
     if (timestampCheck !== undefined) await timestampCheck
     const ownerCheck =
       producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)
@@ -65,7 +65,7 @@ async function produceTo(
     const proposed = context.broker.propose(prepared instanceof Promise ? await prepared : prepared)
     slot?.markProposed()
     const decision = await proposed
-    call.decidedAt = performance.now()
+    call.decidedAt = context.broker.clock.now()
     const accepted = acceptedOrThrow(decision)
     if (accepted.duplicate !== true) context.stats.produced(topic.name, header.count, batch.length)
     return {

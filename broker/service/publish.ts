@@ -76,7 +76,7 @@ type Add = () => PublishAddition | Promise<PublishAddition>
 const noAddition: PublishAddition = { batches: [], conditions: undefined }
 const utf8 = new TextEncoder()
 /** Keyless records of one request and topic go to the same partition, which rotates with every request. */
-let rotation = 0
+const rotations = new WeakMap<GatewayContext, number>()
 
 export async function publish(
   context: GatewayContext,
@@ -208,8 +208,9 @@ async function prepareRecords(
     if (partition !== undefined)
       await context.topics.findPartition(topics.get(name) as TopicState, partition)
   }
-  const round = rotation++
-  const now = Date.now()
+  const round = rotations.get(context) ?? 0
+  rotations.set(context, round + 1)
+  const now = context.broker.clock.wall()
   const pending: PendingBatch[] = []
   const pendingIndex = new Map<string, number>()
   const maps = new Map<number, number>()
@@ -270,7 +271,7 @@ async function prepareBatches(
     const header = checkBatchFor(context, topic, batch)
     if (hooksOf(context, topic) === undefined) await checkKeys(topic, header, batch)
     if (needsDecoding(context, topic)) await checkDecodable(batch)
-    await checkTimestamps(topic, header, batch)
+    await checkTimestamps(topic, header, batch, context.broker.clock)
     batches.push({ topicId: topic.id, partition, batch, header })
     targets.push({ topic, partition })
   }

@@ -1,5 +1,6 @@
 // A topic's limits on batch size and record timestamps, for all protocols.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
 import { type BatchHeader, checkBatch, walkBatch } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { kafka4Level } from '../state/feature-level.ts'
@@ -110,9 +111,10 @@ export function checkTimestamps(
   topic: TopicState,
   header: BatchHeader,
   batch: Uint8Array,
+  clock: Clock,
 ): Promise<void> | undefined {
   if (!hasTimestampLimit(topic)) return undefined
-  const range = timestampRange(topic, Date.now())
+  const range = timestampRange(topic, clock.wall())
   if (header.baseTimestamp >= range.min && header.maxTimestamp <= range.max) return undefined
   return walkBatch(batch, {
     from: 0,

@@ -62,7 +62,8 @@ export class RequestPipeline<C extends Caller> {
     accounts.refresh(account)
     account.inFlightBytes += bytes
     budget.add('requests', heldBytes)
-    const start = performance.now()
+    const { clock } = context.broker
+    const start = clock.now()
     const call: Call = { parkedMs: 0, reservedBytes: 0, readBytes: 0 }
     let isAdmitted = false
     let audit: ReturnType<typeof this.auditOf>
@@ -77,14 +78,14 @@ export class RequestPipeline<C extends Caller> {
       const error = cause === undefined ? undefined : toClientError(context, cause, op)
       if (error?.code !== 'AUTHORIZATION_FAILED') audit?.(error, reply)
       else if (call.reportsDenials !== true) caller.reportDenied(op, error)
-      const ms = performance.now() - start - call.parkedMs
+      const ms = clock.now() - start - call.parkedMs
       context.stats.request(api, error?.code ?? 'ok', ms / 1000)
       context.stats.operation(op, error?.code ?? 'ok')
       if (isAdmitted)
         context.stats.meter.writeEnded(bytes, ms, error !== undefined || call.hasFailed === true)
       respond({ reply, error, throttleMs })
       if (call.decidedAt !== undefined)
-        context.stats.stage('reply', (performance.now() - call.decidedAt) / 1000)
+        context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000)
       caller.output.release(call)
     }
     try {
@@ -158,12 +159,12 @@ export class RequestPipeline<C extends Caller> {
 
 /** Charges an amount to a quota. @returns the throttle time in ms */
 export function chargeQuota(
-  { stats }: GatewayContext,
+  { broker, stats }: GatewayContext,
   account: Account,
   kind: 'request' | 'produce' | 'consume',
   amount: number,
 ): number {
-  const ms = account.charge(kind, amount, performance.now())
+  const ms = account.charge(kind, amount, broker.clock.now())
   if (ms > 0) stats.throttled(kind, ms / 1000)
   return ms
 }

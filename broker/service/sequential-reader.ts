@@ -11,6 +11,8 @@
 // the partition was trimmed or compacted, if the consumer seeks, or if it does not read again soon. There is no
 // read-ahead at the tail, which is in memory, or before the second sequential read.
 
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { runSoon } from '../../loglets/ports/timers.ts'
 import type { Broker } from '../broker.ts'
 import { detachFromCache, type ReadItem, type ReadResult } from '../engine/read/reader.ts'
 import type { ReadAheadBudget, ReadAheadReservation } from '../load/read-ahead-budget.ts'
@@ -54,7 +56,7 @@ interface PrefetchPlan {
 }
 
 /** Output is flushed in an immediate, so a nested immediate runs after it. */
-const afterOutput = (fn: () => void): void => void setImmediate(() => setImmediate(fn))
+const afterOutput = (clock: Clock, fn: () => void): void => runSoon(clock, () => runSoon(clock, fn))
 
 export class SequentialReader {
   readonly topicId: number
@@ -71,10 +73,10 @@ export class SequentialReader {
   private isEnded = false
 
   constructor(
-    broker: Pick<Broker, 'read' | 'topicById'>,
+    broker: Pick<Broker, 'clock' | 'read' | 'topicById'>,
     budget: ReadAheadBudget,
     topicPartition: { readonly topicId: number; readonly partition: number },
-    defer: (fn: () => void) => void = afterOutput,
+    defer: (fn: () => void) => void = fn => afterOutput(broker.clock, fn),
   ) {
     this.broker = broker
     this.budget = budget

@@ -44,7 +44,7 @@ export class ShareActivity {
   /** Follows changes of the group's topics and offsets, and postpones the expiry. */
   refresh(keepMs: number): void {
     const { context, group, watched } = this
-    this.expiresMs = Math.max(this.expiresMs, performance.now() + keepMs)
+    this.expiresMs = Math.max(this.expiresMs, this.context.broker.clock.now() + keepMs)
     if (this.resets !== group.resets || [...watched.keys()].some(id => !group.topics.has(id)))
       this.clear()
     this.resets = group.resets
@@ -96,7 +96,7 @@ export class ShareActivity {
   }
 
   private readonly expire = (): void => {
-    const leftMs = this.expiresMs - performance.now()
+    const leftMs = this.expiresMs - this.context.broker.clock.now()
     if (leftMs > 0) this.context.timers.after(leftMs, this.expire)
     else {
       this.clear()

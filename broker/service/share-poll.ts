@@ -68,7 +68,7 @@ export async function pollShareGroup(
   const { broker } = context
   const { group: name, memberId, maxBytes } = lease
   const demand = demandOf(broker)
-  const startMs = performance.now()
+  const startMs = context.broker.clock.now()
   const deadline = startMs + waitMs
   if (broker.shareGroup(name) === undefined) await broker.fresh()
   for (;;) {
@@ -96,7 +96,7 @@ export async function pollShareGroup(
         caller.output.release(call)
         continue
       }
-      const waitedMs = Math.floor(performance.now() - startMs)
+      const waitedMs = Math.floor(context.broker.clock.now() - startMs)
       const { acquired, skipped } = await acquire(context, group, lease, chosen)
       const batchBytes = oversizedBatchBytes(context, acquired)
       if (batchBytes > maxBytes) {
@@ -106,7 +106,7 @@ export async function pollShareGroup(
       if (acquired.length > 0 || skipped.length > 0) return { waitedMs, acquired, skipped }
       caller.output.release(call)
     }
-    const now = performance.now()
+    const now = context.broker.clock.now()
     if (now >= deadline || caller.isClosing || signal.aborted) return undefined
     const waitMsMax = Math.min(
       deadline - now,
@@ -120,7 +120,7 @@ export async function pollShareGroup(
       const stopAppend = activity.onAppend(topicIds, wake)
       return [stopAppend, broker.onShareGroup(name, wake), demand.onEnd(name, wake), stopAbort]
     })
-    call.parkedMs += performance.now() - now
+    call.parkedMs += context.broker.clock.now() - now
   }
 }
 

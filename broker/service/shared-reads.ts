@@ -5,6 +5,7 @@
 // exactly the same. Shared bytes in send buffers are not limited here: `outputBytesMax` counts them for every
 // connection.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { packItemsContiguous, packItemsZeroCopy } from '../../wire/batches/batch-items.ts'
 import { packField } from '../../wire/frames/frame.ts'
 import type { Broker } from '../broker.ts'
@@ -60,7 +61,7 @@ export class SharedReads {
   constructor(
     broker: Broker,
     converter: BatchConverter,
-    defer: (fn: () => void) => void = fn => void setImmediate(fn),
+    defer: (fn: () => void) => void = fn => runSoon(broker.clock, fn),
   ) {
     this.broker = broker
     this.converter = converter

@@ -2,7 +2,7 @@
 // compaction while the snapshot is open. A restore is a series of commands. The client reads and writes the archive
 // files.
 
-import { randomBytes } from 'node:crypto'
+import { runEvery } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { isInternalTopicName } from '../../wire/topic-name.ts'
@@ -55,7 +55,7 @@ export async function openSnapshot(
   const { broker, settings, snapshots, version } = context
   const ms = boundedHold(holdMs)
   snapshots.checkCapacity()
-  const id = randomBytes(16).toString('hex')
+  const id = broker.random.hex(16)
   const { snapshotHoldMsMax: maxMs } = settings
   const hold = { type: 'holdSnapshot', hold: id, ms, maxMs, begins: true } as const
   const decision = await proposeOrThrow(context, hold)
@@ -64,7 +64,7 @@ export async function openSnapshot(
     void broker
       .propose({ ...hold, begins: false })
       .catch(logUnexpected(context.logger, 'renew a snapshot hold', unavailableCodes))
-  const renewals = setInterval(renew, Math.max(ms / renewalsPerHold, renewalMsMin))
+  const stopRenewing = runEvery(broker.clock, Math.max(ms / renewalsPerHold, renewalMsMin), renew)
   try {
     // Include everything that any broker acknowledged before the request.
     await broker.fresh()
@@ -90,7 +90,7 @@ export async function openSnapshot(
       .catch(logUnexpected(context.logger, 'release a snapshot hold', unavailableCodes))
     throw error
   } finally {
-    clearInterval(renewals)
+    stopRenewing()
   }
 }
 

@@ -4,7 +4,7 @@
 // The first step is always awaited, so that a client with a short deadline still makes progress.
 
 import { detachFromCache, type ReadResult } from '../engine/read/reader.ts'
-import type { Timers } from '../load/timers.ts'
+import type { GatewayContext } from './context.ts'
 import { countRecords } from './items.ts'
 
 /** Uncached batches in each step. Together they are about as many as one unlimited read returns. */
@@ -21,7 +21,7 @@ export interface TimedRead {
   readonly from: number
   readonly maxBytes: number
   readonly recordsMax: number
-  /** In the time of `performance.now()`. */
+  /** In the time of `Clock.now()`. */
   readonly deadline: number
   /** Like {@link Broker.read}. */
   readonly read: (
@@ -33,27 +33,27 @@ export interface TimedRead {
 
 /** Like {@link Broker.read}, with the same errors and the same lifetime of the result. */
 export function readInTime(
-  timers: Pick<Timers, 'after'>,
+  context: GatewayContext,
   request: TimedRead,
 ): ReadResult | Promise<ReadResult> {
   const { from, maxBytes, recordsMax } = request
   const first = request.read(from, maxBytes, { coldMax: firstStep, recordsMax, isStrict: false })
-  return first instanceof Promise ? first.then(found => readOn(timers, request, found)) : first
+  return first instanceof Promise ? first.then(found => readOn(context, request, found)) : first
 }
 
 async function readOn(
-  timers: Pick<Timers, 'after'>,
+  context: GatewayContext,
   { deadline, maxBytes, read, recordsMax }: TimedRead,
   first: ReadResult,
 ): Promise<ReadResult> {
   let result = first
   for (const coldMax of laterSteps) {
     const { bytes, end, items, next } = result
-    const leftMs = deadline - performance.now()
+    const leftMs = deadline - context.broker.clock.now()
     const options = { coldMax, recordsMax: recordsMax - countRecords(result), isStrict: true }
     if (next >= end || bytes >= maxBytes || options.recordsMax <= 0 || leftMs <= 0) break
     const more = await new Promise<ReadResult | undefined>(resolve => {
-      const cancel = timers.after(leftMs, () => resolve(undefined))
+      const cancel = context.timers.after(leftMs, () => resolve(undefined))
       const step = async (): Promise<ReadResult> =>
         detachFromCache(read(next, maxBytes - bytes, options))
       // The next request starts at the batch that failed, and reports the error.

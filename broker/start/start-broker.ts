@@ -223,6 +223,8 @@ async function start(
     keys: broker.security,
     catchUp: () => broker.sync(),
     logger,
+    clock: broker.clock,
+    random: broker.random,
   })
   let metrics: Metrics | undefined
   const canary = new CanaryStats()
@@ -277,7 +279,7 @@ async function start(
   services = gateway.services
   const port = await gateway.listen()
   const stopping = new AbortController()
-  const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster })
+  const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster }, broker.clock)
   gatewayStats.history = history
   log.onChain(chain => history.onChain(chain))
   void history.run(stopping.signal)

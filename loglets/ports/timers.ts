@@ -59,6 +59,11 @@ export function runSoon(clock: Clock, fn: () => void): void {
   else void clock.sleep(0).then(fn)
 }
 
+/** Like `clock.sleep`, but does not keep the process alive. */
+export function sleepUnref(clock: Clock, ms: number): Promise<void> {
+  return new Promise(resolve => runAfter(clock, ms, resolve, { unref: true }))
+}
+
 function toCancel(timer: NodeJS.Timeout, options: TimerOptions | undefined): CancelTimer {
   if (options?.unref === true) timer.unref()
   return () => clearTimeout(timer)

@@ -13,7 +13,11 @@ export const sliceMsMax = 2
 /** Bytes to process between clock checks: about half a millisecond for the smallest records. */
 export const scanChunkBytes = 8 << 10
 
-const clock = { now: () => performance.now(), sleep: nextLoopIteration }
+/**
+ * Measures the time slices of the event loop, which all brokers and clients of a process share. A simulation stops it,
+ * so that its results do not depend on the CPU's speed.
+ */
+export const sliceClock = { now: () => performance.now(), sleep: nextLoopIteration }
 let slicer: TimeSlicer | undefined
 let queue: Promise<void> = Promise.resolve()
 
@@ -99,7 +103,7 @@ export function nextSlice(): Promise<void> {
 
 function isSliceOver(): boolean {
   if (slicer !== undefined) return slicer.isOver
-  slicer = new TimeSlicer(clock, { msMax: sliceMsMax })
+  slicer = new TimeSlicer(sliceClock, { msMax: sliceMsMax })
   void nextLoopIteration().then(() => {
     slicer = undefined
   })

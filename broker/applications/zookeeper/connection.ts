@@ -47,7 +47,7 @@ export class Connection implements ClientConnection, Channel {
     this.dependencies = dependencies
     this.socket = socket
     this.address = socket.remoteAddress
-    this.output = new Output(socket, context.settings, context.load.budget)
+    this.output = new Output(socket, context)
     this.processor = new RequestProcessor(this, dependencies)
     stats.connections.add(this)
     socket.onMessage = bytes => {

@@ -7,6 +7,8 @@
 //
 // Credit is returned once events are written. The connection's output limits bound the send buffer.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { runSoon } from '../../../loglets/ports/timers.ts'
 import { LogloomError, type WireError } from '../../../wire/errors.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
@@ -37,8 +39,10 @@ export class EventSocket implements ServerSocket {
   private nextPartition: number
   private isSubscribing = false
   private ended = false
+  private readonly clock: Clock
 
-  constructor(inner: ServerSocket, request: EventRequest) {
+  constructor(inner: ServerSocket, request: EventRequest, clock: Clock) {
+    this.clock = clock
     this.inner = inner
     this.request = request
     this.nextPartition = request.partition ?? 0
@@ -130,7 +134,7 @@ export class EventSocket implements ServerSocket {
 
   /** Sends a frame to the broker side. Deferred, because this may be called from inside the broker's own send. */
   private sendToBroker(frame: Frame): void {
-    setImmediate(() => {
+    runSoon(this.clock, () => {
       if (!this.ended) this.onMessage(packFrame(frame))
     })
   }

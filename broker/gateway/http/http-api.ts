@@ -115,7 +115,12 @@ export class HttpApi {
       const http = new HttpRequest(this.context, message, response, caller, account)
       await route.run(http, namesOf(match), this.routeContext)
     } catch (error) {
-      await sendError(message, response, toClientError(this.context, error, 'http'))
+      await sendError(
+        this.context.broker.clock,
+        message,
+        response,
+        toClientError(this.context, error, 'http'),
+      )
     } finally {
       if (account !== undefined) accounts.disconnect(account)
     }

@@ -1,6 +1,8 @@
 // Maps service errors to HTTP responses: a status, plus the same code, message and hint as in the other protocols.
 
 import type { IncomingMessage, ServerResponse } from 'node:http'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { runAfter } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 
 /** How long to keep discarding the body of a rejected request. */
@@ -51,6 +53,7 @@ export const invalid = (message: string, hint?: string): LogloomError =>
 
 /** Sends an error response, or destroys the response if its headers are already sent. */
 export async function sendError(
+  clock: Clock,
   message: IncomingMessage,
   response: ServerResponse,
   error: LogloomError,
@@ -71,7 +74,7 @@ export async function sendError(
     ...(status === 429 || status === 503 ? { 'retry-after': String(Math.max(1, seconds)) } : {}),
     ...(message.complete ? {} : { connection: 'close' }),
   })
-  await endEarly(message, response, body)
+  await endEarly(clock, message, response, body)
 }
 
 /**
@@ -79,6 +82,7 @@ export async function sendError(
  * everything, and would see a reset connection instead of `text` (RFC 9112, 9.6), so the rest is discarded for a while.
  */
 export async function endEarly(
+  clock: Clock,
   message: IncomingMessage,
   response: ServerResponse,
   text: string,
@@ -86,9 +90,9 @@ export async function endEarly(
   response.write(text)
   if (!message.complete && !message.destroyed)
     await new Promise<void>(resolve => {
-      const timer = setTimeout(resolve, discardMsMax)
+      const cancel = runAfter(clock, discardMsMax, resolve)
       const done = (): void => {
-        clearTimeout(timer)
+        cancel()
         resolve()
       }
       message.once('close', done).resume()

@@ -3,6 +3,8 @@
 // Once draining starts, long polls and event streams are woken, and every response carries `Connection: close`.
 
 import type { ServerResponse } from 'node:http'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { runAfter } from '../../../loglets/ports/timers.ts'
 
 export class InFlightRequests {
   isDraining = false
@@ -32,16 +34,16 @@ export class InFlightRequests {
   }
 
   /** Resolves when all requests have completed, or after `ms`. */
-  async drain(ms: number): Promise<void> {
+  async drain(clock: Clock, ms: number): Promise<void> {
     this.isDraining = true
     for (const response of this.responses)
       if (!response.headersSent) response.setHeader('connection', 'close')
     for (const listener of this.listeners) listener()
     if (this.responses.size === 0) return
     await new Promise<void>(resolve => {
-      const timer = setTimeout(resolve, ms)
+      const cancel = runAfter(clock, ms, resolve)
       this.onEmpty = () => {
-        clearTimeout(timer)
+        cancel()
         resolve()
       }
     })

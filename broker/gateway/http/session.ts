@@ -30,7 +30,7 @@ export function openSession(http: HttpRequest, isSecure: boolean): void {
       { limit: cookieBytesMax, actual },
       { hint: 'use a token with fewer or shorter read grants' },
     )
-  const seconds = Math.max(1, Math.floor((expiresAt - Date.now()) / 1000))
+  const seconds = Math.max(1, Math.floor((expiresAt - http.context.broker.clock.wall()) / 1000))
   const cookie = `${name}=${token}; Max-Age=${seconds}; Path=/; HttpOnly; SameSite=Strict${isSecure ? '; Secure' : ''}`
   http.json(200, JSON.stringify({ expiresAt, expiresInMs: seconds * 1000 }), {
     'set-cookie': cookie,

@@ -1,6 +1,7 @@
 // POST /topics/T/records: one record, an array, or NDJSON. By default the body is written atomically, like `publish`.
 // With `atomic=false` it is streamed in parts; each part is atomic and acknowledged on its own response line.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { decodeText, Utf8Transcoder } from '../../../wire/text/text-input.ts'
@@ -93,9 +94,11 @@ class PartWriter {
   private part: PublishedRecord[] = []
   private bytes = 0
   private lingerDeadline = Number.POSITIVE_INFINITY
+  private readonly clock: Clock
 
   constructor(http: HttpRequest, topic: string, limit: BodyLimit) {
     this.http = http
+    this.clock = http.context.broker.clock
     this.limit = limit
     this.topic = topic
   }
@@ -109,7 +112,12 @@ class PartWriter {
     } catch (error) {
       if (!response.headersSent) throw error
       // All acknowledged parts are written, so the client can resume after them.
-      await endEarly(message, response, `${errorBody(toClientError(context, error, 'http'))}\n`)
+      await endEarly(
+        this.clock,
+        message,
+        response,
+        `${errorBody(toClientError(context, error, 'http'))}\n`,
+      )
     }
   }
 
@@ -117,21 +125,19 @@ class PartWriter {
     const { caller, context, message } = this.http
     const { messageTimeoutMs } = context.settings
     const text = new Utf8Transcoder('the body')
-    let deadline = performance.now() + messageTimeoutMs
+    let deadline = this.clock.now() + messageTimeoutMs
     for (;;) {
       // If shutdown started during a write, no wakeup would interrupt this wait.
       const waitMs = caller.isInterrupted
         ? 0
-        : Math.min(this.lingerDeadline, deadline) - performance.now()
+        : Math.min(this.lingerDeadline, deadline) - this.clock.now()
       const chunk = await this.http.readChunk(waitMs)
       if (chunk === undefined) break
       await this.split(text.push(chunk))
       const isStopping = caller.isInterrupted && !message.complete
-      const isTimedOut = chunk.length === 0 && performance.now() >= deadline
+      const isTimedOut = chunk.length === 0 && this.clock.now() >= deadline
       const isDue =
-        !message.complete &&
-        message.readableLength === 0 &&
-        performance.now() >= this.lingerDeadline
+        !message.complete && message.readableLength === 0 && this.clock.now() >= this.lingerDeadline
       if (isDue || isStopping || isTimedOut) await this.flush()
       if (isStopping) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
       if (isTimedOut)
@@ -139,7 +145,7 @@ class PartWriter {
           `no data received for ${messageTimeoutMs} ms (messageTimeoutMs)`,
           'send an empty line periodically to keep the request open',
         )
-      if (chunk.length > 0) deadline = performance.now() + messageTimeoutMs
+      if (chunk.length > 0) deadline = this.clock.now() + messageTimeoutMs
     }
     await this.split(text.end())
     if (this.partialBytes > 0) await this.endLine()
@@ -173,8 +179,8 @@ class PartWriter {
     if (this.partialBytes <= frameBytesMax) return
     if (this.permit === undefined) {
       this.permit = await this.http.reserveLarge(bytesMax)
-      this.permitDeadline = performance.now() + messageTimeoutMs
-    } else if (performance.now() > this.permitDeadline)
+      this.permitDeadline = this.clock.now() + messageTimeoutMs
+    } else if (this.clock.now() > this.permitDeadline)
       throw invalid(
         `line ${this.lines + 1} was not complete within ${messageTimeoutMs} ms (messageTimeoutMs)`,
       )
@@ -204,7 +210,7 @@ class PartWriter {
         await this.flush()
       this.part.push(await parseRecord(text, this.topic, label, oneLineHint))
       this.bytes += line.length
-      this.lingerDeadline = Math.min(this.lingerDeadline, performance.now() + partLingerMs)
+      this.lingerDeadline = Math.min(this.lingerDeadline, this.clock.now() + partLingerMs)
     }
     this.lines++
   }

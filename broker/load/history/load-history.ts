@@ -1,9 +1,10 @@
 // The recent load of the whole cluster, second by second, and the comparison for each switch of the log. It is the one
 // source for `log try`, the console and the metrics. It lives in memory, and starts when the broker does.
 
-import { setTimeout as sleep } from 'node:timers/promises'
 import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { sleepUnref } from '../../../loglets/ports/timers.ts'
 import {
   type LoadDescription,
   type LoadPoint,
@@ -44,12 +45,11 @@ interface Switch extends Omit<SwitchComparison, keyof Comparison> {
   final?: Comparison
 }
 
-/** Close to Unix time, so that the brokers' seconds line up, but it never jumps. */
-const monotonicMs = (): number => performance.timeOrigin + performance.now()
-
 export class LoadHistory {
   private readonly meter: LoadMeter
   private readonly cluster: HistorySources['cluster']
+  private readonly clock: Clock
+  /** Close to Unix time, so that the brokers' seconds line up, but it never jumps. */
   private readonly now: () => number
   /** Consecutive, and ending before `current`. */
   private readonly seconds: Second[] = []
@@ -60,18 +60,20 @@ export class LoadHistory {
   private firstIndex: number
   private open: Segment
 
-  constructor(meter: LoadMeter, { chain, cluster }: HistorySources, now = monotonicMs) {
+  constructor(meter: LoadMeter, { chain, cluster }: HistorySources, clock: Clock) {
     this.meter = meter
     this.cluster = cluster
-    this.now = now
-    this.current = Math.floor(now() / 1000)
+    this.clock = clock
+    const origin = clock.wall() - clock.now()
+    this.now = () => origin + clock.now()
+    this.current = Math.floor(this.now() / 1000)
     this.open = lastSegment(chain)
     this.firstIndex = this.open.index
   }
 
   /** Takes a sample each second and exchanges it with the other brokers, until `signal` aborts. */
   async run(signal: AbortSignal): Promise<void> {
-    const pause = (ms: number): Promise<void> => sleep(ms, undefined, { ref: false })
+    const pause = (ms: number): Promise<void> => sleepUnref(this.clock, ms)
     signal.addEventListener('abort', this.serve(), { once: true })
     while (!signal.aborted) {
       await pause(1001 - (this.now() % 1000))
@@ -92,7 +94,7 @@ export class LoadHistory {
   onChain({ segments }: Chain): void {
     this.advance()
     for (const segment of segments.filter(({ index }) => index > this.open.index)) {
-      const { index, spec: to, reason, createdAt: at = Date.now() } = segment
+      const { index, spec: to, reason, createdAt: at = this.clock.wall() } = segment
       const { spec: from } = this.open
       this.open = segment
       if (to === from && reason !== 'operator') continue
@@ -104,7 +106,7 @@ export class LoadHistory {
 
   /** With `since`, Unix time in ms, only the later points are returned. */
   describe(since = 0): LoadDescription {
-    const clockJumpSeconds = Math.round((Date.now() - this.now()) / 1000)
+    const clockJumpSeconds = Math.round((this.clock.wall() - this.now()) / 1000)
     const atOf = ({ second }: Second): number => (second + clockJumpSeconds) * 1000
     return {
       points: this.reported()

@@ -10,7 +10,7 @@
 //
 // Guarantees: memory comes from the read-ahead budget, and is freed when a reader is no longer used.
 
-import { setImmediate as nextLoopIteration, setTimeout as sleep } from 'node:timers/promises'
+import { runSoon } from '../../../loglets/ports/timers.ts'
 import { runSliced } from '../../../wire/async/time-slice.ts'
 import type { Broker } from '../../broker.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
@@ -33,7 +33,7 @@ const lingerMs = 5
 const lingersMax = 20
 
 type Context = Pick<GatewayContext, 'readAhead' | 'onInternalError'> & {
-  readonly broker: Pick<Broker, 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
+  readonly broker: Pick<Broker, 'clock' | 'plannedReads' | 'read' | 'topicById' | 'uncachedAt'>
   readonly timers: Pick<GatewayContext['timers'], 'after'>
 }
 
@@ -164,10 +164,10 @@ export class Replay implements Scanner {
 
   /** Waits for the readers that start together. A client's subscriptions arrive over several event loop iterations. */
   private async linger(): Promise<void> {
-    await nextLoopIteration()
+    await new Promise<void>(resolve => runSoon(this.broker.clock, resolve))
     for (let i = 0; i < lingersMax && this.knownPartitions < this.partitions(); i++) {
       this.knownPartitions = this.partitions()
-      await sleep(lingerMs)
+      await this.broker.clock.sleep(lingerMs)
     }
     this.knownPartitions = this.partitions()
   }

@@ -63,7 +63,7 @@ export async function searchRecords(
     const step = async (): Promise<readonly FoundRecord[]> => {
       if (caller.isClosing) throw closingError()
       const matches = await scanWindow(context.broker, scans, options, caller, call)
-      const page = await pageOf(matches, options, request.recordBytesMax)
+      const page = await pageOf(context.broker, matches, options, request.recordBytesMax)
       for (const match of matches.slice(page.length)) match.scan.rewind(match)
       return page
     }
@@ -147,7 +147,7 @@ async function scanWindow(
   )
   for (const scan of window.empty) scan.finish()
   const reads = await load(broker, window)
-  const deadline = performance.now() + scanMsMax
+  const deadline = broker.clock.now() + scanMsMax
   const matches: Match[] = []
   let bytes = 0
   for (const { entry, isLast, range: scan } of window.batches) {
@@ -162,7 +162,7 @@ async function scanWindow(
       bytes += match.bytes
     }
     if (isLast && !scan.isFull) scan.finish()
-    if (matches.length >= matchesMax || bytes >= matchBytesMax || performance.now() > deadline)
+    if (matches.length >= matchesMax || bytes >= matchBytesMax || broker.clock.now() > deadline)
       break
   }
   // Partitions alternate within a millisecond, so that one partition's part of a burst does not fill the page.
@@ -209,12 +209,13 @@ async function batchOf(
 
 /** The first matches that fit in a page, and at least one. */
 async function pageOf(
+  broker: Broker,
   matches: readonly Match[],
   { decode, limit }: ScanOptions,
   recordBytesMax: number,
 ): Promise<readonly FoundRecord[]> {
   const first = matches.slice(0, limit)
-  const deadline = performance.now() + scanMsMax
+  const deadline = broker.clock.now() + scanMsMax
   const records: FoundRecord[] = []
   let bytes = 0
   const decoding = decode?.(first) ?? first.map(match => [match, undefined] as const)
@@ -223,7 +224,10 @@ async function pageOf(
     if (wait !== undefined) await wait
     const [record, size] = foundRecord(match, decoded, recordBytesMax)
     bytes += size
-    if (records.length > 0 && (bytes > searchLimits.searchBytesMax || performance.now() > deadline))
+    if (
+      records.length > 0 &&
+      (bytes > searchLimits.searchBytesMax || broker.clock.now() > deadline)
+    )
       break
     records.push(record)
   }

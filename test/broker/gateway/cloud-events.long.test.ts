@@ -6,6 +6,7 @@ import { recordEvent } from '../../../broker/gateway/cloud-events/event-json.ts'
 import { EventSocket } from '../../../broker/gateway/cloud-events/event-socket.ts'
 import { startBroker } from '../../../broker/index.ts'
 import { ce, connect } from '../../../client/index.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { packFrame, unpackFrame } from '../../../wire/index.ts'
 import { useMemoryBroker } from '../../client/memory-broker.ts'
 import { FakeSocket } from '../../fuzz/fake-socket.ts'
@@ -241,7 +242,7 @@ describe('records as CloudEvents', () => {
     const sent: string[] = []
     const requested: Record<string, unknown>[] = []
     const peer = new FakeSocket(bytes => sent.push(Buffer.from(bytes).toString()))
-    const socket = new EventSocket(peer, { topic: 't', partition: 0, from: 'beginning' })
+    const socket = new EventSocket(peer, { topic: 't', partition: 0, from: 'beginning' }, nodeClock)
     socket.onMessage = bytes => requested.push(unpackFrame(bytes))
     socket.start(undefined)
     await expect.poll(() => requested.length).toBe(1)

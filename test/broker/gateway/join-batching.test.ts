@@ -7,6 +7,7 @@ import type { GatewayContext } from '../../../broker/service/context.ts'
 import { joinGroup } from '../../../broker/service/groups.ts'
 import { JoinBatcher } from '../../../broker/service/join-batcher.ts'
 import { Memberships } from '../../../broker/service/memberships.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { type Frame, RawClient } from './raw-client.ts'
 
 let broker: RunningBroker
@@ -41,7 +42,7 @@ it('is rebalanced once or twice, not for each member', async () => {
 })
 
 it('is proposed together, and a single join is not delayed for long', async () => {
-  const joins = new JoinBatcher()
+  const joins = new JoinBatcher(nodeClock)
   const going: string[] = []
   const come = (name: string): Promise<unknown> =>
     joins.waitForBatch('g').then(() => going.push(name))
@@ -91,7 +92,7 @@ it('does not add a member whose connection closes, or whose broker shuts down, d
 })
 
 it('gets some responses immediately, and the others paced', async () => {
-  const joins = new JoinBatcher()
+  const joins = new JoinBatcher(nodeClock)
   const waits = Array.from({ length: 100 }, () => joins.paceResponse(1))
   const immediate = waits.filter(wait => wait === undefined).length
   expect(immediate).toBeGreaterThan(0)

@@ -3,13 +3,14 @@
 import { expect, it } from 'vitest'
 import { concurrentElementsMax, LargeRequest } from '../../../broker/kafka/large-request.ts'
 import { MemoryBudget } from '../../../broker/load/memory-budget.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 
 const budgetBytes = 64 << 20
 
 function requests(count: number) {
   const semaphore = new WeightedSemaphore(concurrentElementsMax)
-  const budget = new MemoryBudget(budgetBytes)
+  const budget = new MemoryBudget(budgetBytes, nodeClock)
   return { budget, all: Array.from({ length: count }, () => new LargeRequest(semaphore, budget)) }
 }
 

@@ -5,6 +5,7 @@ import { resolveSettings } from '../../../broker/config/settings.ts'
 import { Accounts, type QuotaSource } from '../../../broker/load/accounts.ts'
 import { anonymous, type Principal } from '../../../broker/security/principal.ts'
 import type { Quota } from '../../../broker/security/quota.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 
 const principal = (name: string): Principal => ({
   name: `User:${name}`,
@@ -27,7 +28,7 @@ class Quotas implements QuotaSource {
 }
 
 function accountsWith(quotas: Quotas, flags: Record<string, number> = {}): Accounts {
-  return new Accounts(resolveSettings({ flags }), quotas)
+  return new Accounts(resolveSettings({ flags }), quotas, nodeClock)
 }
 
 describe("a principal's account", () => {

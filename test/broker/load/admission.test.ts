@@ -4,6 +4,7 @@ import { describe, expect, it } from 'vitest'
 import { Account } from '../../../broker/load/account.ts'
 import { Admission, loadTickMs } from '../../../broker/load/admission.ts'
 import { MemoryBudget } from '../../../broker/load/memory-budget.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 
 const mib = 1 << 20
 const write = 64 << 10
@@ -13,7 +14,7 @@ const write = 64 << 10
  */
 class World {
   now = 0
-  readonly budget = new MemoryBudget(1024 * mib)
+  readonly budget = new MemoryBudget(1024 * mib, nodeClock)
   readonly admission = new Admission({
     budget: this.budget,
     queueTimeTargetMs: 500,

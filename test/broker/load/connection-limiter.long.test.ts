@@ -7,6 +7,7 @@ import { resolveSettings } from '../../../broker/config/settings.ts'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { ConnectionLimiter } from '../../../broker/load/connection-limiter.ts'
 import { addressKey } from '../../../broker/security/address-key.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { httpUrl, metric } from '../../metrics-page.ts'
 import { RawClient } from '../gateway/raw-client.ts'
 
@@ -147,6 +148,7 @@ describe('an address', () => {
     const limiter = new ConnectionLimiter(
       resolveSettings({ flags: { connectionsPerAddressMax: 2, handshakesPerSecondMax: 8 } }),
       rejected,
+      nodeClock,
     )
     let port = 0
     const sockets: FakeSocket[] = []

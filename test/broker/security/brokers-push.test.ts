@@ -7,6 +7,7 @@ import type { RunningBroker } from '../../../broker/index.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
 import { Authenticator } from '../../../broker/security/authenticator.ts'
 import { openSecrets } from '../../../broker/security/open-security.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { RawClient } from '../gateway/raw-client.ts'
 import { SecureBroker } from './secure-broker.ts'
 
@@ -32,6 +33,8 @@ beforeAll(async () => {
     metrics: () => Promise.resolve({ contentType: '', text: '' }),
     stats: new GatewayStats(settings.metricsTopicsMax),
     authenticator: new Authenticator({
+      clock: nodeClock,
+      random: nodeRandom,
       ...openSecrets({ settings, cluster: undefined, directory: undefined, logger }),
       settings,
       keys: broker.security,

@@ -7,6 +7,7 @@ import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
 import { Replay } from '../../../broker/service/replay/replay.ts'
 import type { PartitionState } from '../../../broker/state/topics/topics.ts'
 import { connect } from '../../../client/index.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { until } from '../../until.ts'
 import { RawClient, rawBatch } from '../gateway/raw-client.ts'
@@ -64,7 +65,7 @@ function setUp(topic: string, budgetBytes = 1 << 30) {
       return () => {}
     },
   }
-  const memory = new MemoryBudget(budgetBytes)
+  const memory = new MemoryBudget(budgetBytes, nodeClock)
   const readAhead = new ReadAheadBudget(memory, { after: () => () => {} })
   const states = broker.topicByName(topic)?.partitions as readonly PartitionState[]
   const onInternalError = (error: unknown): never => expect.fail(String(error))

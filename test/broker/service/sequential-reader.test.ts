@@ -9,6 +9,7 @@ import { SequentialReader } from '../../../broker/service/sequential-reader.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { TopicRegistry } from '../../../broker/state/topics/topic-registry.ts'
 import type { PartitionState, TopicState } from '../../../broker/state/topics/topics.ts'
+import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 
 const batchBytes = 1000
 const budgetBytes = 16 * 100 * batchBytes
@@ -19,7 +20,7 @@ class Fixture {
   readonly topic: TopicState
   readonly partition: PartitionState
   readonly asked: number[] = []
-  readonly budget = new MemoryBudget(budgetBytes)
+  readonly budget = new MemoryBudget(budgetBytes, nodeClock)
   readonly timers: (() => void)[] = []
   readonly reader: SequentialReader
   tail = Number.POSITIVE_INFINITY

@@ -20,6 +20,7 @@ import { SecurityMachine } from '../../../broker/state/security/security-machine
 import { SecurityRegistry } from '../../../broker/state/security/security-registry.ts'
 import { StateHash } from '../../../broker/state/state-hash.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { inTime } from '../in-time.ts'
 import { filterFields, securityRequestFrom } from '../security-request-generator.ts'
@@ -133,6 +134,8 @@ class Fixture {
     const fresh = (): Promise<void> => Promise.resolve()
     const logger = { info: () => {}, warn: () => {}, error: () => {} }
     const authenticator = new Authenticator({
+      clock: nodeClock,
+      random: nodeRandom,
       settings,
       adminToken: undefined,
       scopedTokens,

@@ -11,6 +11,7 @@ import { GatewayStats } from '../../../broker/load/stats.ts'
 import { Authenticator } from '../../../broker/security/authenticator.ts'
 import { openSecrets } from '../../../broker/security/open-security.ts'
 import { type RunningBroker, startBroker } from '../../../broker/start/start-broker.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { encodeBatch } from '../../../wire/batches/batch.ts'
 import { errorTable } from '../../../wire/errors.ts'
 import { packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
@@ -103,6 +104,8 @@ class Fixture {
       metrics: () => Promise.resolve({ contentType: '', text: '' }),
       stats: new GatewayStats(settings.metricsTopicsMax),
       authenticator: new Authenticator({
+        clock: nodeClock,
+        random: nodeRandom,
         ...openSecrets({ settings, cluster: undefined, directory: undefined, logger }),
         settings,
         keys: running.broker.security,

@@ -19,6 +19,7 @@ import { ScopedTokens } from '../../../broker/security/scoped-tokens.ts'
 import { hashOf, kindOf, newSecret, tokenCharactersMax } from '../../../broker/security/secrets.ts'
 import { chosenProtocol, offeredToken } from '../../../broker/security/subprotocol.ts'
 import { hasSecret } from '../../../broker/security/url-secrets.ts'
+import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { formatApiKey, parseApiKey } from '../../../wire/api-key.ts'
 import { inTime } from '../in-time.ts'
 import type { FuzzRandom } from '../random.ts'
@@ -112,6 +113,8 @@ class Fixture {
     const known = new Map([key, old].map(each => [each.id, each]))
     const scopedTokens = new ScopedTokens(new Uint8Array(32).fill(7))
     const authenticator = new Authenticator({
+      clock: nodeClock,
+      random: nodeRandom,
       settings: resolveSettings({
         flags: {
           authentication: 'required',

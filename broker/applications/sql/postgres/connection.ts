@@ -79,7 +79,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     this.parameters = parameters
     this.name = parameters.get('application_name')?.slice(0, 100) || 'postgres'
     this.address = socket.stream.remoteAddress ?? ''
-    this.output = new Output(socket, context.settings, context.load.budget)
+    this.output = new Output(socket, context)
     socket.stream.on('drain', () => this.afterOutput())
     socket.stream.on('end', () => this.end(1006))
     socket.stream.on('close', () => {

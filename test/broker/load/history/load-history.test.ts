@@ -1,6 +1,6 @@
 // The load history on a manual clock: its windows, its verdicts, and the exchange between brokers.
 
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { describe, expect, it } from 'vitest'
 import {
   LoadHistory,
   secondsKept,
@@ -10,11 +10,8 @@ import { LoadMeter } from '../../../../broker/load/history/sample.ts'
 import { type Chain, extend, firstChain, lastSegment } from '../../../../loglets/chain.ts'
 import { lsn } from '../../../../loglets/contract.ts'
 import { type Handler, type Net, NetError, RemoteError } from '../../../../loglets/ports/net.ts'
+import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 import type { SwitchComparison } from '../../../../wire/load-history.ts'
-
-// The points are stamped with the wall clock, which must not move while the manual clock stands still.
-beforeAll(() => void vi.useFakeTimers({ toFake: ['Date'] }))
-afterAll(() => void vi.useRealTimers())
 
 /** One second of writes of one record each. */
 interface Writes {
@@ -40,7 +37,7 @@ class Cluster {
       const history = new LoadHistory(
         meter,
         { chain: this.chain, cluster },
-        () => this.nowMs + skew,
+        { ...nodeClock, now: () => this.nowMs, wall: () => this.nowMs + skew },
       )
       history.serve()
       this.brokers.set(node, { meter, history })
