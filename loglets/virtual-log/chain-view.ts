@@ -93,6 +93,11 @@ export class ChainView {
     return reader
   }
 
+  /** Whether the reader's loglet was replaced or dropped, and so closed, while the log is still open. */
+  hasLeft(reader: SegmentReader): boolean {
+    return this.readers.get(reader.id) !== reader && !this.closing.signal.aborted
+  }
+
   /** Reader of the segment that contains `at`; undefined below the chain's start. */
   readerAt(at: Lsn): SegmentReader | undefined {
     const segment = segmentAt(this.chain, at)

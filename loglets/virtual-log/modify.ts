@@ -15,12 +15,13 @@ import {
   type Segment,
   segmentByIndex,
 } from '../chain.ts'
-import { type Loglet, type Lsn, position, type Scope } from '../contract.ts'
+import { type Loglet, type Lsn, lsn, type Scope } from '../contract.ts'
 import { backendOf } from '../durability.ts'
 import { sourceOf } from './chain-notes.ts'
 import type { ChainView } from './chain-view.ts'
 import { type CopyResult, copySegment } from './copy-segment.ts'
 import type { LogletLifecycle } from './loglet-lifecycle.ts'
+import { trimSegment } from './trim.ts'
 
 export interface ModifyOptions {
   /** Aborts the copy and removes it. */
@@ -111,9 +112,7 @@ export async function modifySegment(
   await lifecycle.discard(old)
   // A trim during the copy reached only the old loglet.
   const trimmed = Math.min(trimPoint(), old.end)
-  const { loglet, segment } = view.readerAt(start) ?? reader
-  if (trimmed > copied.trimmed && segment.id === created.source.id)
-    await loglet?.prefixTrim(position(trimmed - start))
+  if (trimmed > copied.trimmed) await trimSegment(view, index, lsn(trimmed))
   onEvent({
     type: 'modified',
     from: old,

@@ -67,12 +67,12 @@ export async function reconfigure(
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
   const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
   const sealingAt = clock.now()
-  const end = await findEnd(request, lifecycle, expected, created)
+  const end = await findEnd(view, request, lifecycle, expected, created)
   const sealMs = clock.now() - sealingAt
-  const changed = await install(view, lifecycle, request, created, end)
+  const changed = end && (await install(view, lifecycle, request, created, end))
   const totalMs = clock.now() - startedAt
-  const { chain } = changed
-  if (changed.installed) {
+  const { chain } = changed ?? view
+  if (end !== undefined && changed?.installed) {
     await lifecycle.confirm(created.source.id)
     const from = segmentByIndex(chain, expectedIndex) ?? { ...last, end: end.end }
     const to = segmentByIndex(chain, expectedIndex + 1) as Segment
@@ -115,29 +115,24 @@ interface SegmentEnd {
   readonly lostFrom?: Lsn
 }
 
-/** Where the expected segment ends: at its loglet's drained tail, unless the chain has already decided. */
+/** Where the expected segment ends: at its loglet's drained tail. Undefined if another reconfiguration has won. */
 async function findEnd(
+  view: ChainView,
   request: ReconfigureRequest,
   lifecycle: LogletLifecycle,
   reader: SegmentReader,
   created: NewLoglet,
-): Promise<SegmentEnd> {
-  const decided = (): SegmentEnd | undefined => {
-    const { end } = reader.segment
-    return end === undefined ? undefined : { end }
-  }
+): Promise<SegmentEnd | undefined> {
+  if (view.last !== reader) return undefined
   try {
     const { loglet, segment } = reader
     if (loglet === undefined)
       throw new LogletLostError(`segment ${segment.index} has no store to seal`, 'refused')
-    const earlier = decided()
-    if (earlier !== undefined) return earlier
     const { tail, lostFrom = tail } = await sealAndDrain(loglet)
     return { end: reader.toLsn(tail), lostFrom: reader.toLsn(lostFrom) }
   } catch (error) {
     // The winner may already have copied or dropped the segment, which closes its loglet.
-    const end = decided()
-    if (end !== undefined) return end
+    if (view.last !== reader) return undefined
     // No write was attempted and only this call knows the new id, so the loglet can be deleted immediately. The
     // exception is a standalone broker on remote storage, which needs the note to recognize the seal as its own.
     if (request.isAlone && isRemote(reader.segment))

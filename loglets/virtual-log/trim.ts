@@ -2,16 +2,8 @@
 // in the Delos paper). The loglets go first so that a stale reader sees "trimmed" and never another segment's data.
 
 import { withTimeout } from '../../wire/async/abortable.ts'
-import { type Chain, clampTrim, segmentByIndex, truncate } from '../chain.ts'
-import {
-  type Loglet,
-  LogletClosedError,
-  LogletLostError,
-  type Lsn,
-  lsn,
-  type Position,
-  position,
-} from '../contract.ts'
+import { type Chain, clampTrim, segmentByIndex, startOf, truncate } from '../chain.ts'
+import { type Loglet, type Lsn, lsn, type Position, position } from '../contract.ts'
 import type { ChainView, ChangeResult } from './chain-view.ts'
 import type { LogletLifecycle } from './loglet-lifecycle.ts'
 import { SealedLoglet } from './sealed-loglet.ts'
@@ -25,9 +17,19 @@ const backendTimeoutMs = 1000
  * start, and a later read or trim finds the real one.
  */
 export async function trimPointOf(view: ChainView): Promise<Lsn> {
+  for (;;) {
+    const readers = view.chain.segments.map(segment => view.readerOf(segment))
+    try {
+      return await readTrimPoint(view, readers)
+    } catch (error) {
+      if (!readers.some(reader => view.hasLeft(reader))) throw error
+    }
+  }
+}
+
+async function readTrimPoint(view: ChainView, readers: readonly SegmentReader[]): Promise<Lsn> {
   let trimmed = 0
-  for (const segment of view.chain.segments) {
-    const { loglet } = view.readerOf(segment)
+  for (const { segment, loglet } of readers) {
     trimmed = Math.max(trimmed, segment.start)
     if (segment.isTrimmed === true && segment.end !== undefined) {
       trimmed = segment.end
@@ -55,11 +57,7 @@ export async function trimSegments(view: ChainView, before: Lsn, trimmed: Lsn): 
     if (segment.start >= before) break
     if (segment.end !== undefined && segment.end <= trimmed) continue
     const target = lsn(Math.min(before, segment.end ?? before))
-    if (segment.isTrimmed === true) {
-      reached = Math.max(reached, target)
-      continue
-    }
-    const trimPoint = await trimSegment(view, view.readerOf(segment), target)
+    const trimPoint = await trimSegment(view, segment.index, target)
     reached = Math.max(reached, Math.min(trimPoint, segment.end ?? trimPoint))
     if (reached < target) break
   }
@@ -95,17 +93,21 @@ export async function truncateChain(
   return chain
 }
 
-async function trimSegment(view: ChainView, reader: SegmentReader, target: Lsn): Promise<Lsn> {
-  const { loglet } = reader
-  // A segment that this process does not own is only dropped from its own chain.
-  if (loglet === undefined || !(await view.ownership.allows(reader.segment.spec))) return target
-  try {
-    return reader.toLsn(await loglet.prefixTrim(reader.toPosition(target)))
-  } catch (error) {
-    // The segment was concurrently relocated or dropped.
-    if (!(error instanceof LogletClosedError || error instanceof LogletLostError)) throw error
-    const current = segmentByIndex(view.chain, reader.segment.index)
-    if (current === undefined || current.id === reader.id) throw error
-    return trimSegment(view, view.readerOf(current), target)
+/** Trims the loglet that serves a segment, even if the segment is relocated or dropped meanwhile. */
+export async function trimSegment(view: ChainView, index: number, target: Lsn): Promise<Lsn> {
+  for (;;) {
+    const segment = segmentByIndex(view.chain, index)
+    if (segment === undefined) return lsn(Math.min(target, startOf(view.chain)))
+    const end = lsn(Math.min(target, segment.end ?? target))
+    const reader = view.readerOf(segment)
+    const { loglet } = reader
+    if (segment.isTrimmed === true || loglet === undefined) return end
+    // A segment that this process does not own is only dropped from its own chain.
+    if (!(await view.ownership.allows(segment.spec))) return end
+    try {
+      return reader.toLsn(await loglet.prefixTrim(reader.toPosition(end)))
+    } catch (error) {
+      if (!view.hasLeft(reader)) throw error
+    }
   }
 }

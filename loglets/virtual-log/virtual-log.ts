@@ -160,6 +160,11 @@ export class VirtualLog {
         throw new LogletSealedError(`segment ${index} ends at ${last}, before ${at}`, 'unknown')
       return { lsn: at, segmentIndex: index }
     } catch (error) {
+      // A loglet is closed when it leaves the chain. It was sealed before that, and the log continues elsewhere.
+      if (error instanceof LogletClosedError && this.view.hasLeft(reader)) {
+        const message = `the loglet of segment ${index} has left the chain`
+        throw new AppendError(index, new LogletSealedError(message, error.outcome, error))
+      }
       throw new AppendError(index, error)
     }
   }
