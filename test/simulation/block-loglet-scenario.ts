@@ -6,21 +6,15 @@
 // unknown to the others.
 
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
-import {
-  type EntryItem,
-  type Loglet,
-  LogletClosedError,
-  LogletError,
-  LogletSealedError,
-  position,
-} from '../../loglets/contract.ts'
+import { type EntryItem, type Loglet, LogletError, position } from '../../loglets/contract.ts'
 import { headOf, headPrefixBytes, writeHeadPrefix } from '../../loglets/entry-head.ts'
 import { readEntries } from '../../loglets/read-entries.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimBlockStore, type StoreFaults, storeOf } from './sim-block-store.ts'
 import { SimNet } from './sim-net.ts'
-import { Process, StalledError, World } from './world.ts'
+import { type Codes, Strict } from './strict.ts'
+import { Process, World } from './world.ts'
 
 const id = '000000-abcdef'
 const healMs = 60_000
@@ -48,6 +42,7 @@ interface Node {
 class LogletRun {
   readonly model = new LogModel()
   private readonly world: World
+  private readonly strict: Strict
   private readonly driver: Process
   private readonly store: SimBlockStore
   private readonly faults: StoreFaults
@@ -65,11 +60,13 @@ class LogletRun {
   private readonly positions = new Map<string, number>()
   private readonly entries = new Map<string, Uint8Array>()
   private sealedAt: number | undefined
+  private isRemoving = false
   private removed = false
 
   constructor(world: World) {
     const { rng } = world
     this.world = world
+    this.strict = new Strict(world, state => this.model.reached(state))
     this.driver = new Process(world)
     this.store = new SimBlockStore({
       blockBytes: rng.pick([100, 1000, 10_000]),
@@ -112,16 +109,17 @@ class LogletRun {
     this.net.heal()
     const awake = this.nodes.filter(node => node !== sleeper)
     const wakesEarly = rng.chance(0.5)
-    await this.inTime(this.seal(awake))
+    await this.strict.within('sealing', healMs, this.seal(awake))
     if (wakesEarly) await this.wake(sleeper)
-    await this.inTime(this.remove(awake))
+    await this.strict.within('removing', healMs, this.remove(awake))
     if (!wakesEarly) await this.wake(sleeper)
   }
 
   /** Resumes a paused node: its pending operations continue, and it appends as if nothing had happened. */
   private async wake(sleeper: Node | undefined): Promise<void> {
     sleeper?.process.resume()
-    if (sleeper?.loglet !== undefined) await this.append(sleeper.loglet)
+    if (sleeper?.loglet !== undefined)
+      await this.strict.within('an append after the pause', healMs, this.append(sleeper.loglet))
   }
 
   /** With faults disabled, every node appends; then the loglet is sealed, read to its end, and often trimmed. */
@@ -158,17 +156,12 @@ class LogletRun {
 
   private async remove(awake: readonly Node[]): Promise<void> {
     const node = this.world.rng.pick(awake)
+    this.isRemoving = true
     await this.provider(node, node.process).remove(id, this.params)
     this.removed = true
     const left = [...this.store.objects.keys()].filter(key => key !== `${id}/m/0`)
     // Blocks and marks may still arrive from paused nodes or from delayed requests.
     if (left.length > 20) throw new InvariantError(`left after the removal: ${left.join(' ')}`)
-  }
-
-  private async inTime(work: Promise<void>): Promise<void> {
-    const late = this.driver.sleep(healMs).then(() => 'late' as const)
-    if ((await Promise.race([work, late])) === 'late')
-      throw new StalledError('no end after everything healed')
   }
 
   private provider(node: Node, process: Process): BlockLogletProvider<string> {
@@ -206,7 +199,7 @@ class LogletRun {
         await (await this.provider(node, driver).create(id, this.params)).close()
         return
       } catch (error) {
-        if (!(error instanceof LogletError)) throw error
+        this.strict.expect('create', ['LOGLET_UNAVAILABLE'], error)
         // It is unknown whether the loglet was created.
         if (this.store.objects.size > 0) return
       }
@@ -225,7 +218,7 @@ class LogletRun {
     const provider = this.provider(node, process)
     let loglet: Loglet | undefined
     while (loglet === undefined)
-      loglet = await this.tolerant(process, () => provider.open(id, this.params))
+      loglet = await this.attempt('open', process, () => provider.open(id, this.params))
     node.loglet = loglet
     const { rng } = this.world
     const users = [this.reader(process, loglet), this.tailChecker(process, loglet)]
@@ -286,7 +279,11 @@ class LogletRun {
       return true
     } catch (error) {
       if (!(error instanceof LogletError)) throw error
-      model.reached(`append ${error.outcome} ${error.code}`)
+      this.strict.expect(
+        `append ${error.outcome}`,
+        [...this.storeErrors, 'LOGLET_SEALED', 'LOGLET_REFUSED'],
+        error,
+      )
       if (error.outcome === 'refused') model.refuse(payload)
       return false
     }
@@ -309,7 +306,7 @@ class LogletRun {
     const { model, world } = this
     const { rng } = world
     for (let next = 0; !this.removed; ) {
-      const items = await this.tolerant(process, async () => {
+      const items = await this.attempt('read', process, async () => {
         const { tail, sealed } = await loglet.waitTail(position(next))
         if (sealed && tail <= next) return []
         const offset = rng.chance(0.7) ? headOffset : undefined
@@ -355,7 +352,8 @@ class LogletRun {
     const bytes = this.entries.get(payloadOf(head)) as Uint8Array
     const start = this.world.rng.int(bytes.length)
     const slice = { position: at, start, length: bytes.length - start }
-    const [found] = (await this.tolerant(process, () => loglet.readSlices([slice]))) ?? []
+    const [found] =
+      (await this.attempt('readSlices', process, () => loglet.readSlices([slice]))) ?? []
     if (found instanceof Uint8Array && Buffer.compare(found, bytes.subarray(start)) !== 0)
       throw new InvariantError(`a slice of ${at} differs from the entry`)
     if (found !== undefined && !(found instanceof Uint8Array)) this.model.gap(found.gap, at, at + 1)
@@ -364,7 +362,7 @@ class LogletRun {
   private async tailChecker(process: Process, loglet: Loglet): Promise<void> {
     while (!this.removed) {
       const began = this.model.beginTail()
-      const state = await this.tolerant(process, () => loglet.checkTail())
+      const state = await this.attempt('checkTail', process, () => loglet.checkTail())
       if (state !== undefined) this.model.tail(state.tail, began)
       if (state?.sealed === true) this.noteSealed(state.tail)
       await process.sleep(this.world.rng.next() * 80)
@@ -376,11 +374,13 @@ class LogletRun {
     const { rng } = world
     while (this.chaotic) {
       await process.sleep(rng.next() * rng.pick([30, 300]))
-      const state = await this.tolerant(process, () => loglet.checkTail())
+      const state = await this.attempt('checkTail', process, () => loglet.checkTail())
       if (state === undefined || !this.chaotic) continue
       const before = rng.chance(0.5) ? state.tail : position(rng.int(state.tail + 1))
       model.trim(before)
-      const reached = await this.tolerant(process, () => loglet.prefixTrim(before))
+      const reached = await this.attempt('prefixTrim', process, () => loglet.prefixTrim(before), [
+        'LOGLET_REFUSED',
+      ])
       if (reached !== undefined) model.reached('trimmed')
       if (reached !== undefined && reached < before)
         throw new InvariantError(`trimmed to ${reached}, requested ${before}`)
@@ -393,16 +393,21 @@ class LogletRun {
     this.sealedAt = tail
   }
 
-  /**
-   * Undefined if the store did not respond or the loglet is gone, both of which are legal; other errors fail the run.
-   */
-  private async tolerant<T>(process: Process, call: () => Promise<T>): Promise<T | undefined> {
+  private get storeErrors(): Codes {
+    return this.isRemoving ? ['LOGLET_UNAVAILABLE', 'LOGLET_LOST'] : ['LOGLET_UNAVAILABLE']
+  }
+
+  /** Returns undefined, after a pause, if the store did not respond or the loglet was removed. */
+  private async attempt<T>(
+    name: string,
+    process: Process,
+    call: () => Promise<T>,
+    otherCodes: Codes = [],
+  ): Promise<T | undefined> {
     try {
       return await call()
     } catch (error) {
-      if (!(error instanceof LogletError) || error instanceof LogletClosedError) throw error
-      if (error instanceof LogletSealedError) throw error
-      this.model.reached(`call failed ${error.code}`)
+      this.strict.expect(name, [...this.storeErrors, ...otherCodes], error)
       await process.sleep(5)
       return undefined
     }

@@ -6,7 +6,7 @@ import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import { ClusterRun } from './cluster-scenario.ts'
-import { InvariantError } from './log-model.ts'
+import { chainChangeErrors } from './expected-errors.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimBlockStore, type StoreFaults, storeOf } from './sim-block-store.ts'
 import { type Members, SimCluster, type SimNode } from './sim-cluster.ts'
@@ -62,18 +62,15 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
   const run = new ClusterRun<SimNode>(
     world,
     options => new SimCluster({ ...options, specs, providers, onHeal }),
-    async ({ process, log }, model) => {
+    async ({ process, log }, model, strict) => {
       while (state.isChaotic) {
         await process.sleep(rng.next() * 600)
         const sealed = log.chain.segments.filter(({ end }) => end !== undefined)
         if (!state.isChaotic || sealed.length === 0) continue
-        try {
+        await strict.call('copy', chainChangeErrors, async () => {
           const { installed } = await log.modify(rng.pick(sealed).index, rng.pick(specs))
           model.reached(installed ? 'copied a segment' : 'a copy came too late')
-        } catch (error) {
-          if (error instanceof InvariantError) throw error
-          model.reached('copy failed')
-        }
+        })
       }
     },
   )

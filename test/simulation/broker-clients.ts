@@ -121,7 +121,8 @@ export class BrokerClients {
           if (
             decision !== undefined &&
             volatile &&
-            (decision.code === 'UNKNOWN_PRODUCER' || ++rejections > 20)
+            (decision.code === 'UNKNOWN_PRODUCER' ||
+              (decision.code === 'OUT_OF_ORDER_SEQUENCE' && ++rejections > 20))
           ) {
             // The producer's state was lost with a volatile range, so it needs a new id.
             reached('producer forgotten')
@@ -206,8 +207,8 @@ export class BrokerClients {
         reached('publish conflict')
         // The first decision is final, even a rejection.
         const again = await submit(n, command)
-        if (again?.ok === true && !volatile)
-          throw new InvariantError(`${payload} was refused and then accepted`)
+        if (again !== undefined && !volatile && (again.ok || again.code !== first.code))
+          throw new InvariantError(`the retry of ${payload} got another decision`)
         continue
       }
       if (conditional && first.offsets?.[0]?.offset !== guess)

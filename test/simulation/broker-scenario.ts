@@ -13,12 +13,14 @@ import { LogletRegistry } from '../../loglets/registry.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { BrokerClients } from './broker-clients.ts'
 import { crashDisk } from './crash.ts'
-import { type Chaos, SharedFlakyProvider } from './flaky.ts'
+import { expectBackgroundErrors, expectEvent } from './expected-errors.ts'
+import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
-import { Process, StalledError, World } from './world.ts'
+import { Strict } from './strict.ts'
+import { Process, World } from './world.ts'
 
 const durableSpecs = [
   'file',
@@ -34,6 +36,12 @@ const intervalSpecs = [
   'file',
 ] as const
 const runMs = 120_000
+const healMs = 20_000
+const switchErrors = [...flakyErrors, 'RECONFIGURE_CONFLICT']
+const logLines = {
+  'a background job failed': flakyErrors,
+  'the log is unavailable': ['LOG_UNAVAILABLE'],
+}
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export function brokerScenario(seed: number): Promise<RunResult> {
@@ -56,6 +64,7 @@ async function runBroker(seed: number, specs?: readonly string[]): Promise<RunRe
 export class BrokerRun {
   readonly states = new Map<string, number>()
   private readonly world: World
+  private readonly strict: Strict
   private readonly disk = new SimDisk()
   private readonly store = new MemoryStore()
   private readonly driver: Process
@@ -72,6 +81,7 @@ export class BrokerRun {
 
   constructor(world: World, specs?: readonly string[]) {
     this.world = world
+    this.strict = new Strict(world, state => this.reached(state))
     this.driver = new Process(world)
     this.process = new Process(world)
     this.specs = specs ?? (world.rng.chance(0.3) ? [...durableSpecs, 'memory'] : durableSpecs)
@@ -87,7 +97,7 @@ export class BrokerRun {
       reached: state => this.reached(state),
       submit: (_, command) => this.submit(command),
       end: topicId => this.broker?.topicById(topicId)?.partitions[0]?.next ?? 0,
-      volatile: this.usesMemory || specs !== undefined,
+      volatile: this.isVolatile,
       failover: false,
     })
   }
@@ -110,8 +120,8 @@ export class BrokerRun {
     }
     this.chaos.enabled = false
     this.clients.stop()
-    await producers
-    await this.finish(topics)
+    await this.strict.within('the pending writes', healMs, producers)
+    await this.strict.within('reading and rebuilding', healMs, this.finish(topics))
   }
 
   private reached(state: string): void {
@@ -120,6 +130,10 @@ export class BrokerRun {
 
   private get usesMemory(): boolean {
     return this.specs.includes('memory')
+  }
+
+  private get isVolatile(): boolean {
+    return this.specs !== durableSpecs
   }
 
   private async start(): Promise<void> {
@@ -132,10 +146,10 @@ export class BrokerRun {
         this.broker = await this.open(process, this.store)
         break
       } catch (error) {
-        if (error instanceof InvariantError || !this.chaos.enabled) throw error
-        this.reached('open failed')
+        this.strict.expect('open', flakyErrors, error)
         await this.driver.sleep(5)
       }
+    expectBackgroundErrors(this.strict, flakyErrors, this.broker)
     const { replayed } = this.broker
     this.seeHash(replayed.applied, replayed.hash)
     this.switcher(process, this.broker).catch(error => {
@@ -176,6 +190,7 @@ export class BrokerRun {
       random: rng,
       initialSpec: this.specs[1] as string,
       sealTakeoverMs: 30,
+      onEvent: event => expectEvent(this.strict, flakyErrors, event),
     })
     const opening = Broker.open({
       disk,
@@ -187,6 +202,10 @@ export class BrokerRun {
       checkpointsDir: 'state/checkpoints',
       checkpointSizes: tinyCheckpointSizes,
       nodeId: 'n1',
+      logger: this.strict.logger({
+        ...logLines,
+        'part of the log cannot be read': this.isVolatile ? ['LOG_LOST'] : [],
+      }),
       settings: {
         stateCommitIntervalMs: 40,
         durableSpec: 'file',
@@ -215,13 +234,10 @@ export class BrokerRun {
     const { rng } = this.world
     while (process.alive) {
       await process.sleep(10 + rng.next() * 80)
-      try {
+      await this.strict.call('switch', switchErrors, async () => {
         await broker.switchLog(rng.pick(this.specs))
         this.reached('switch')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.reached('switch failed')
-      }
+      })
     }
   }
 
@@ -230,10 +246,7 @@ export class BrokerRun {
     const { broker } = this
     if (broker === undefined) return undefined
     const response = await Promise.race([
-      broker.propose(command).catch((error: { code?: string }) => {
-        this.reached(`propose ${error.code}`)
-        return undefined
-      }),
+      this.strict.call('propose', [], () => broker.propose(command)),
       this.died,
     ])
     return response === 'died' ? undefined : response
@@ -242,12 +255,7 @@ export class BrokerRun {
   /** Reads everything, then rebuilds the state from scratch and compares. */
   private async finish(topics: readonly number[]): Promise<void> {
     const broker = this.broker as Broker
-    await Promise.race([
-      broker.sync(),
-      this.driver.sleep(20_000).then(() => {
-        throw new StalledError('no sync after everything healed')
-      }),
-    ])
+    await broker.sync()
     await this.clients.readBack(broker, topics)
     await broker.close()
     const applied = broker.applied

@@ -6,7 +6,6 @@
 import { applications } from '../../broker/applications/index.ts'
 import { Broker } from '../../broker/broker.ts'
 import { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
-import { isUnavailable } from '../../broker/engine/healer.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/store/keys.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
@@ -15,10 +14,16 @@ import { headLength } from '../../loglets/entry-head.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
-import { LogloomError } from '../../wire/errors.ts'
 import { BrokerClients } from './broker-clients.ts'
+import { brokerErrors, brokerLogLines } from './broker-errors.ts'
 import { CheckpointChecker } from './checkpoint-checker.ts'
-import { healMs, stateOfEvent } from './cluster-scenario.ts'
+import { expectProgress, healMs, stateOfEvent } from './cluster-scenario.ts'
+import {
+  chainChangeErrors,
+  expectBackgroundErrors,
+  expectEvent,
+  proposeErrors,
+} from './expected-errors.ts'
 import { GroupClients, type GroupClientsOptions } from './group-clients.ts'
 import { KeyedClient, moveOne } from './keyed-client.ts'
 import { InvariantError } from './log-model.ts'
@@ -26,8 +31,9 @@ import type { RunResult } from './log-scenario.ts'
 import { ShareClients } from './share-clients.ts'
 import { SimCluster, type SimClusterOptions, type SimNode, type Started } from './sim-cluster.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
+import { type Codes, Strict } from './strict.ts'
 import { TableClients } from './table-clients.ts'
-import { Process, StalledError, World } from './world.ts'
+import { Process, World } from './world.ts'
 
 const runMs = 180_000
 const checkpointsDir = 'state/checkpoints'
@@ -96,6 +102,7 @@ interface BrokerInstance {
 export class BrokersRun {
   readonly states = new Map<string, number>()
   private readonly world: World
+  private readonly strict: Strict
   private readonly driver: Process
   private readonly cluster: SimCluster
   private readonly clients: BrokerClients
@@ -110,20 +117,26 @@ export class BrokersRun {
   /** Consumer groups and share groups, or tables. */
   private readonly groups: readonly (GroupClients | ShareClients | TableClients)[]
   private readonly hasGarbage: BrokersOptions['hasGarbage']
+  private readonly isVolatile: boolean
   private chaotic = true
   private homesMade = 0
 
   constructor(world: World, options: BrokersOptions = {}) {
     const { isVolatile = false, hasTables = false } = options
+    this.isVolatile = isVolatile
     this.hasGarbage = options.hasGarbage
     this.world = world
+    this.strict = new Strict(world, state => this.reached(state))
     this.driver = new Process(world)
     this.cluster = new SimCluster({
       world,
       driver: this.driver,
       ...options,
       reached: state => this.reached(state),
-      onEvent: event => this.reached(stateOfEvent(event)),
+      onEvent: event => {
+        expectEvent(this.strict, chainChangeErrors, event)
+        this.reached(stateOfEvent(event))
+      },
       onStarted: started => this.serve(started),
       onCrash: node => this.leave(node, this.home(node).store),
       onWiped: node => this.leave(node, new MemoryStore()),
@@ -165,6 +178,7 @@ export class BrokersRun {
       reached: state => this.reached(state),
       firstClient,
       submit: (client, command) => this.submit(client, command),
+      strict: this.strict,
       use: (client, work) => this.use(client, work),
       home: client => this.home(this.nodeOf(client)).serial,
     }
@@ -189,7 +203,6 @@ export class BrokersRun {
     }
     this.chaotic = false
     this.cluster.heal()
-    const late = this.driver.sleep(healMs).then(() => 'late' as const)
     const finish = async (): Promise<void> => {
       this.clients.stop()
       this.keyed?.stop()
@@ -203,10 +216,7 @@ export class BrokersRun {
       await groups
       await this.finish(await creating)
     }
-    if ((await Promise.race([finish(), late])) !== 'late') return
-    if (!this.cluster.isBeyondAssumption())
-      throw new StalledError('no progress after everything healed')
-    this.reached('stuck: more was lost than the loglet bears')
+    await expectProgress(this.strict, this.cluster, finish())
   }
 
   private reached(state: string): void {
@@ -279,15 +289,16 @@ export class BrokersRun {
             groupSweepIntervalMs: 50,
             ...((this.keyed ?? this.tables) === undefined ? {} : cleaningSettings),
           },
+          logger: this.strict.logger(brokerLogLines(this.isVolatile)),
           onFatal: fail,
         })
         break
       } catch (error) {
-        if (!isUnavailable(error) && !(error instanceof LogloomError)) throw error
-        this.reached(`broker not opened ${(error as { code?: string }).code}`)
+        this.strict.expect('open the broker', brokerErrors.open, error)
         await process.sleep(20)
       }
     }
+    expectBackgroundErrors(this.strict, brokerErrors.background, home.broker)
     this.seeHash(home.broker.replayed.applied, home.broker.replayed.hash)
     const go = (task: Promise<void>): void => void task.catch(fail)
     go(this.operator(process, home.broker))
@@ -341,7 +352,7 @@ export class BrokersRun {
   ): Promise<void> {
     for (;;) {
       await process.sleep(this.world.rng.next() * 200)
-      await this.tried(() => tables.observe(broker))
+      await this.strict.call('read', brokerErrors.read, () => tables.observe(broker))
     }
   }
 
@@ -350,13 +361,10 @@ export class BrokersRun {
     for (;;) {
       await process.sleep(100 + rng.next() * 500)
       if (!this.chaotic) return
-      try {
+      await this.strict.call('switch', brokerErrors.switch, async () => {
         await broker.switchLog(rng.pick(this.cluster.specs))
         this.reached('switch')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.reached('switch failed')
-      }
+      })
     }
   }
 
@@ -364,12 +372,9 @@ export class BrokersRun {
     for (;;) {
       await process.sleep(this.world.rng.next() * 200)
       if (!this.chaotic) return
-      try {
+      await this.strict.call('relocate', brokerErrors.relocate, async () => {
         await moveOne(broker, topicId(), process, this.clientsFrom(keyedClient))
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.reached('move failed')
-      }
+      })
     }
   }
 
@@ -379,10 +384,10 @@ export class BrokersRun {
       await process.sleep(rng.next() * 1000)
       if (!this.chaotic) return
       const { index } = rng.pick(broker.describeLog().segments)
-      await broker.moveSegment(index, rng.pick(this.cluster.specs)).then(
-        () => this.reached('segment moved'),
-        () => this.reached('segment not moved'),
-      )
+      await this.strict.call('moveSegment', brokerErrors.moveSegment, async () => {
+        await broker.moveSegment(index, rng.pick(this.cluster.specs))
+        this.reached('segment moved')
+      })
     }
   }
 
@@ -397,14 +402,11 @@ export class BrokersRun {
     for (;;) {
       await process.sleep(this.world.rng.next() * 100)
       if (!this.chaotic) return
-      try {
+      await this.strict.call('checkpoint', brokerErrors.checkpoint, async () => {
         await checkpoints.spread(broker?.applied ?? 0)
         if (store.get(changeLogHeadKey) !== undefined) this.reached('changes tracked')
         if (await checker.check(disk, checkpointsDir)) this.reached('checkpoint checked')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.reached('checkpoint failed')
-      }
+      })
     }
   }
 
@@ -413,20 +415,19 @@ export class BrokersRun {
     for (;;) {
       await process.sleep(200 + rng.next() * 300)
       if (!this.chaotic) return
-      try {
+      await this.strict.call('trim', brokerErrors.trim, async () => {
         const topic = broker.topicByName('one')
         if (topic !== undefined && rng.chance(0.5)) {
           const partitions = topic.partitions.map(p => [topic.id, p.partition] as const)
-          await broker.propose({ type: 'retain', partitions, ms: -1, bytes: rng.int(5000) })
+          const bytes = rng.int(5000)
+          const decision = await broker.propose({ type: 'retain', partitions, ms: -1, bytes })
+          if (!decision.ok) this.strict.expect('retain', [], decision)
           this.reached('retained')
         }
         // A forced trim also drops unread records, so a node with a new disk must fetch its state from another.
         await broker.trimLog(Math.floor(broker.applied * rng.next() * 0.5), true)
         this.reached('trimmed')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.reached('trim failed')
-      }
+      })
     }
   }
 
@@ -438,10 +439,7 @@ export class BrokersRun {
 
   private submit(client: number, command: Command): Promise<Decision | undefined> {
     return this.use(client, broker =>
-      broker.propose(command).catch((error: { code?: string }) => {
-        this.reached(`propose ${error.code}`)
-        return undefined
-      }),
+      this.strict.call('propose', proposeErrors, () => broker.propose(command)),
     )
   }
 
@@ -457,7 +455,7 @@ export class BrokersRun {
     if (broker === undefined) await driver.sleep(5)
     else
       response = await Promise.race([
-        this.tried(() => work(broker)),
+        this.strict.call('request', [], () => work(broker)),
         died,
         driver.sleep(responseTimeoutMs).then(() => undefined),
       ])
@@ -467,17 +465,6 @@ export class BrokersRun {
       this.reached('failover')
     }
     return undefined
-  }
-
-  /** Returns undefined instead of an error if the broker is lagging or cannot reach the data. */
-  private async tried<T>(work: () => T | Promise<T>): Promise<T | undefined> {
-    try {
-      return await work()
-    } catch (error) {
-      if (!isUnavailable(error) && !(error instanceof LogloomError)) throw error
-      this.reached(`use ${(error as { code?: string }).code}`)
-      return undefined
-    }
   }
 
   private everywhere(holds: (broker: Broker) => boolean | undefined): boolean {
@@ -528,7 +515,8 @@ export class BrokersRun {
           const result = await Promise.race([use(broker).then(value => ({ value })), died])
           if (result !== undefined) return result.value
         } catch (error) {
-          if (this.home(node).broker === broker) throw error
+          const codes: Codes = this.home(node).broker === broker ? [] : brokerErrors.stopped
+          this.strict.expect('the final read', codes, error)
         }
       await this.driver.sleep(10)
     }

@@ -5,17 +5,21 @@
 
 import { Healer, isUnavailable } from '../../broker/engine/healer.ts'
 import { LogletSealedError, type Lsn } from '../../loglets/contract.ts'
+import { VirtualLog, type VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import {
-  AppendError,
-  VirtualLog,
-  type VirtualLogEvent,
-} from '../../loglets/virtual-log/virtual-log.ts'
+  chainChangeErrors,
+  expectAppendError,
+  expectEvent,
+  unavailable,
+} from './expected-errors.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimCluster } from './sim-cluster.ts'
-import { Process, StalledError, World } from './world.ts'
+import { Strict } from './strict.ts'
+import { Process, World } from './world.ts'
 
 export const healMs = 30_000
+const appendErrors = [...unavailable, 'LOGLET_SEALED', 'LOGLET_REFUSED']
 const runMs = 120_000
 const text = new TextEncoder()
 
@@ -33,6 +37,20 @@ export function stateOfEvent(event: VirtualLogEvent): string {
   if (event.type === 'cas') return `cas ${event.outcome}`
   if (event.type !== 'reconfigured') return event.type
   return `reconfigured ${event.outcome} ${event.reason.split(':')[0]}`
+}
+
+/** Invariant 10: `work` finishes within `healMs`, unless more disks were lost than the log tolerates. */
+export async function expectProgress(
+  strict: Strict,
+  cluster: Pick<LogCluster<LogNode>, 'isBeyondAssumption'>,
+  work: Promise<void>,
+): Promise<void> {
+  try {
+    await strict.within('progress after the faults', healMs, work)
+  } catch (error) {
+    if (!cluster.isBeyondAssumption()) throw error
+    strict.expect('quorum lost', ['StalledError'], error)
+  }
 }
 
 /** A node, as far as its log is concerned. */
@@ -74,11 +92,16 @@ export interface LogCluster<N extends LogNode> {
 }
 
 /** An extra workload on a node's log. */
-export type Work<N extends LogNode> = (opened: OpenedLog<N>, model: LogModel) => Promise<void>
+export type Work<N extends LogNode> = (
+  opened: OpenedLog<N>,
+  model: LogModel,
+  strict: Strict,
+) => Promise<void>
 
 export class ClusterRun<N extends LogNode> {
   readonly model = new LogModel()
   private readonly world: World
+  private readonly strict: Strict
   private readonly driver: Process
   private readonly cluster: LogCluster<N>
   private readonly healers = new Map<N, Healer>()
@@ -93,13 +116,17 @@ export class ClusterRun<N extends LogNode> {
   ) {
     const { model } = this
     this.world = world
+    this.strict = new Strict(world, state => model.reached(state))
     this.work = work
     this.driver = new Process(world)
     this.cluster = makeCluster({
       world,
       driver: this.driver,
       reached: state => model.reached(state),
-      onEvent: event => model.reached(stateOfEvent(event)),
+      onEvent: event => {
+        expectEvent(this.strict, chainChangeErrors, event)
+        model.reached(stateOfEvent(event))
+      },
       onStarted: started => this.use(started),
       onCrash: node => this.healers.delete(node),
     })
@@ -133,7 +160,7 @@ export class ClusterRun<N extends LogNode> {
       log,
       clock: process,
       random: world.rng,
-      onError: () => model.reached('heal failed'),
+      onError: this.strict.handler('recovery', chainChangeErrors),
     })
     this.healers.set(node, healer)
     const go = (task: Promise<void>): void => void task.catch(fail)
@@ -143,7 +170,7 @@ export class ClusterRun<N extends LogNode> {
     go(this.tailChecker(node, process, log))
     go(this.operator(process, log))
     if (world.rng.chance(0.3)) go(this.trimmer(process, log))
-    if (this.work !== undefined) go(this.work(started, model))
+    if (this.work !== undefined) go(this.work(started, model, this.strict))
   }
 
   private async appender(node: N, process: Process, log: VirtualLog): Promise<void> {
@@ -166,8 +193,7 @@ export class ClusterRun<N extends LogNode> {
       this.world.trace(`ack ${payload} ${lsn}`)
       return true
     } catch (error) {
-      if (!(error instanceof AppendError)) throw error
-      model.reached(`append ${error.outcome} ${error.cause.code}`)
+      expectAppendError(this.strict, appendErrors, error)
       if (error.outcome === 'refused') model.refuse(payload)
       if (error.cause instanceof LogletSealedError) await log.waitWritable(error.segmentIndex)
       else if (isUnavailable(error))
@@ -181,7 +207,7 @@ export class ClusterRun<N extends LogNode> {
     const { rng } = this.world
     let next: number = log.trimPoint
     for (;;) {
-      const items = await this.tolerant(process, async () => {
+      const items = await this.attempt('read', process, async () => {
         const tail = await log.waitTail(next as Lsn)
         return log.readNext(next as Lsn, tail, rng.pick([1, 500, 100_000]))
       })
@@ -204,7 +230,7 @@ export class ClusterRun<N extends LogNode> {
     for (;;) {
       const began = this.model.beginTail()
       const index = log.chain.segments.at(-1)?.index ?? 0
-      const tail = await this.tolerant(process, () => log.checkTail())
+      const tail = await this.attempt('checkTail', process, () => log.checkTail())
       if (tail !== undefined) this.model.tail(tail, began)
       else await this.healers.get(node)?.heal(index, 'tail unknown')
       await process.sleep(this.world.rng.next() * 80)
@@ -218,12 +244,9 @@ export class ClusterRun<N extends LogNode> {
       if (!this.chaotic) return
       const last = log.chain.segments.at(-1)
       if (last === undefined) continue
-      try {
+      await this.strict.call('reconfigure', chainChangeErrors, async () => {
         await log.reconfigure(last.index, rng.pick(this.cluster.specs), 'operator')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('reconfigure failed half-way')
-      }
+      })
     }
   }
 
@@ -232,7 +255,7 @@ export class ClusterRun<N extends LogNode> {
     for (;;) {
       await process.sleep(300 + rng.next() * 300)
       if (!this.chaotic) return
-      const tail = await this.tolerant(process, () => log.checkTail())
+      const tail = await this.attempt('checkTail', process, () => log.checkTail())
       if (tail === undefined) continue
       const { trimPoint } = log
       const before = Math.max(
@@ -240,38 +263,31 @@ export class ClusterRun<N extends LogNode> {
         Math.floor(trimPoint + (tail - trimPoint) * rng.next() * 0.5),
       )
       this.model.trim(before)
-      try {
+      await this.strict.call('trim', chainChangeErrors, async () => {
         await log.prefixTrim(before as Lsn)
         await log.truncate()
         this.model.reached('trimmed')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('trim failed')
-      }
+      })
     }
   }
 
-  /** Undefined if the cluster was unavailable, which is legal during faults; other errors fail the run. */
-  private async tolerant<T>(process: Process, call: () => Promise<T>): Promise<T | undefined> {
-    try {
-      return await call()
-    } catch (error) {
-      if (error instanceof RangeError || error instanceof InvariantError) throw error
-      this.model.reached(`call failed ${(error as { code?: string }).code ?? 'no code'}`)
-      await process.sleep(5)
-      return undefined
-    }
+  /** Returns undefined, after a pause, if the cluster was unavailable. */
+  private async attempt<T>(
+    name: string,
+    process: Process,
+    call: () => Promise<T>,
+  ): Promise<T | undefined> {
+    const result = await this.strict.call(name, unavailable, call)
+    if (result === undefined) await process.sleep(5)
+    return result
   }
 
   /** Invariant 10: once the faults end, every node appends and reads everything in bounded time. */
   private async heal(): Promise<void> {
-    const { driver, cluster } = this
+    const { cluster } = this
     this.chaotic = false
     cluster.heal()
-    const late = driver.sleep(healMs).then(() => 'late' as const)
-    if ((await Promise.race([this.progress(), late])) !== 'late') return
-    if (!cluster.isBeyondAssumption()) throw new StalledError('no progress after everything healed')
-    this.model.reached('stuck: more was lost than the loglet bears')
+    await expectProgress(this.strict, cluster, this.progress())
   }
 
   private async progress(): Promise<void> {
@@ -297,8 +313,7 @@ export class ClusterRun<N extends LogNode> {
     try {
       tail = await log.checkTail()
     } catch (error) {
-      if (!isUnavailable(error)) throw error
-      this.model.reached('tail unknown after the faults')
+      this.strict.expect('checkTail after the faults', unavailable, error)
       await this.healers.get(node)?.heal(index, 'tail unknown')
       return false
     }

@@ -8,12 +8,16 @@ import {
   type LogletProvider,
   type Position,
 } from '../../loglets/contract.ts'
+import type { Codes } from './strict.ts'
 import type { Rng } from './world.ts'
 
 /** The outcome of this call is not known. */
 export class FlakyError extends LogletError {
   readonly code = 'LOGLET_FLAKY'
 }
+
+/** The injected error, and that of a striped loglet with such a stripe. */
+export const flakyErrors: Codes = ['LOGLET_FLAKY', 'LOGLET_STALLED']
 
 export interface Chaos {
   /** Off while the world heals. */

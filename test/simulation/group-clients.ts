@@ -9,19 +9,23 @@ import { assignors } from '../../broker/state/groups/group.ts'
 import type { MemberView } from '../../broker/state/groups/member-view.ts'
 import { decodeBatchSync, encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { paddingOf } from '../padding.ts'
+import { brokerErrors } from './broker-errors.ts'
+import { proposeErrors } from './expected-errors.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
+import type { Strict } from './strict.ts'
 import type { Process, World } from './world.ts'
 
 export interface GroupClientsOptions {
   readonly world: World
   readonly driver: Process
   readonly reached: (state: string) => void
+  readonly strict: Strict
   /** The number of the first client; each client has its own. */
   readonly firstClient: number
   /** The decision, or undefined if the outcome is unknown. */
   readonly submit: (client: number, command: Command) => Promise<Decision | undefined>
-  /** The result, or undefined if the client's broker is gone or does not respond. */
+  /** The result, or undefined if the client's broker is gone or does not respond. An error fails the seed. */
   readonly use: <T>(
     client: number,
     work: (broker: Broker) => T | Promise<T>,
@@ -37,6 +41,8 @@ const partitionsAtFirst = 2
 const sessionTimeoutMs = 200
 const rebalanceTimeoutMs = 400
 const readBytes = 500
+const notMember = ['UNKNOWN_MEMBER', 'MEMBER_FENCED']
+const notOwner = [...notMember, 'STALE_GENERATION']
 
 /** How records are handled: commits after the fact, or outputs and offsets in one append. */
 type Mode = 'commit' | 'transaction'
@@ -172,6 +178,7 @@ export class GroupClients {
       try {
         end = broker.past(this.topicId, partition, position).end
       } catch (error) {
+        this.options.strict.expect('past', ['UNKNOWN_PARTITION'], error)
         end = (error as { code?: string }).code
       }
       const expected = ends[partition] ?? 'UNKNOWN_PARTITION'
@@ -245,14 +252,12 @@ export class GroupClients {
         const header = readBatchHeader(batch)
         const { topicId } = this
         const command = { type: 'produce', topicId, partition, batch, header, partitions } as const
-        const decision = await this.as(firstClient).decided(command)
+        const decision = await this.as(firstClient).decided(command, ['STALE_PARTITIONS'])
         if (decision.ok) {
           sequences[partition] = baseSequence + 1
           this.acked.set(`${partition}/${decision.offsets?.[0]?.offset}`, value)
           break
         }
-        if (decision.code !== 'STALE_PARTITIONS')
-          throw new InvariantError(`the group's producer was refused: ${decision.message}`)
         reached('stale partitions')
         const count = await use(firstClient, b => b.topicById(this.topicId)?.partitions.length)
         partitions = Math.max(partitions, count ?? 0)
@@ -272,10 +277,8 @@ export class GroupClients {
       if (!this.producing) return
       const { topicId } = this
       const command = { type: 'addPartitions', topicId, partitions, config: {} } as const
-      const decision = await this.as(firstClient + 1).decided(command)
       // An attempt with an unknown outcome may have succeeded.
-      if (!decision.ok && decision.code !== 'INVALID_PARTITIONS')
-        throw new InvariantError(`partitions were not added: ${decision.code} ${decision.message}`)
+      await this.as(firstClient + 1).decided(command, ['INVALID_PARTITIONS'])
       reached('partitions added')
     }
   }
@@ -298,6 +301,7 @@ export class GroupClients {
         home: -1,
         positions: new Map(),
       })
+      live.catch(error => world.fail(error))
       lives.push(live)
       // Start a second process of the same instance while the first one is running.
       if (instances && rng.chance(0.2)) {
@@ -316,7 +320,7 @@ export class GroupClients {
     if (end === 'left' && instanceId === undefined)
       await this.as(client).decided({ type: 'leaveGroup', group, memberId })
     // Its broker notices that the socket is gone.
-    else if (end === 'vanished') void this.detach(member)
+    else if (end === 'vanished') this.detach(member).catch(error => this.options.world.fail(error))
   }
 
   private async detach({ client, memberId, attachment }: MemberProcess): Promise<void> {
@@ -390,14 +394,12 @@ export class GroupClients {
     command: Command & { readonly type: 'joinGroup' },
     isGone: () => boolean,
   ): Promise<Decision | undefined> {
-    const { reached } = this.options
-    const decision = await broker.propose(command).catch((error: { code?: string }) => {
-      reached(`propose ${error.code}`)
-      return undefined
-    })
+    const { reached, strict, world } = this.options
+    const decision = await strict.call('propose', proposeErrors, () => broker.propose(command))
     if (decision?.ok !== true || !isGone()) return decision
     reached('joined when gone')
-    void this.detachAt(broker, command.memberId, decision.result?.attachment as number)
+    const attachment = decision.result?.attachment as number
+    this.detachAt(broker, command.memberId, attachment).catch(error => world.fail(error))
     return decision
   }
 
@@ -407,6 +409,7 @@ export class GroupClients {
         await broker.propose({ type: 'detachMember', group, memberId, attachment })
         isSaid = true
       } catch (error) {
+        this.options.strict.expect('propose', proposeErrors, error)
         // The broker's session ends with it, and so does everything that depends on the session.
         if ((error as { code?: string }).code === 'SHUTTING_DOWN') return
         await this.options.driver.sleep(5)
@@ -415,7 +418,7 @@ export class GroupClients {
 
   private async attach({ client, memberId, attachment }: MemberProcess): Promise<void> {
     this.options.reached('member attached anew')
-    await this.options.submit(client, { type: 'attachMember', group, memberId, attachment })
+    await this.as(client).once({ type: 'attachMember', group, memberId, attachment }, notMember)
   }
 
   /** Handles some records of one partition, and releases revoked partitions. Returns why it is no longer a member. */
@@ -430,7 +433,10 @@ export class GroupClients {
         ({ topicId, partition, generation }) => [topicId, partition, generation] as const,
       )
       const { client, memberId } = member
-      await this.options.submit(client, { type: 'releasePartitions', group, memberId, partitions })
+      await this.as(client).once(
+        { type: 'releasePartitions', group, memberId, partitions },
+        notMember,
+      )
       reached('partitions given back')
     }
     if (view.assigned.length === 0) return undefined
@@ -449,9 +455,7 @@ export class GroupClients {
     }
     reached(`group ${this.mode} refused: ${decision.code}`)
     if (decision.code === 'MEMBER_FENCED') return 'fenced'
-    if (decision.code === 'UNKNOWN_MEMBER') return 'expelled'
-    if (decision.code === 'STALE_GENERATION') return undefined
-    throw new InvariantError(`${member.memberId} was refused: ${decision.code} ${decision.message}`)
+    return decision.code === 'UNKNOWN_MEMBER' ? 'expelled' : undefined
   }
 
   private async read(
@@ -464,7 +468,11 @@ export class GroupClients {
     const found = await this.options.use(client, async broker => {
       const start = broker.topicById(topicId)?.partitions[partition]?.start ?? 0
       const at = Math.max(from, start)
-      const { items, next } = await broker.read(topicId, partition, at, readBytes, until)
+      const read = await this.options.strict.call('read', brokerErrors.staleRead, () =>
+        broker.read(topicId, partition, at, readBytes, until),
+      )
+      if (read === undefined) return undefined
+      const { items, next } = read
       const partitions = broker.topicById(topicId)?.partitions.length ?? 0
       return { at, next, partitions, records: items.flatMap(item => recordsOf(item, at)) }
     })
@@ -492,16 +500,19 @@ export class GroupClients {
     // A record counts as handled whether or not the commit succeeds.
     if (this.mode === 'commit') for (const { value } of records) this.handled.add(value)
     if (this.mode === 'commit' || records.length === 0)
-      return this.as(client).decided({ type: 'commitOffsets', ...commit })
+      return this.as(client).decided({ type: 'commitOffsets', ...commit }, notOwner)
     const batch = encodeBatch(records, { now: 0 })
     const header = readBatchHeader(batch)
-    return this.as(client).decided({
-      type: 'publish',
-      producer: { id: member.producerId, epoch: 0, sequence: member.sequence++ },
-      batches: [{ topicId: this.outputId, partition: 0, batch, header }],
-      expect: [],
-      commit,
-    })
+    return this.as(client).decided(
+      {
+        type: 'publish',
+        producer: { id: member.producerId, epoch: 0, sequence: member.sequence++ },
+        batches: [{ topicId: this.outputId, partition: 0, batch, header }],
+        expect: [],
+        commit,
+      },
+      notOwner,
+    )
   }
 
   private as(client: number): RetryingClient {

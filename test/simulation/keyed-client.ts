@@ -142,7 +142,8 @@ export async function moveOne(
   const header = readBatchHeader(batch)
   const moves = [{ topicId, partition: 0, base, lsn, start, batch, header }]
   const decision = await broker.propose({ type: 'relocate', moves })
-  if (decision.ok) reached(`moves: ${String(decision.result?.moved)}`)
+  if (!decision.ok) throw new InvariantError(`relocate was rejected: ${decision.code}`)
+  reached(`moves: ${String(decision.result?.moved)}`)
 }
 
 function collect(

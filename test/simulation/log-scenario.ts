@@ -2,18 +2,20 @@
 // second client of the same loglets), copies of volatile segments, trims, loglets that fail partway, and crashes that
 // lose unsynced data. Then the faults end, and the log must make progress.
 
-import { LogletError, LogletSealedError, type Lsn } from '../../loglets/contract.ts'
+import { LogletSealedError, type Lsn } from '../../loglets/contract.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
-import { AppendError, VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from './crash.ts'
-import { type Chaos, SharedFlakyProvider } from './flaky.ts'
+import { expectAppendError, expectEvent } from './expected-errors.ts'
+import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
 import { InvariantError, LogModel } from './log-model.ts'
 import { SimDisk } from './sim-disk.ts'
-import { Process, StalledError, World } from './world.ts'
+import { Strict } from './strict.ts'
+import { Process, World } from './world.ts'
 
 export interface RunResult {
   readonly digest: string
@@ -29,6 +31,7 @@ const specs = [
   'striped:2:striped:2:file,segment.bytes=4096',
   'memory',
 ] as const
+const appendErrors = [...flakyErrors, 'LOGLET_SEALED']
 const healMs = 20_000
 const runMs = 60_000
 const text = new TextEncoder()
@@ -54,6 +57,7 @@ async function runLog(seed: number, moves: boolean): Promise<RunResult> {
 export class LogRun {
   readonly model = new LogModel()
   private readonly world: World
+  private readonly strict: Strict
   private readonly disk = new SimDisk()
   /** Drives the run; never dies. */
   private readonly driver: Process
@@ -66,6 +70,7 @@ export class LogRun {
 
   constructor(world: World, moves = false) {
     this.world = world
+    this.strict = new Strict(world, state => this.model.reached(state))
     this.moves = moves
     this.driver = new Process(world)
     this.process = new Process(world)
@@ -96,7 +101,7 @@ export class LogRun {
       }
     }
     this.chaos.enabled = false
-    await this.heal()
+    await this.strict.within('appending and reading', healMs, this.heal())
   }
 
   /** Opens the log and starts all clients. Retries if an injected fault makes opening fail. */
@@ -115,8 +120,7 @@ export class LogRun {
           this.chaos.enabled = isChaotic
           return opened
         } catch (error) {
-          if (error instanceof InvariantError) throw error
-          this.world.trace(`open: ${(error as { code?: string }).code}`)
+          this.strict.expect('open', flakyErrors, error)
           if (tries > 50) throw error
           await this.driver.sleep(5)
         }
@@ -179,6 +183,7 @@ export class LogRun {
       sealTakeoverMs: 30,
       onEvent: event => {
         if (!process.alive) return
+        expectEvent(this.strict, flakyErrors, event)
         this.model.reached(
           event.type === 'cas'
             ? `cas ${event.outcome}`
@@ -228,8 +233,7 @@ export class LogRun {
           this.world.trace(`ack ${payload} ${lsn}`)
           sent = true
         } catch (error) {
-          if (!(error instanceof AppendError)) throw error
-          this.model.reached(`append ${error.outcome} ${error.cause.code}`)
+          expectAppendError(this.strict, appendErrors, error)
           if (error.cause instanceof LogletSealedError) await log.waitWritable(error.segmentIndex)
           else if (error.outcome === 'refused') {
             this.model.refuse(payload)
@@ -250,7 +254,7 @@ export class LogRun {
     const { rng } = this.world
     let next: number = log.trimPoint
     while (process.alive) {
-      const items = await this.tolerant(process, async () => {
+      const items = await this.attempt('read', process, async () => {
         const tail = await log.waitTail(next as Lsn)
         return log.readNext(next as Lsn, tail, rng.pick([1, 500, 100_000]))
       })
@@ -269,16 +273,15 @@ export class LogRun {
     }
   }
 
-  /** Undefined if an injected fault made the call fail; other errors fail the run. */
-  private async tolerant<T>(process: Process, call: () => Promise<T>): Promise<T | undefined> {
-    try {
-      return await call()
-    } catch (error) {
-      if (!(error instanceof LogletError) || !this.chaos.enabled) throw error
-      this.model.reached(`call failed ${error.code}`)
-      await process.sleep(3)
-      return undefined
-    }
+  /** Returns undefined, after a pause, if an injected fault made the call fail. */
+  private async attempt<T>(
+    name: string,
+    process: Process,
+    call: () => Promise<T>,
+  ): Promise<T | undefined> {
+    const result = await this.strict.call(name, this.chaos.enabled ? flakyErrors : [], call)
+    if (result === undefined) await process.sleep(3)
+    return result
   }
 
   private expectNext(at: number, next: number): void {
@@ -288,7 +291,7 @@ export class LogRun {
   private async tailChecker(process: Process, log: VirtualLog): Promise<void> {
     while (process.alive) {
       const began = this.model.beginTail()
-      const tail = await this.tolerant(process, () => log.checkTail())
+      const tail = await this.attempt('checkTail', process, () => log.checkTail())
       if (tail !== undefined) this.model.tail(tail, began)
       await process.sleep(this.world.rng.next() * 15)
     }
@@ -300,12 +303,9 @@ export class LogRun {
       await process.sleep(rng.next() * 60)
       const last = log.chain.segments.at(-1)
       if (last === undefined) continue
-      try {
+      await this.strict.call('reconfigure', flakyErrors, async () => {
         await log.reconfigure(last.index, rng.pick(specs), 'operator')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('reconfigure failed half-way')
-      }
+      })
     }
   }
 
@@ -315,12 +315,9 @@ export class LogRun {
       const lost = new Set(log.lostSegments().map(s => s.index))
       const segment = log.volatileSegments().find(s => s.end !== undefined && !lost.has(s.index))
       if (segment === undefined) continue
-      try {
+      await this.strict.call('copy', flakyErrors, async () => {
         await log.modify(segment.index, 'file')
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('modify failed')
-      }
+      })
     }
   }
 
@@ -335,13 +332,10 @@ export class LogRun {
       const { index, start, end = start } = rng.pick(sealed)
       const isTrimmed = rng.chance(0.3)
       if (isTrimmed) this.model.discard(start, end)
-      try {
+      await this.strict.call('move', flakyErrors, async () => {
         const { installed } = await log.modify(index, rng.pick(specs.slice(0, -1)), { isTrimmed })
         this.model.reached(`${isTrimmed ? 'given up' : 'moved'} ${installed}`)
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('move failed')
-      }
+      })
     }
   }
 
@@ -349,26 +343,22 @@ export class LogRun {
     const { rng } = this.world
     while (process.alive) {
       await process.sleep(100 + rng.next() * 200)
-      const tail = await this.tolerant(process, () => log.checkTail())
+      const tail = await this.attempt('checkTail', process, () => log.checkTail())
       if (tail === undefined) continue
       const before = Math.max(
         log.trimPoint,
         Math.floor(log.trimPoint + (tail - log.trimPoint) * rng.next() * 0.5),
       )
       this.model.trim(before)
-      try {
+      await this.strict.call('trim', flakyErrors, async () => {
         await log.prefixTrim(before as Lsn)
         await log.truncate()
-      } catch (error) {
-        if (error instanceof InvariantError) throw error
-        this.model.reached('trim failed')
-      }
+      })
     }
   }
 
   /** Invariant 10: once the faults end, appends and a full read finish in bounded time. */
   private async heal(): Promise<void> {
-    const deadline = this.world.now + healMs
     const { driver } = this
     // One more crash in half of the runs, so that what is read at the end is what the disk holds.
     if (this.world.rng.chance(0.5)) {
@@ -377,8 +367,6 @@ export class LogRun {
     }
     const log = this.log as VirtualLog
     for (let done = 0; done < 5; ) {
-      if (this.world.now > deadline)
-        throw new StalledError('no append succeeds after everything healed')
       const payload = `p${this.payloads++}`
       const before = this.model.attempt(payload)
       try {
@@ -386,7 +374,7 @@ export class LogRun {
         this.model.ack(payload, lsn, segmentIndex, before)
         done++
       } catch (error) {
-        if (!(error instanceof AppendError)) throw error
+        expectAppendError(this.strict, appendErrors, error)
         if (error.outcome === 'refused') this.model.refuse(payload)
         if (error.cause instanceof LogletSealedError) await log.waitWritable(error.segmentIndex)
         else await driver.sleep(10)

@@ -3,7 +3,6 @@
 // value per version, a rejected write is never visible, and a read is never older than what was known when it began.
 // Then the faults end, and writes must succeed.
 
-import { MetaStoreUnavailableError } from '../../loglets/metastore/metastore.ts'
 import { Acceptor } from '../../loglets/metastore/paxos/acceptor.ts'
 import { PaxosMetaStore } from '../../loglets/metastore/paxos/paxos-metastore.ts'
 import { crashDisk } from './crash.ts'
@@ -11,8 +10,10 @@ import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimDisk } from './sim-disk.ts'
 import { type NetFaults, SimNet } from './sim-net.ts'
-import { Process, StalledError, World } from './world.ts'
+import { Strict } from './strict.ts'
+import { Process, World } from './world.ts'
 
+const noQuorum = ['METASTORE_UNAVAILABLE']
 const runMs = 60_000
 const healMs = 20_000
 
@@ -36,6 +37,7 @@ interface Node {
 class MetaStoreRun {
   readonly states = new Map<string, number>()
   private readonly world: World
+  private readonly strict: Strict
   private readonly driver: Process
   private readonly faults: NetFaults
   private readonly net: SimNet
@@ -51,6 +53,7 @@ class MetaStoreRun {
   constructor(world: World) {
     const { rng } = world
     this.world = world
+    this.strict = new Strict(world, state => this.reached(state))
     this.driver = new Process(world)
     this.faults = {
       drop: rng.pick([0, 0.02, 0.1, 0.3]),
@@ -79,9 +82,7 @@ class MetaStoreRun {
     }
     this.chaotic = false
     this.net.heal()
-    const late = this.driver.sleep(healMs).then(() => 'late' as const)
-    if ((await Promise.race([this.progress(), late])) === 'late')
-      throw new StalledError('no write succeeds after everything healed')
+    await this.strict.within('a write on each node', healMs, this.progress())
   }
 
   private async progress(): Promise<void> {
@@ -158,8 +159,9 @@ class MetaStoreRun {
     while (this.chaotic) {
       await process.sleep(rng.next() * 60)
       const what = rng.next()
-      if (what < 0.3) await this.tolerant(() => this.read(node))
-      else if (what < 0.35) await this.tolerant(() => this.changeMembers(node))
+      if (what < 0.3) await this.strict.call('read', noQuorum, () => this.read(node))
+      else if (what < 0.35)
+        await this.strict.call('changeMembers', noQuorum, () => this.changeMembers(node))
       else await this.write(node)
     }
   }
@@ -179,7 +181,7 @@ class MetaStoreRun {
     const value = `${node.id}-${this.written++}`
     const expected = this.world.rng.chance(0.1) ? Math.max(0, this.highest - 1) : this.highest
     this.attempted.add(value)
-    const result = await this.tolerant(async () => {
+    const result = await this.strict.call('write', noQuorum, async () => {
       const floor = this.highest
       const done = await store.write(new TextEncoder().encode(value), expected)
       if (done.ok) {
@@ -210,17 +212,6 @@ class MetaStoreRun {
     if (wanted.length === 0) return
     const after = await store.changeMembers(before, wanted)
     this.reached(after.join() === wanted.join() ? 'members changed' : 'members not changed')
-  }
-
-  /** Undefined if no quorum responded, which is legal during faults. */
-  private async tolerant<T>(call: () => Promise<T>): Promise<T | undefined> {
-    try {
-      return await call()
-    } catch (error) {
-      if (!(error instanceof MetaStoreUnavailableError)) throw error
-      this.reached('unavailable')
-      return undefined
-    }
   }
 
   private saw(version: number, bytes: Uint8Array | undefined, floor: number): void {

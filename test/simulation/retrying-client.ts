@@ -1,6 +1,8 @@
-// A client that retries a command, on any broker that responds, until its outcome is known or it is accepted.
+// A client that retries a command, on any broker that responds, until its outcome is known.
 
 import type { Command, Decision } from '../../broker/state/commands.ts'
+import { InvariantError } from './log-model.ts'
+import type { Codes } from './strict.ts'
 import type { Process } from './world.ts'
 
 /** Submits a command for one client. Returns the decision, or undefined if the outcome is unknown. */
@@ -17,22 +19,25 @@ export class RetryingClient {
     this.driver = driver
   }
 
-  /** Retries until there is a decision, even a rejection. */
-  async decided(command: Command): Promise<Decision> {
+  /** Retries until there is a decision. @throws InvariantError for a rejection that is not listed */
+  async decided(command: Command, rejections: Codes = []): Promise<Decision> {
     for (;;) {
-      const decision = await this.submit(command)
+      const decision = await this.once(command, rejections)
       if (decision !== undefined) return decision
       await this.driver.sleep(pauseMs)
     }
   }
 
-  /** Retries until the command is accepted. */
-  async accepted(command: Command): Promise<Decision & { ok: true }> {
-    for (;;) {
-      const decision = await this.submit(command)
-      if (decision?.ok === true) return decision
-      await this.driver.sleep(pauseMs)
-    }
+  /** Like {@link decided}, for a command that must not be rejected. */
+  accepted(command: Command): Promise<Decision & { ok: true }> {
+    return this.decided(command) as Promise<Decision & { ok: true }>
+  }
+
+  /** One attempt of {@link decided}. Returns undefined if the outcome is unknown. */
+  async once(command: Command, rejections: Codes = []): Promise<Decision | undefined> {
+    const decision = await this.submit(command)
+    if (decision?.ok !== false || rejections.includes(decision.code)) return decision
+    throw new InvariantError(`${command.type} was rejected: ${decision.code} ${decision.message}`)
   }
 
   /** @returns the topic's id */

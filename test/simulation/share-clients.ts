@@ -141,7 +141,7 @@ export class ShareClients {
       }
       if (!this.consuming || !rng.chance(0.5)) continue
       reached('share member gave back all')
-      await this.options.submit(client, { type: 'releaseRecords', group, memberId, except: [] })
+      await this.as(client).once({ type: 'releaseRecords', group, memberId, except: [] })
     }
   }
 
@@ -231,17 +231,18 @@ export class ShareClients {
   ): Promise<void> {
     const batch = encodeBatch([{ value: String(offset), headers: paddingOf(offset) }], { now: 0 })
     const header = readBatchHeader(batch)
-    const decision = await this.as(client).decided({
-      type: 'publish',
-      producer,
-      batches: [{ topicId: this.outputId, partition: 0, batch, header }],
-      expect: [],
-      ack: { group, memberId, acks: [this.ackOf(offset, 'accept', 0)] },
-    })
+    const decision = await this.as(client).decided(
+      {
+        type: 'publish',
+        producer,
+        batches: [{ topicId: this.outputId, partition: 0, batch, header }],
+        expect: [],
+        ack: { group, memberId, acks: [this.ackOf(offset, 'accept', 0)] },
+      },
+      ['INVALID_RECORD_STATE'],
+    )
     this.options.reached(`answer ${decision.ok ? 'taken' : decision.code}`)
     if (decision.ok) this.accept(memberId, offset, decision.lsn)
-    else if (decision.code !== 'INVALID_RECORD_STATE')
-      throw new InvariantError(`${memberId} may not answer: ${decision.code} ${decision.message}`)
   }
 
   private ackOf(offset: number, type: AckType, ms: number): AckRun {

@@ -103,7 +103,10 @@ export function storeOf(
         return
       }
       if (isWrite && rng.chance(faults.late)) {
-        world.at(rng.next() * faults.lateMs, () => void work().catch(() => {}))
+        const onError = (error: unknown): void => {
+          if (!(error instanceof StoreError)) world.fail(error)
+        }
+        world.at(rng.next() * faults.lateMs, () => void work().catch(onError))
         back(() => reject(fail('unknown')))
         return
       }

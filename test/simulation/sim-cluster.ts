@@ -1,7 +1,7 @@
 // The nodes of a simulated cluster and their faults: disks, processes, the network, log servers, sequencers, the
 // metastore and one VirtualLog each. A scenario defines what each node does with its log.
 
-import { LogletError, type LogletProvider } from '../../loglets/contract.ts'
+import type { LogletProvider } from '../../loglets/contract.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { majority } from '../../loglets/majority.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
@@ -17,8 +17,10 @@ import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { VirtualLog, type VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { crashDisk } from './crash.ts'
+import { chainChangeErrors } from './expected-errors.ts'
 import { DiskError, SimDisk } from './sim-disk.ts'
 import { type NetFaults, SimNet } from './sim-net.ts'
+import { Strict } from './strict.ts'
 import { Process, type World } from './world.ts'
 
 const faultKinds = [
@@ -88,18 +90,10 @@ export interface SimClusterOptions {
   readonly onWiped?: (node: SimNode) => void
 }
 
-function isTransient(error: unknown): error is Error & { readonly code: string } {
-  return (
-    error instanceof LogletError ||
-    error instanceof DiskError ||
-    error instanceof MetaStoreUnavailableError
-  )
-}
-
 /** Simulated disks fail a sync only by injection; the node may see the error after the fault has ended. */
 function isFailedSync(error: unknown): boolean {
-  const { cause } = error as { readonly cause?: unknown }
-  return [error, cause].some(each => each instanceof DiskError && each.code === 'EIO')
+  if (error instanceof DiskError) return error.code === 'EIO'
+  return error instanceof Error && isFailedSync(error.cause)
 }
 
 export class SimCluster {
@@ -307,7 +301,7 @@ export class SimCluster {
     const fail = (error: unknown): void => {
       if (!process.alive) return
       const behind = (error as { code?: string }).code === 'STATE_BEHIND'
-      if (node.disk.faults.failSync === undefined && !isFailedSync(error) && !behind) {
+      if (!isFailedSync(error) && !behind) {
         world.fail(error)
         return
       }
@@ -379,8 +373,7 @@ export class SimCluster {
         node.log = log
         return log
       } catch (error) {
-        if (!isTransient(error)) throw error
-        reached(`open failed ${error.code}`)
+        new Strict(world, reached).expect('open', chainChangeErrors, error)
         await process.sleep(20)
       }
     }

@@ -125,6 +125,8 @@ export class SimNet {
               },
               error => {
                 const { code = 'INTERNAL', message } = error as { code?: string; message: string }
+                // The caller would take a bug in the handler for an unavailable node.
+                if (code === 'INTERNAL') this.world.fail(error)
                 back(() => reject(new RemoteError(to, code, message)))
               },
             )

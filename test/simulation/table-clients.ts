@@ -23,6 +23,8 @@ import { applicationsLevel } from '../../broker/state/feature-level.ts'
 import { encodeBatch, readBatchHeader } from '../../wire/index.ts'
 import { rangeOfPrefix } from '../../wire/tables.ts'
 import { paddingOf } from '../padding.ts'
+import { brokerErrors } from './broker-errors.ts'
+import { proposeErrors } from './expected-errors.ts'
 import type { GroupClientsOptions } from './group-clients.ts'
 import { InvariantError } from './log-model.ts'
 import { RetryingClient } from './retrying-client.ts'
@@ -143,11 +145,11 @@ export class TableClients {
 
   /** Like the service, it proposes only on a broker that knows the tables and supports them. */
   private as(client: number, knows: readonly number[] = []): RetryingClient {
-    const { use, firstClient, driver } = this.options
+    const { use, strict, firstClient, driver } = this.options
     const submit = (command: Command): Promise<Decision | undefined> =>
       use(firstClient + client, broker =>
         broker.levels.has(applicationsLevel) && knows.every(id => broker.topicById(id))
-          ? broker.propose(command)
+          ? strict.call('propose', proposeErrors, () => broker.propose(command))
           : undefined,
       )
     return new RetryingClient(submit, driver)
@@ -203,19 +205,22 @@ export class TableClients {
       const checked = [...reads].map(
         ([{ topicId }, { check }]): TableChecks => ({ topicId, checks: [check] }),
       )
-      const decision = await writer.decided({
-        type: 'publish',
-        producer: { id, epoch: 0, sequence },
-        expect: [],
-        batches: [
-          ...tables.map(({ topicId }, i) =>
-            tableBatch(topicId, writes[i]?.map(encode) ?? [], Math.floor(driver.wall())),
-          ),
-          tableBatch(this.outbox, [{ key: Buffer.from(`${id}/${sequence}`) }], 0),
-        ],
-        conditions: conditionsOf(tableState, { tables: checked, leases: lease ? [lease] : [] }),
-      })
-      if (!decision.ok && ['CONFLICT', 'LEASE_EXPIRED'].includes(decision.code)) {
+      const decision = await writer.decided(
+        {
+          type: 'publish',
+          producer: { id, epoch: 0, sequence },
+          expect: [],
+          batches: [
+            ...tables.map(({ topicId }, i) =>
+              tableBatch(topicId, writes[i]?.map(encode) ?? [], Math.floor(driver.wall())),
+            ),
+            tableBatch(this.outbox, [{ key: Buffer.from(`${id}/${sequence}`) }], 0),
+          ],
+          conditions: conditionsOf(tableState, { tables: checked, leases: lease ? [lease] : [] }),
+        },
+        ['CONFLICT', 'LEASE_EXPIRED'],
+      )
+      if (!decision.ok) {
         reached(`commit ${decision.code}`)
         continue
       }
@@ -244,7 +249,7 @@ export class TableClients {
 
   /** Looks up one key or a prefix. */
   private async read(client: number, table: TableModel): Promise<Read> {
-    const { use, firstClient, driver, world, reached } = this.options
+    const { use, strict, firstClient, driver, world, reached } = this.options
     const isRange = world.rng.chance(0.6)
     const prefix = isRange ? world.rng.pick(prefixes) : this.randomKey()
     const key = Buffer.from(prefix)
@@ -255,7 +260,10 @@ export class TableClients {
         const request = { table: name, ...(isRange ? { range } : { key }) }
         const context = this.contexts.get(broker) as GatewayContext
         const { now } = broker
-        return { now, ...(await lookup(context, request, caller, { readBytes: 0 } as Call)) }
+        const found = await strict.call('lookup', brokerErrors.lookup, () =>
+          lookup(context, request, caller, { readBytes: 0 } as Call),
+        )
+        return found && { now, ...found }
       })
       if (page === undefined) continue
       const { rows, end, now } = page

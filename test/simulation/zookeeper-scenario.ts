@@ -2,9 +2,8 @@
 // leaders fail; servers lag; connections and sessions end with writes in flight; and the quota runs out. The clients
 // and the checks are those of the cluster scenario.
 
-import { LogletError } from '../../loglets/contract.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
-import { MetaStoreUnavailableError, type NoteStore } from '../../loglets/metastore/metastore.ts'
+import type { NoteStore } from '../../loglets/metastore/metastore.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { ZooKeeperMetaStore } from '../../loglets/zookeeper/zookeeper-metastore.ts'
@@ -17,9 +16,11 @@ import {
   type LogNode,
   type OpenedLog,
 } from './cluster-scenario.ts'
+import { chainChangeErrors } from './expected-errors.ts'
 import { InvariantError, type LogModel } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { type SimConnection, SimZooKeeper } from './sim-zookeeper.ts'
+import { Strict } from './strict.ts'
 import { Process, type Rng, World } from './world.ts'
 
 const runMs = 120_000
@@ -48,7 +49,7 @@ export async function zookeeperScenario(seed: number): Promise<RunResult> {
   const run = new ClusterRun<ZooKeeperNode>(
     world,
     options => new ZooKeeperCluster(options),
-    (opened, model) => copySegments(opened, model, world.rng),
+    (opened, model, strict) => copySegments(opened, model, strict, world.rng),
   )
   await world.run(() => run.main(), runMs + healMs)
   const { states } = run.model
@@ -62,19 +63,17 @@ export async function zookeeperScenario(seed: number): Promise<RunResult> {
 async function copySegments(
   { process, log }: OpenedLog<ZooKeeperNode>,
   model: LogModel,
+  strict: Strict,
   rng: Rng,
 ): Promise<void> {
   for (let copies = 0; copies < copiesMax; copies++) {
     await process.sleep(rng.next() * 600)
     const sealed = log.chain.segments.filter(({ end }) => end !== undefined)
     if (sealed.length === 0) continue
-    try {
+    await strict.call('copy', chainChangeErrors, async () => {
       const { installed } = await log.modify(rng.pick(sealed).index, rng.pick(specs))
       model.reached(installed ? 'copied a segment' : 'a copy came too late')
-    } catch (error) {
-      if (error instanceof InvariantError) throw error
-      model.reached('copy failed')
-    }
+    })
   }
 }
 
@@ -223,9 +222,7 @@ class ZooKeeperCluster implements LogCluster<ZooKeeperNode> {
         node.log = log
         return log
       } catch (error) {
-        if (!(error instanceof LogletError || error instanceof MetaStoreUnavailableError))
-          throw error
-        reached(`open failed ${error.code}`)
+        new Strict(world, reached).expect('open', chainChangeErrors, error)
         await process.sleep(20)
       }
   }

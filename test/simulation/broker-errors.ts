@@ -1,0 +1,42 @@
+// What the calls and the log of a broker in a SimCluster may report while faults are injected. See strict.ts.
+
+import { chainChangeErrors, diskErrors, proposeErrors, unavailable } from './expected-errors.ts'
+import type { Codes, LogLines } from './strict.ts'
+
+/** The broker has stopped, because the log was trimmed past its state or because of its disk. */
+const stopped = ['SHUTTING_DOWN', 'STATE_BEHIND']
+const read = [...unavailable, ...stopped]
+const background = [...chainChangeErrors, ...proposeErrors, ...stopped]
+
+export const brokerErrors = {
+  stopped,
+  read,
+  background,
+  open: [...unavailable, ...diskErrors, 'STORAGE_FULL'],
+  /** Without a read barrier, the broker may lag behind what the client has seen. */
+  staleRead: [...read, 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION', 'OFFSET_OUT_OF_RANGE'],
+  lookup: [...read, 'LOG_UNAVAILABLE'],
+  relocate: [...read, ...proposeErrors],
+  switch: [
+    ...stopped,
+    'LOG_UNAVAILABLE',
+    'STORAGE_FULL',
+    'RECONFIGURE_CONFLICT',
+    'UNSUPPORTED_VERSION',
+  ],
+  /** INVALID_REQUEST is for the open segment. */
+  moveSegment: [...read, 'STORAGE_FULL', 'RECONFIGURE_CONFLICT', 'INVALID_REQUEST'],
+  checkpoint: ['THROTTLED'],
+  trim: [...read, ...proposeErrors],
+} as const satisfies Record<string, Codes>
+
+/** `isVolatile` is for loglets that may lose acked entries. */
+export function brokerLogLines(isVolatile: boolean): LogLines {
+  return {
+    'a background job failed': background,
+    'the log is unavailable': ['LOG_UNAVAILABLE'],
+    'writes are rejected': ['STORAGE_FULL'],
+    'cannot store the state': [],
+    ...(isVolatile && { 'part of the log cannot be read': ['LOG_LOST'] }),
+  }
+}
