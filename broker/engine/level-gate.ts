@@ -3,20 +3,18 @@
 // A member that is down blocks finalization, because it may restart with the previous release.
 
 import { type Finding, noted } from '../host/health.ts'
+import { atLevel, levelOf, withoutLeaderEpochs } from '../state/command-levels.ts'
 import type { Command } from '../state/commands.ts'
 import {
-  atLevel,
   baseLevel,
   featureLevel,
   integrityLevel,
-  levelOf,
   levelOfSpec,
   lowestLevel,
   type NodeLevel,
   nodesBelow,
   notFinalized,
   requireSpecLevel,
-  withoutLeaderEpochs,
 } from '../state/feature-level.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 

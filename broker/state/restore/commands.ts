@@ -129,13 +129,3 @@ export type SnapshotCommand<B extends SummarizedBatch = WholeBatch> =
   /** Makes the restore's hidden topics visible. `topics` is their expected number. */
   | { readonly type: 'finishRestore'; readonly restore: string; readonly topics: number }
   | { readonly type: 'dropRestore'; readonly restore: string }
-
-export const snapshotCommandTypes = [
-  'holdSnapshot',
-  'releaseSnapshot',
-  'restoreTopic',
-  'restoreBatches',
-  'restoreState',
-  'finishRestore',
-  'dropRestore',
-] as const satisfies readonly SnapshotCommand['type'][]

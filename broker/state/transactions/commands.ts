@@ -62,12 +62,3 @@ export type TransactionCommand =
       readonly partition: number
       readonly to: number
     }
-
-export const transactionCommandTypes = [
-  'initTransactions',
-  'addToTransaction',
-  'addOffsetsToTransaction',
-  'endTransaction',
-  'abortTransaction',
-  'abortedRemoved',
-] as const satisfies readonly TransactionCommand['type'][]

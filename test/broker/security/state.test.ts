@@ -10,9 +10,9 @@ import { sweepTokensOnce } from '../../../broker/maintenance/sweeps.ts'
 import type { AclBinding } from '../../../broker/security/acl.ts'
 import { expiredKeyGraceMs } from '../../../broker/security/api-key.ts'
 import { restoreCheckpoint, writeCheckpoint } from '../../../broker/state/checkpoint.ts'
+import { levelOf } from '../../../broker/state/command-levels.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
 import { parseEntry } from '../../../broker/state/entry/entry.ts'
-import { levelOf } from '../../../broker/state/feature-level.ts'
 import type { SecurityCommand } from '../../../broker/state/security/commands.ts'
 import { aclBindingsMax, quotasMax } from '../../../broker/state/security/security-registry.ts'
 import { StateMachine } from '../../../broker/state/state-machine.ts'
@@ -212,9 +212,9 @@ describe('API keys, ACLs and quotas', () => {
 
   it('require brokers that support them', () => {
     for (const type of ['createToken', 'revokeToken', 'sweepTokens', 'createAcls'] as const)
-      expect(levelOf({ type } as Command)).toBe(5)
+      expect(levelOf({ type, bindings: [], filter: {} } as Command)).toBe(5)
     for (const type of ['deleteAcls', 'setQuota'] as const)
-      expect(levelOf({ type } as Command)).toBe(5)
+      expect(levelOf({ type, bindings: [], filter: {} } as Command)).toBe(5)
   })
 
   it('notify listeners once per batch, and only on changes', () => {

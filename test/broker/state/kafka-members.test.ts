@@ -1,13 +1,9 @@
 // Members with `group.protocol=consumer`, at `integrityLevel` and below it, where decisions must match release 0.2.0.
 
 import { describe, expect, it } from 'vitest'
+import { levelOf, withoutLeaderEpochs } from '../../../broker/state/command-levels.ts'
 import type { Command, Decision } from '../../../broker/state/commands.ts'
-import {
-  baseLevel,
-  integrityLevel,
-  levelOf,
-  withoutLeaderEpochs,
-} from '../../../broker/state/feature-level.ts'
+import { baseLevel, integrityLevel } from '../../../broker/state/feature-level.ts'
 import type { ClassicOffset } from '../../../broker/state/groups/commands.ts'
 import { GroupWorld } from './group-world.ts'
 
