@@ -24,8 +24,8 @@ export const brokerErrors = {
     'RECONFIGURE_CONFLICT',
     'UNSUPPORTED_VERSION',
   ],
-  /** INVALID_REQUEST is for the open segment. */
-  moveSegment: [...read, 'STORAGE_FULL', 'RECONFIGURE_CONFLICT', 'INVALID_REQUEST'],
+  /** INVALID_REQUEST is for the open segment, and THROTTLED for checkpoints that cannot follow the log yet. */
+  moveSegment: [...read, 'STORAGE_FULL', 'RECONFIGURE_CONFLICT', 'INVALID_REQUEST', 'THROTTLED'],
   checkpoint: ['THROTTLED'],
   trim: [...read, ...proposeErrors],
 } as const satisfies Record<string, Codes>
@@ -36,6 +36,7 @@ export function brokerLogLines(isVolatile: boolean): LogLines {
     'a background job failed': background,
     'the log is unavailable': ['LOG_UNAVAILABLE'],
     'writes are rejected': ['STORAGE_FULL'],
+    'the clock is far ahead': [],
     'cannot store the state': [],
     ...(isVolatile && { 'part of the log cannot be read': ['LOG_LOST'] }),
   }

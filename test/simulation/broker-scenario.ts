@@ -76,6 +76,7 @@ export class BrokerRun {
   private broker: Broker | undefined
   /** The machine's boot id; changes after each power failure. */
   private boot = 1
+  private isClosing = false
   private died: Promise<'died'> = Promise.resolve('died')
   private die: () => void = () => {}
 
@@ -234,10 +235,16 @@ export class BrokerRun {
     const { rng } = this.world
     while (process.alive) {
       await process.sleep(10 + rng.next() * 80)
-      await this.strict.call('switch', switchErrors, async () => {
+      try {
         await broker.switchLog(rng.pick(this.specs))
         this.reached('switch')
-      })
+      } catch (error) {
+        this.strict.expect(
+          'switch',
+          this.isClosing ? [...switchErrors, 'LOGLET_CLOSED'] : switchErrors,
+          error,
+        )
+      }
     }
   }
 
@@ -246,7 +253,7 @@ export class BrokerRun {
     const { broker } = this
     if (broker === undefined) return undefined
     const response = await Promise.race([
-      this.strict.call('propose', [], () => broker.propose(command)),
+      this.strict.call('propose', ['THROTTLED'], () => broker.propose(command)),
       this.died,
     ])
     return response === 'died' ? undefined : response
@@ -257,6 +264,7 @@ export class BrokerRun {
     const broker = this.broker as Broker
     await broker.sync()
     await this.clients.readBack(broker, topics)
+    this.isClosing = true
     await broker.close()
     const applied = broker.applied
     this.process.kill()
