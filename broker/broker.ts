@@ -39,6 +39,7 @@ import { finalizeCheckMs, LevelGate } from './engine/level-gate.ts'
 import {
   type LogDescription,
   LogOperations,
+  operatorError,
   type SwitchCheck,
   type SwitchResult,
 } from './engine/log-operations.ts'
@@ -864,10 +865,13 @@ export class Broker {
     return backendOf(lastSegment(this.options.log.chain).spec) === 's3'
   }
 
-  /** @throws READ_ONLY */
+  /** Runs an operator's change. @throws READ_ONLY, or as mapped by {@link operatorError} */
   private ifWritable<T>(change: () => Promise<T>): Promise<T> {
     const { readOnly } = this.options
-    return readOnly === undefined ? change() : Promise.reject(readOnly.writeError())
+    if (readOnly !== undefined) return Promise.reject(readOnly.writeError())
+    return change().catch(error => {
+      throw operatorError(error)
+    })
   }
 
   /** Cleans up after a failed `open`. The log and the store stay open. */

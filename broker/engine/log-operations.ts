@@ -14,7 +14,7 @@ import type { JobReporter } from '../host/background-jobs.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import { notOwner } from './not-owner.ts'
-import { isNoSpace } from './persister.ts'
+import { isDiskFull } from './persister.ts'
 import { type MovedSegment, type MoveOptions, SegmentMoves } from './segment-moves.ts'
 import { asUnavailable } from './unavailable.ts'
 
@@ -350,7 +350,7 @@ async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
 /** Maps a storage error to a protocol error, so that the operator sees the cause instead of INTERNAL. */
 export function operatorError(error: unknown): unknown {
   if (error instanceof NotOwnerError) return notOwner(error)
-  if (error instanceof LogletRefusedError ? error.reason === 'no-space' : isNoSpace(error))
+  if (error instanceof LogletRefusedError ? error.reason === 'no-space' : isDiskFull(error))
     return new LogloomError('STORAGE_FULL', (error as Error).message, {}, { cause: error })
   return asUnavailable(error) ?? error
 }

@@ -25,9 +25,16 @@ export const brokerErrors = {
     'UNSUPPORTED_VERSION',
   ],
   /** INVALID_REQUEST is for the open segment, and THROTTLED for checkpoints that cannot follow the log yet. */
-  moveSegment: [...read, 'STORAGE_FULL', 'RECONFIGURE_CONFLICT', 'INVALID_REQUEST', 'THROTTLED'],
+  moveSegment: [
+    ...stopped,
+    'LOG_UNAVAILABLE',
+    'STORAGE_FULL',
+    'RECONFIGURE_CONFLICT',
+    'INVALID_REQUEST',
+    'THROTTLED',
+  ],
   checkpoint: ['THROTTLED'],
-  trim: [...read, ...proposeErrors],
+  trim: [...stopped, 'LOG_UNAVAILABLE', ...proposeErrors],
 } as const satisfies Record<string, Codes>
 
 /** `isVolatile` is for loglets that may lose acked entries. */

@@ -27,7 +27,7 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
     states: [
       'moved true',
       'moved false',
-      'move failed',
+      'move LOGLET_FLAKY',
       'given up true',
       'gap trimmed',
       'crash: torn',
@@ -113,7 +113,7 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
       'write ok',
       'write lost',
       'members changed',
-      'unavailable',
+      'write METASTORE_UNAVAILABLE',
       'fault: all',
       'fault: cut one way',
       'crash: torn',
