@@ -89,9 +89,12 @@ export class Admission {
     return this.lags.length === 0 ? 0 : Math.min(...this.lags)
   }
 
-  /** Admits a write, which must later be passed to `release`, or returns the error to reject it with. */
-  admit(account: Account, bytes: number): LogloomError | undefined {
-    const reason = this.shedReason(account, bytes)
+  /**
+   * Admits a write, which must later be passed to `release`, or returns the error to reject it with. `isForced` is for
+   * a write that can neither be rejected nor wait any longer.
+   */
+  admit(account: Account, bytes: number, isForced = false): LogloomError | undefined {
+    const reason = isForced ? undefined : this.shedReason(account, bytes)
     if (reason !== undefined) {
       this.shed[reason]++
       this.rejectedBytes += bytes

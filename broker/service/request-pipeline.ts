@@ -8,6 +8,7 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import { isOutOfFiles, tooManyFiles } from '../host/file-limit.ts'
 import type { Account } from '../load/account.ts'
+import { beginWrite, endWrite } from '../load/client-writes.ts'
 import { requestOverheadBytes } from '../load/memory-budget.ts'
 import { type LaneBatch, ShedLanes } from '../load/shed-lanes.ts'
 import { withoutStack } from '../load/without-stack.ts'
@@ -57,7 +58,7 @@ export class RequestPipeline<C extends Caller> {
   ): void {
     const { api } = operation
     const { context, account, caller } = this
-    const { accounts, admission, budget } = context.load
+    const { accounts, budget } = context.load
     const heldBytes = bytes + requestOverheadBytes
     accounts.refresh(account)
     account.inFlightBytes += bytes
@@ -70,7 +71,6 @@ export class RequestPipeline<C extends Caller> {
     const done = (reply: Frame | undefined, cause: unknown): void => {
       account.release(bytes)
       budget.add('requests', -heldBytes)
-      if (isAdmitted) admission.release(account, heldBytes)
       const throttleMs =
         account.isUnthrottled || op === 'ping'
           ? 0
@@ -81,8 +81,8 @@ export class RequestPipeline<C extends Caller> {
       const ms = clock.now() - start - call.parkedMs
       context.stats.request(api, error?.code ?? 'ok', ms / 1000)
       context.stats.operation(op, error?.code ?? 'ok')
-      if (isAdmitted)
-        context.stats.meter.writeEnded(bytes, ms, error !== undefined || call.hasFailed === true)
+      const hasFailed = error !== undefined || call.hasFailed === true
+      if (isAdmitted) endWrite(context, account, bytes, ms, hasFailed)
       respond({ reply, error, throttleMs })
       if (call.decidedAt !== undefined)
         context.stats.stage('reply', (clock.now() - call.decidedAt) / 1000)
@@ -98,9 +98,8 @@ export class RequestPipeline<C extends Caller> {
       if (api === 'admin') audit = this.auditOf(op, request ?? {})
       if (caller.access !== undefined) operation.rule(caller.access, request)
       if (api === 'produce' && operation.hasRecords?.(request) !== false) {
-        this.admit(request as LaneBatch, heldBytes)
+        this.admit(request as LaneBatch, bytes)
         isAdmitted = true
-        context.stats.meter.writeStarted()
       }
       const reply = operation.handle(context, request, caller, call)
       if (reply instanceof Promise)
@@ -115,7 +114,7 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Admits a write, or rejects it before it has any effect. @throws THROTTLED, OUT_OF_ORDER_SEQUENCE */
-  private admit(request: LaneBatch, heldBytes: number): void {
+  private admit(request: LaneBatch, bytes: number): void {
     const missing = this.shedLanes?.missingSequence(request)
     if (missing !== undefined)
       throw withoutStack(
@@ -126,7 +125,7 @@ export class RequestPipeline<C extends Caller> {
             { expected: missing },
           ),
       )
-    const rejection = this.context.load.admission.admit(this.account, heldBytes)
+    const rejection = beginWrite(this.context, this.account, bytes)
     if (rejection === undefined) return
     this.shedLanes ??= new ShedLanes()
     this.shedLanes.add(request)

@@ -13,7 +13,7 @@ export interface Clock {
 export interface Random {
   /** Uniform in `[0, 1)`. */
   next(): number
-  /** `bytes` random bytes as lower-case hex; unique in practice. */
+  /** `bytes` random bytes as lower-case hex; unique in practice. Secrets use it, so it must be unpredictable. */
   hex(bytes: number): string
 }
 

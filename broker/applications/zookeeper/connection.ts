@@ -33,8 +33,8 @@ export class Connection implements ClientConnection, Channel {
   private readonly dependencies: Dependencies
   private readonly socket: LengthPrefixedSocket
   private readonly processor: RequestProcessor
-  private readonly openedAt = Date.now()
-  private readonly handshakeDueAt = performance.now() + handshakeMsMax
+  private readonly openedAt: number
+  private readonly handshakeDueAt: number
   private hasRequests = false
   private unsent: Buffer[] = []
   private unsentBytes = 0
@@ -46,6 +46,8 @@ export class Connection implements ClientConnection, Channel {
     const socket = new LengthPrefixedSocket(stream, handshakeBytesMax, context.load.largeRequests)
     this.dependencies = dependencies
     this.socket = socket
+    this.openedAt = context.broker.clock.wall()
+    this.handshakeDueAt = context.broker.clock.now() + handshakeMsMax
     this.address = socket.remoteAddress
     this.output = new Output(socket, context)
     this.processor = new RequestProcessor(this, dependencies)

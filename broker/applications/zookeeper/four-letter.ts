@@ -64,7 +64,7 @@ function report(command: string, context: GatewayContext, stats: Stats): readonl
       ephemerals_count: totals.ephemerals,
       approximate_data_size: totals.bytes,
       global_sessions: machine.sessionCount,
-      uptime: Math.floor(performance.now() - startedAt),
+      uptime: Math.floor(broker.clock.now() - startedAt),
     }).map(([name, value]) => `zk_${name}\t${value}`)
   return [
     `Zookeeper version: ${version}`,

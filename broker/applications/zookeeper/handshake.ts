@@ -6,7 +6,6 @@
 // session's previous connection. Clients authenticate after the handshake, so if that is required, attaching waits for
 // it: an unauthenticated client writes nothing.
 
-import { randomBytes } from 'node:crypto'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { JuteReader } from '../../../wire/zookeeper/jute.ts'
 import type { Broker } from '../../broker.ts'
@@ -40,12 +39,12 @@ export async function negotiate(
   const [requestedMs, session, given] = [reader.int(), reader.safeLong(), reader.buffer()]
   await requireLevel(broker)
   const isNew = session === 0
-  const password = isNew ? randomBytes(passwordBytes) : Buffer.from(given)
+  const password = isNew ? Buffer.from(broker.random.hex(passwordBytes), 'hex') : Buffer.from(given)
   const passwordHash = hashOf(password.toString('hex')).toString('hex')
   if (isNew) {
     const { sessionTimeoutMsMin: min, sessionTimeoutMsMax: max } = limits
     const timeoutMs = Math.min(Math.max(requestedMs, min), max)
-    return { session: newSessionId(), isNew, password, passwordHash, timeoutMs }
+    return { session: newSessionId(broker), isNew, password, passwordHash, timeoutMs }
   }
   if (!Number.isSafeInteger(session) || session < 0) return undefined
   const { sessions } = broker.machineOf(zookeeperState)
@@ -79,6 +78,6 @@ async function requireLevel({ levels, clock }: Broker): Promise<void> {
 }
 
 /** A safe integer with 52 random bits. */
-function newSessionId(): number {
-  return 2 ** 52 + Number(randomBytes(8).readBigUInt64BE() >> 12n)
+function newSessionId({ random }: Broker): number {
+  return 2 ** 52 + Number.parseInt(random.hex(7).slice(1), 16)
 }

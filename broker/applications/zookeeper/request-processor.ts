@@ -6,9 +6,11 @@
 // A read therefore sees the session's earlier writes and none of its later ones. If a write's outcome is unknown,
 // the connection is closed, which clients report as ConnectionLoss.
 
+import type { Clock } from '../../../loglets/ports/ports.ts'
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { JuteError, JuteReader } from '../../../wire/zookeeper/jute.ts'
 import { closeCode } from '../../gateway/connection.ts'
+import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
 import { count } from '../../load/count.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { Renewals } from '../leases/renewals.ts'
@@ -25,6 +27,7 @@ import { leaseOf } from './state/sessions.ts'
 import { countOperations, writeTypes } from './state/write-request.ts'
 import type { Watches } from './watches.ts'
 import { batchLimits, type WriteBatcher } from './write-batcher.ts'
+import { WriteThrottle } from './write-throttle.ts'
 
 export interface Dependencies {
   readonly context: GatewayContext
@@ -76,6 +79,8 @@ export class RequestProcessor implements Reader {
   isDraining = false
   private readonly channel: Channel
   private readonly dependencies: Dependencies
+  private readonly clock: Clock
+  private readonly throttle: WriteThrottle
   private readonly queue: Request[] = []
   private queuedBytes = 0
   /** The number of requests at the head of the queue that are proposed writes. */
@@ -88,6 +93,8 @@ export class RequestProcessor implements Reader {
   constructor(channel: Channel, dependencies: Dependencies) {
     this.channel = channel
     this.dependencies = dependencies
+    this.clock = dependencies.context.broker.clock
+    this.throttle = new WriteThrottle(dependencies.context, () => channel.schedule())
     this.credentials = new Credentials(dependencies.context, channel.address)
   }
 
@@ -125,7 +132,7 @@ export class RequestProcessor implements Reader {
     }
     if (bytes.length < headerBytes) return this.channel.fail(new JuteError('the header is missing'))
     const reader = new JuteReader(bytes)
-    this.queue.push({ xid: reader.int(), type: reader.int(), bytes, receivedAt: performance.now() })
+    this.queue.push({ xid: reader.int(), type: reader.int(), bytes, receivedAt: this.clock.now() })
     this.account(bytes, 1)
     this.lease?.heartbeat()
   }
@@ -135,8 +142,9 @@ export class RequestProcessor implements Reader {
     const { channel, queue } = this
     // Requests that wait for the client to read are no sign of life, so they must not renew its session.
     if (queue.length === 0 || channel.isFull) return
-    if (this.lease?.admits(performance.now()) === false) return
+    if (this.lease?.admits(this.clock.now()) === false) return
     while (queue.length > 0 && this.isIdle && !this.isDraining && !channel.isFull) {
+      if (this.throttle.isDelaying) return
       const request = queue[0] as Request
       if (request.type === opCodes.auth) this.waitFor(this.authenticate(request))
       else if (!this.isAttached) this.handleUnauthenticated(request)
@@ -155,7 +163,7 @@ export class RequestProcessor implements Reader {
   onResult(epoch: number, result: WriteResult): void {
     const request = this.queue[0]
     if (epoch !== this.epoch || request === undefined) return
-    this.proposed--
+    if (--this.proposed === 0) this.throttle.end('applied')
     this.complete(
       writeResponse(request.xid, this.dependencies.machine.zxid, result),
       result.failure,
@@ -169,14 +177,19 @@ export class RequestProcessor implements Reader {
 
   /** Call once, when the connection has closed. */
   end(): void {
-    const { attached, watches, machine } = this.dependencies
+    const { attached, watches, machine, renewals, context } = this.dependencies
     for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
+    this.throttle.end('failed')
     if (attached.get(this.session) === this) attached.delete(this.session)
     // After the caller: apply may be ending or moving the session, and `setWatches` may still be adding watches.
     queueMicrotask(() => {
       watches.removeAll(this)
-      if (machine.sessions.get(this.session)?.epoch === this.epoch)
-        this.lease?.renewIfDue(performance.now(), true)
+      const isCurrent = machine.sessions.get(this.session)?.epoch === this.epoch
+      if (!isCurrent || this.lease?.needsFinalRenewal !== true) return
+      // One attempt: a late retry would extend the session of a client that is gone.
+      renewals
+        .add(leaseOf(this.session))
+        .catch(logUnexpected(context.logger, 'renewLeases', unavailableCodes))
     })
   }
 
@@ -208,7 +221,7 @@ export class RequestProcessor implements Reader {
     const { context, machine, attached, renewals } = this.dependencies
     const { session, timeoutMs } = request
     if (channel.closed) return true
-    const renewedAt = performance.now()
+    const renewedAt = this.clock.now()
     const epoch = await attach(context.broker, request)
     if (epoch === undefined) return false
     // A later command may have been applied since.
@@ -259,7 +272,7 @@ export class RequestProcessor implements Reader {
     if (lostWatches || !stats.requests.has(type)) this.channel.close(closeCode.policy)
   }
 
-  /** Proposes the valid writes at the head of the queue. */
+  /** Proposes the valid writes at the head of the queue, unless admission control delays them. */
   private proposeWrites(): void {
     const requests: Uint8Array[] = []
     let [bytes, rows] = [this.identities.join('').length, 0]
@@ -276,6 +289,9 @@ export class RequestProcessor implements Reader {
       const isComplete = bytes >= batchLimits.bytes || rows >= batchLimits.rows
       if (isComplete || request.type === opCodes.closeSession) break
     }
+    const { timeoutMs } = this.request as SessionRequest
+    const isExempt = this.queue[0]?.type === opCodes.closeSession
+    if (!isExempt && !this.throttle.admit(requests.length, bytes, timeoutMs)) return
     this.proposed = requests.length
     const writes = [this.session, this.epoch, this.identities, requests] as const
     this.dependencies.writes.add({ writes, bytes, rows, connection: this.channel })
@@ -292,7 +308,7 @@ export class RequestProcessor implements Reader {
     const request = this.queue.shift()
     if (request === undefined) return
     this.account(request.bytes, -1)
-    stats.complete(request.type, performance.now() - request.receivedAt)
+    stats.complete(request.type, this.clock.now() - request.receivedAt)
     if (failure !== undefined) count(stats.errors, failure.name)
     if (failure?.reason !== undefined)
       warn(

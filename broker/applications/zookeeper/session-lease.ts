@@ -41,8 +41,9 @@ export class SessionLease {
     return isRecent
   }
 
-  /** Call periodically, and with `isDue` when the connection closes, so that each heartbeat counts. */
-  renewIfDue(now: number, isDue = now - this.renewedAt >= this.options.timeoutMs / 6): void {
+  /** Call periodically, so that each heartbeat counts. */
+  renewIfDue(now: number): void {
+    const isDue = now - this.renewedAt >= this.options.timeoutMs / 6
     if (!isDue || !this.isOwed || this.renewingSince !== undefined) return
     const { renew, onRenewed, onError } = this.options
     this.isOwed = false
@@ -52,6 +53,11 @@ export class SessionLease {
       this.renewingSince = undefined
       onRenewed()
     }, onError)
+  }
+
+  /** Whether a closing connection must renew once more, so that its last heartbeat counts. */
+  get needsFinalRenewal(): boolean {
+    return this.isOwed && this.renewingSince === undefined
   }
 
   /** Whether the connection must be closed, because watch events would still tell the client that all is well. */

@@ -7,6 +7,7 @@
 // A connection has at most one run of writes in flight. So if a command is refused, none of its later writes can have
 // overtaken it, and a throttled one can be retried.
 
+import { type CancelTimer, runAfter, runSoon } from '../../../loglets/ports/timers.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { entryRowsMax } from '../../engine/proposer.ts'
 import type { GatewayContext } from '../../service/context.ts'
@@ -35,7 +36,7 @@ export class WriteBatcher {
   private isScheduled = false
   /** The number of runs that the next command waits for. */
   private expected = 0
-  private lingerTimer: NodeJS.Timeout | undefined
+  private cancelLinger: CancelTimer | undefined
 
   constructor(context: GatewayContext) {
     this.context = context
@@ -53,10 +54,10 @@ export class WriteBatcher {
 
   private schedule(): void {
     this.expected = 0
-    clearTimeout(this.lingerTimer)
+    this.cancelLinger?.()
     if (this.isScheduled) return
     this.isScheduled = true
-    setImmediate(() => {
+    runSoon(this.context.broker.clock, () => {
       this.isScheduled = false
       this.flush()
     })
@@ -72,9 +73,9 @@ export class WriteBatcher {
     const writes = runs.map(run => run.writes)
     const bytesMax = settings.zookeeperBytesMax
     const command = { type: 'zkWrite', time: broker.now, bytesMax, writes } as const
-    const proposedAt = performance.now()
+    const proposedAt = broker.clock.now()
     propose(broker, command, { rows, isBulk: true }).then(
-      () => this.linger(runs.length, performance.now() - proposedAt),
+      () => this.linger(runs.length, broker.clock.now() - proposedAt),
       error => {
         if (error instanceof LogloomError && error.code === 'THROTTLED')
           timers.after(retryMs, () => {
@@ -89,7 +90,8 @@ export class WriteBatcher {
     const ms = Math.min(latencyMs / 2, lingerMsMax)
     // Timers have a resolution of 1 ms.
     if (ms < 1) return
-    if (this.expected === 0) this.lingerTimer = setTimeout(() => this.schedule(), ms)
+    const { clock } = this.context.broker
+    if (this.expected === 0) this.cancelLinger = runAfter(clock, ms, () => this.schedule())
     this.expected += runs
   }
 }

@@ -6,6 +6,7 @@ import {
   WriteBatcher,
 } from '../../../../broker/applications/zookeeper/write-batcher.ts'
 import type { GatewayContext } from '../../../../broker/service/context.ts'
+import { nodeClock } from '../../../../loglets/ports/node-clock.ts'
 
 beforeEach(() => void vi.useFakeTimers())
 afterEach(() => void vi.useRealTimers())
@@ -13,7 +14,10 @@ afterEach(() => void vi.useRealTimers())
 /** A batcher whose first command, of `runs` runs, has just been applied after `latencyMs`. */
 async function batcherAfter(runs: number, latencyMs: number) {
   const propose = vi.fn(() => new Promise(resolve => setTimeout(resolve, latencyMs, { ok: true })))
-  const context = { broker: { now: 0, propose }, settings: { zookeeperBytesMax: 1 } }
+  const context = {
+    broker: { now: 0, clock: nodeClock, propose },
+    settings: { zookeeperBytesMax: 1 },
+  }
   const batcher = new WriteBatcher(context as unknown as GatewayContext)
   const connection = { closed: false, fail: expect.unreachable as () => void }
   /** Adds one run per event loop iteration. */

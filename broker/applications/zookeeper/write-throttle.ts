@@ -1,0 +1,64 @@
+// Passes one connection's runs of writes through admission control and the load meter.
+//
+// Clients do not retry a rejected write, so it is delayed instead. Pings queue behind it, and a client disconnects
+// after 2/3 of its session timeout without a response. The delay is therefore limited to 1/6 of that timeout. The limit
+// also lets the queues drain when they are what fills the memory budget.
+
+import { runAfter } from '../../../loglets/ports/timers.ts'
+import { Account } from '../../load/account.ts'
+import { beginWrite, endWrite } from '../../load/client-writes.ts'
+import type { GatewayContext } from '../../service/context.ts'
+
+export class WriteThrottle {
+  /** True from a rejection until `onRetry`. */
+  isDelaying = false
+  private readonly context: GatewayContext
+  private readonly onRetry: () => void
+  /** Quotas do not apply, so each connection gets its own share of the admission window. */
+  private readonly account = new Account('zookeeper')
+  /** When the current run was first offered. */
+  private startedAt: number | undefined
+  /** The size of the admitted run; 0 if there is none. */
+  private writes = 0
+  private bytes = 0
+
+  constructor(context: GatewayContext, onRetry: () => void) {
+    this.context = context
+    this.onRetry = onRetry
+  }
+
+  /** Whether the run may be proposed now. If so, {@link end} must be called before the next one is offered. */
+  admit(writes: number, bytes: number, sessionTimeoutMs: number): boolean {
+    const { clock } = this.context.broker
+    const now = clock.now()
+    this.startedAt ??= now
+    const remainingMs = this.startedAt + sessionTimeoutMs / 6 - now
+    const rejection = beginWrite(this.context, this.account, bytes, remainingMs < 1)
+    if (rejection === undefined) {
+      this.writes = writes
+      this.bytes = bytes
+      return true
+    }
+    this.isDelaying = true
+    const retry = (): void => {
+      this.isDelaying = false
+      this.onRetry()
+    }
+    const delayMs = Math.min(Number(rejection.details.retryAfterMs), remainingMs)
+    runAfter(clock, delayMs, retry, { unref: true })
+    return false
+  }
+
+  /** Ends the admitted run, if there is one. A response such as NodeExists counts as applied. */
+  end(outcome: 'applied' | 'failed'): void {
+    const { context, writes, bytes, startedAt = 0 } = this
+    if (writes === 0) return
+    this.writes = 0
+    this.startedAt = undefined
+    const latencyMs = context.broker.clock.now() - startedAt
+    endWrite(context, this.account, bytes, latencyMs, outcome === 'failed')
+    if (outcome === 'failed') return
+    context.stats.meter.records += writes
+    context.stats.meter.bytes += bytes
+  }
+}

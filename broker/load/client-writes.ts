@@ -1,0 +1,40 @@
+// Admission control and load metering for the client writes of all protocols. Control commands, such as heartbeats,
+// lease renewals and offset commits, must not pass through here: shedding them would only add load.
+
+import type { LogloomError } from '../../wire/errors.ts'
+import type { Account } from './account.ts'
+import type { Admission } from './admission.ts'
+import type { LoadMeter } from './history/sample.ts'
+import { requestOverheadBytes } from './memory-budget.ts'
+
+export interface WriteContext {
+  readonly load: { readonly admission: Admission }
+  readonly stats: { readonly meter: LoadMeter }
+}
+
+/**
+ * Admits a write, which must later be passed to {@link endWrite}, or returns THROTTLED. See `Admission.admit` for
+ * `isForced`.
+ */
+export function beginWrite(
+  { load, stats }: WriteContext,
+  account: Account,
+  bytes: number,
+  isForced = false,
+): LogloomError | undefined {
+  const rejection = load.admission.admit(account, bytes + requestOverheadBytes, isForced)
+  if (rejection === undefined) stats.meter.writeStarted()
+  return rejection
+}
+
+/** Call once for each admitted write, with the same account and size. */
+export function endWrite(
+  { load, stats }: WriteContext,
+  account: Account,
+  bytes: number,
+  latencyMs: number,
+  hasFailed: boolean,
+): void {
+  load.admission.release(account, bytes + requestOverheadBytes)
+  stats.meter.writeEnded(bytes, latencyMs, hasFailed)
+}
