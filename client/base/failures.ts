@@ -1,41 +1,12 @@
-// Classifies errors for retries (protocol.md 1 and 5).
-//
-// This is the only place in client/ that maps error codes to "retry", "outcome unknown" or "refused".
+// Builds and recognizes the SDK's errors. wire/failure-kind.ts decides which are retried.
 
 import { type ErrorCode, errorTable, LogloomError } from '../../wire/errors.ts'
+import { classifyFailure } from '../../wire/failure-kind.ts'
 import { withoutUndefined } from './values.ts'
-
-/**
- * What a failed request means for its sender:
- * - `decided`: the broker rejected it for good, and its sequence number is consumed
- * - `refused`: it was rejected without side effects
- * - `retry`: it had no side effects and may succeed later
- * - `outdated`: it had no side effects, and must be rebuilt for the new partition count
- * - `doubt`: it may or may not take effect
- * - `unknownProducer`: the producer ID has expired
- */
-export type FailureKind = 'decided' | 'refused' | 'retry' | 'outdated' | 'doubt' | 'unknownProducer'
-
-const inDoubtCodes: ReadonlySet<string> = new Set([
-  'CONNECTION_CLOSED',
-  'TIMEOUT',
-  'OUTCOME_UNKNOWN',
-])
-
-/** Classifies the error of a request that may have had side effects. */
-export function classifyFailure(error: LogloomError): FailureKind {
-  if (error.details['decided'] === true) return 'decided'
-  if (inDoubtCodes.has(error.code)) return 'doubt'
-  if (error.code === 'UNKNOWN_PRODUCER') return 'unknownProducer'
-  if (error.code === 'STALE_PARTITIONS') return 'outdated'
-  // A retry would be harmless, but the caller needs to know that it lost a race.
-  if (error.code === 'RECONFIGURE_CONFLICT') return 'refused'
-  return error.retriable ? 'retry' : 'refused'
-}
 
 /** True if retrying a read-only request may help. */
 export function isTransient(error: unknown): boolean {
-  if (!(error instanceof LogloomError)) return false
+  if (!(error instanceof LogloomError) || error.code === 'INTERNAL') return false
   const kind = classifyFailure(error)
   return kind === 'doubt' || kind === 'retry'
 }

@@ -6,6 +6,7 @@
 // resend their own pending work.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
+import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
@@ -13,7 +14,7 @@ import type { Tracing } from '../tracing/tracing.ts'
 import { BrowserProbe } from './browser-probe.ts'
 import { Credential, startTokenRefresh, type TokenSource } from './credential.ts'
 import { type Link, openLink, policyError } from './link.ts'
-import { RetryBudget, retryAfterOf } from './retry-budget.ts'
+import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
 
 export interface ConnectionOptions {

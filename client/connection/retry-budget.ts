@@ -5,14 +5,11 @@
 // retries cannot keep an overloaded broker overloaded.
 
 import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
-import type { LogloomError } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
 
 /** The initial and maximum number of fast retries in the budget. */
 const retryBudgetMax = 10
 const retriesPerSuccess = 0.1
-/** Upper bound on a broker's `retryAfterMs`. */
-const retryAfterMsMax = 60_000
 
 export class RetryBudget {
   readonly #backoff: Backoff
@@ -40,10 +37,4 @@ export class RetryBudget {
     if (retryAfterMs === 0) return backoffMs
     return retryAfterMs + Math.max(backoffMs, this.#clock.random() * retryAfterMs)
   }
-}
-
-/** The error's `retryAfterMs`, or 0. */
-export function retryAfterOf(error: LogloomError | undefined): number {
-  const requested = error?.details['retryAfterMs']
-  return typeof requested === 'number' && requested > 0 ? Math.min(requested, retryAfterMsMax) : 0
 }

@@ -9,11 +9,11 @@
 // the broker remembers only its last 5 decisions. An item is in doubt if an attempt got no response: it must never get
 // another sequence number, or it could take effect twice.
 
+import { classifyFailure, retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
-import { asLogloomError, classifyFailure, isTransient, notSentError } from '../base/failures.ts'
+import { asLogloomError, isTransient, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Link } from '../connection/link.ts'
-import { retryAfterOf } from '../connection/retry-budget.ts'
 import type { ProducerId, ProducerIdSource } from './producer-id.ts'
 
 /** The producer ID and sequence number of one attempt. */
@@ -276,7 +276,7 @@ export class Lane {
     this.#retryAfterMs = Math.max(this.#retryAfterMs, retryAfterOf(error))
     // Attempts that timed out here may still be running on the broker and count toward its in-flight limit.
     const isOverLimit = error.code === 'LIMIT_EXCEEDED' && this.#window.some(other => other.inDoubt)
-    switch (isOverLimit ? 'retry' : classifyFailure(error)) {
+    switch (isOverLimit ? 'retry' : classifyFailure(error, entry.inDoubt)) {
       case 'decided':
         this.#fail(entry, error)
         return

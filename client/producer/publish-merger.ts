@@ -8,9 +8,10 @@
 // in ever smaller groups, and nothing later is sent in the meantime. If an earlier attempt of that request may have
 // taken effect, the outcome of all its units is unknown.
 
+import { classifyFailure } from '../../wire/failure-kind.ts'
 import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
 import { tableLimits } from '../../wire/tables.ts'
-import { asLogloomError, classifyFailure, notSentError } from '../base/failures.ts'
+import { asLogloomError, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 import { rowsOf } from '../connection/validate-response.ts'
 import {

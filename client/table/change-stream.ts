@@ -2,6 +2,7 @@
 // a slow application holds one credit window, and the broker later sends the rest from its log.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
+import { retryAfterOf } from '../../wire/failure-kind.ts'
 import { type Frame, LogloomError, onAbort, type WireError } from '../../wire/index.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
@@ -9,7 +10,6 @@ import { Notifier } from '../base/notifier.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CreditWindow } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
-import { retryAfterOf } from '../connection/retry-budget.ts'
 import { explainUnknownOp } from './lookup.ts'
 import type { Row } from './row.ts'
 

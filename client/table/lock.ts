@@ -2,15 +2,10 @@
 // The row's revision is the fencing token. Locks are neither fair nor reentrant.
 
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
+import { classifyFailure } from '../../wire/failure-kind.ts'
 import { LogloomError } from '../../wire/index.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
-import {
-  asLogloomError,
-  classifyFailure,
-  closedError,
-  invalidRequest,
-  isMissingTopic,
-} from '../base/failures.ts'
+import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'

@@ -15,6 +15,7 @@ import { FakeLog, type Identity } from './fake-log.ts'
  * - `dropAfter`: it is executed, and the connection closes before the response
  * - `late`: it is executed, and the response follows the connection's next request
  * - `unknown`: it is executed, and the response is OUTCOME_UNKNOWN
+ * - `internal`: it is executed, and the response is INTERNAL
  * - `copy`: the connection closes, and the request is executed after the next connection's first request
  * - `silent`: it is executed, and there is no response
  * - an error: it is not executed, and the response is that error
@@ -25,6 +26,7 @@ export type Fault =
   | 'dropAfter'
   | 'late'
   | 'unknown'
+  | 'internal'
   | 'copy'
   | 'silent'
   | LogloomError
@@ -202,8 +204,9 @@ export class FakeBroker {
         const at = peer.held.indexOf(respond)
         if (at >= 0) peer.send(...(peer.held.splice(at, 1) as [Frame]))
       })
-    } else if (fault === 'unknown') {
-      const error = new LogloomError('OUTCOME_UNKNOWN', 'who knows').toWire()
+    } else if (fault === 'unknown' || fault === 'internal') {
+      const code = fault === 'unknown' ? 'OUTCOME_UNKNOWN' : 'INTERNAL'
+      const error = new LogloomError(code, 'who knows').toWire()
       peer.send(respond['error'] === undefined ? { id: frame['id'], error } : respond)
     } else if (fault === 'dropAfter') {
       peer.gone = true

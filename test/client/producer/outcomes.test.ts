@@ -58,6 +58,23 @@ describe('a producer', () => {
     await producer.close()
   })
 
+  it.each([
+    { errors: 1, outcome: { value: { offset: 0 } } },
+    { errors: 2, outcome: { reason: { code: 'OUTCOME_UNKNOWN', cause: { code: 'INTERNAL' } } } },
+  ])(
+    'stores the next record after $errors INTERNAL errors for a stored one',
+    async ({ errors, outcome }) => {
+      broker.log.create('t')
+      let left = errors
+      broker.plan = op => (op === 'produce' && left-- > 0 ? 'internal' : 'serve')
+      const producer = client.producer()
+      const outcomes = await Promise.allSettled([producer.send('t', { value: 'a' })])
+      await producer.send('t', { value: 'b' })
+      expect(stored('t')).toEqual(['a', 'b'])
+      expect(outcomes).toMatchObject([outcome])
+    },
+  )
+
   it('supports infinite timeouts', async () => {
     broker.log.create('t')
     const producer = client.producer({

@@ -5,6 +5,11 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { sleepUnless } from '../../../../../wire/async/abortable.ts'
 import { fullJitterMs } from '../../../../../wire/async/backoff.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
+import {
+  classifyFailure,
+  type FailureKind,
+  retryAfterOf,
+} from '../../../../../wire/failure-kind.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
 import type { Requester } from '../read/requester.ts'
 
@@ -12,8 +17,13 @@ import type { Requester } from '../read/requester.ts'
 export const retryTimeoutMs = 30_000
 const clock = { sleep: (ms: number, signal?: AbortSignal) => sleep(ms, undefined, { signal }) }
 
-export function backOff(attempt: number, signal: AbortSignal | undefined): Promise<void> {
-  return sleepUnless(clock, fullJitterMs(attempt, { baseMs: 20, maxMs: 1000 }, Math), signal)
+export function backOff(
+  attempt: number,
+  signal: AbortSignal | undefined,
+  retryAfterMs = 0,
+): Promise<void> {
+  const jitterMs = fullJitterMs(attempt, { baseMs: 20, maxMs: 1000 }, Math)
+  return sleepUnless(clock, retryAfterMs + jitterMs, signal)
 }
 
 export class Committer {
@@ -48,32 +58,26 @@ export class Committer {
         this.succeeded++
         return response
       } catch (error) {
-        const kind = failureKindOf(error)
+        const failure = error instanceof LogloomError ? error : undefined
+        const isUnsent = failure?.details['outcome'] === 'not-written'
+        const kind: FailureKind = failure ? classifyFailure(failure, isInDoubt) : 'doubt'
         if (kind === 'decided')
           this.producer = producer && { ...producer, sequence: producer.sequence + 1 }
         if (kind === 'decided' || kind === 'outdated') throw error
-        isInDoubt ||= kind === 'doubt'
-        const canResend = isInDoubt
-          ? this.hasLane && (kind === 'doubt' || kind === 'retry')
-          : kind !== 'rejected'
-        const isLast = !canResend || signal?.aborted === true || performance.now() > deadline
-        if (isLast || kind === 'laneLost') this.producer = undefined
+        isInDoubt ||= kind === 'doubt' && !isUnsent
+        const isLaneLost = kind === 'unknownProducer' || failure?.code === 'OUT_OF_ORDER_SEQUENCE'
+        // A user waits for the statement, so it does not wait for an operator to free space.
+        const isFinal = kind === 'refused' || isUnsent || failure?.code === 'STORAGE_FULL'
+        const canResend = !isFinal && (!isInDoubt || (this.hasLane && !isLaneLost))
+        const retryAfterMs = retryAfterOf(failure)
+        const isLate = performance.now() + retryAfterMs > deadline
+        const isLast = !canResend || signal?.aborted === true || isLate
+        if (isLast || isLaneLost) this.producer = undefined
         if (isLast) throw isInDoubt ? outcomeUnknown(error) : error
-        await backOff(attempt, signal)
+        await backOff(attempt, signal, retryAfterMs)
       }
     }
   }
-}
-
-function failureKindOf(error: unknown) {
-  if (!(error instanceof LogloomError)) return 'doubt'
-  const { code, details, retriable } = error
-  if (details['decided'] === true) return 'decided'
-  if (code === 'STALE_PARTITIONS') return 'outdated'
-  if (/^(CONNECTION_CLOSED|TIMEOUT|OUTCOME_UNKNOWN|INTERNAL)$/.test(code))
-    return details['outcome'] === 'not-written' ? 'rejected' : 'doubt'
-  if (code === 'UNKNOWN_PRODUCER' || code === 'OUT_OF_ORDER_SEQUENCE') return 'laneLost'
-  return retriable && code !== 'STORAGE_FULL' ? 'retry' : 'rejected'
 }
 
 function outcomeUnknown(cause: unknown): LogloomError {
