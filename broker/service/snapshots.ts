@@ -35,6 +35,7 @@ import type {
   RestoreStateRequest,
   RestoreTopicRequest,
 } from './requests.ts'
+import { restoreCompactedEnds } from './restore-compaction.ts'
 import { topicConfigOf } from './topic-config.ts'
 import { checkTopicChange, hooksOf, type TopicServiceHooks } from './topic-hooks.ts'
 
@@ -150,6 +151,10 @@ export async function restoreTopic(
   } as const
   checkTopicChange(context, command)
   const decision = await proposeOrThrow(context, command)
+  const topic = context.broker.restoredTopics(restore).get(index)
+  if (row.compactedEnds !== undefined && topic !== undefined && isHidden(topic)) {
+    await restoreCompactedEnds(context, topic, row.compactedEnds)
+  }
   return { ...decision.result }
 }
 

@@ -127,9 +127,9 @@ function estimateBytes(value: unknown): number {
   return size
 }
 
-function rowOf({ name, config, createdAt, epochs, ranges }: TopicCopy): unknown {
+function rowOf({ name, config, createdAt, epochs, ranges, compactedEnds }: TopicCopy): unknown {
   const rows = epochs.map(({ partitions, ends }) => [partitions, ends] as const)
-  return topicRow({ topic: name, config, createdAt, epochs: rows, ranges })
+  return topicRow({ topic: name, config, createdAt, epochs: rows, ranges, compactedEnds })
 }
 
 function* groupsOf(

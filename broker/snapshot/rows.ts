@@ -53,6 +53,8 @@ export interface TopicRow {
   readonly epochs: readonly (readonly [partitions: number, ends: readonly number[]])[]
   /** Per partition, the first readable offset and the next offset to be written. */
   readonly ranges: readonly (readonly [start: number, end: number])[]
+  /** Per partition, the offset below which compaction has run. Releases up to 0.9.1 omit and ignore it. */
+  readonly compactedEnds?: readonly number[]
 }
 
 const ownedIdLengthMax = principalLengthMax + 1 + memberIdLengthMax
@@ -77,9 +79,11 @@ export function parseApplicationPage(
   throw new RowsError("an application's page needs a name and items")
 }
 
-export function topicRow({ topic, config, createdAt, epochs, ranges }: TopicRow): unknown {
+export function topicRow(row: TopicRow): unknown {
+  const { topic, config, createdAt, epochs, ranges, compactedEnds = [] } = row
+  const k = compactedEnds.some(end => end > 0) ? { k: packNumbers(compactedEnds) } : {}
   const e = epochs.map(([partitions, ends]) => [partitions, packNumbers(ends)])
-  return { n: topic, c: { ...config }, t: createdAt, e, r: packPairs(ranges) }
+  return { n: topic, c: { ...config }, t: createdAt, e, r: packPairs(ranges), ...k }
 }
 
 /** Leader epochs have a field of their own, which releases up to 0.2.0 ignore. */
@@ -173,7 +177,7 @@ export function unpackNumbers(value: unknown, countMax: number): number[] {
 }
 
 function topicOf(value: unknown): TopicRow {
-  const { n, c, t, e, r } = mapOf(value)
+  const { n, c, t, e, r, k } = mapOf(value)
   const topic = text(n, 'a topic name', internalTopicNameLengthMax)
   checkTopicName(sourceTopicName(topic))
   const config = configOf(c)
@@ -202,6 +206,7 @@ function topicOf(value: unknown): TopicRow {
       if (end > (ranges[p]?.[1] ?? 0))
         throw new RowsError(`an epoch of ${topic}[${p}] ends past the partition's end`)
   return {
+    ...(k !== undefined && { compactedEnds: unpackNumbers(k, partitions) }),
     topic,
     config,
     createdAt: uint(t, 'a time'),

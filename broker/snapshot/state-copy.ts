@@ -12,6 +12,7 @@ import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/com
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import {
+  compactedEnd,
   lastStableOffset,
   type PartitionEpoch,
   type PartitionState,
@@ -25,6 +26,7 @@ export interface TopicCopy {
   readonly createdAt: number
   readonly epochs: readonly PartitionEpoch[]
   readonly ranges: readonly (readonly [start: number, next: number])[]
+  readonly compactedEnds: readonly number[]
 }
 
 export interface GroupCopy {
@@ -143,7 +145,8 @@ function copyTopic(
     ...epoch,
     ends: epoch.ends.map((end, i) => Math.min(end, ranges[i]?.[1] ?? end)),
   }))
-  return { id, name, config, createdAt, epochs: clamped, ranges }
+  const compactedEnds = partitions.map(state => Math.min(compactedEnd(state), endOf(state)))
+  return { id, name, config, createdAt, epochs: clamped, ranges, compactedEnds }
 }
 
 function* copyGroups(machine: StateMachine, endOf: EndOf): Steps<readonly GroupCopy[]> {

@@ -188,9 +188,8 @@ export class Model {
     const isRemoved = this.partitions[partition]?.find(
       ({ offset }) => offset === entry.offset,
     )?.isRemoved
-    // Only an `asOf` read distinguishes removed aborted records from compacted ones.
-    if (isRemoved && (view !== 'as of the position' || entry.offset < this.compactedTo))
-      return 'compacted'
+    if (isRemoved)
+      return partition === 0 && entry.offset < this.compactedTo ? 'compacted' : 'aborted'
     if (entry.state !== 'committed' && view !== 'uncommitted') return 'aborted'
     return (entry.record.value?.length ?? 0) > valueBytesMax ? 'too-large' : undefined
   }

@@ -263,11 +263,11 @@ class SnapshotRestorer {
     )
   }
 
-  async createTopics(): Promise<void> {
+  async createTopics(selected: Iterable<readonly [number, string]> = this.selected): Promise<void> {
     const window = new RequestWindow(topicsInFlightMax, Number.MAX_SAFE_INTEGER)
     // An internal topic needs its source.
     for (const isInternal of [false, true]) {
-      for (const [index, topic] of this.selected) {
+      for (const [index, topic] of selected) {
         if (isInternalTopicName(topic) !== isInternal) continue
         const row = this.archive.topics[index] as CheckedArchive['topics'][number]
         const page = packPage([topicRow({ ...row, topic })])
@@ -306,6 +306,8 @@ class SnapshotRestorer {
       if (tableConfigKey in (archive.topics[index]?.config ?? {})) await window.drained()
     }
     await window.drained()
+    // The compacted offsets in a topic's row take effect only once its batches are there.
+    await this.createTopics([...selected].filter(([index]) => archive.topics[index]?.compactedEnds))
   }
 
   /** Restores groups and producers sequentially; they are small. */

@@ -5,7 +5,7 @@
 
 import { transactionalProducerOf } from '../../../wire/kafka/kafka-batch.ts'
 import { type PastState, pastLimits } from '../../state/topics/past.ts'
-import type { PartitionState } from '../../state/topics/topics.ts'
+import { compactedEnd, type PartitionState } from '../../state/topics/topics.ts'
 import { isAborted } from './aborted.ts'
 import type { ReadItem, ReadResult } from './reader.ts'
 
@@ -30,7 +30,7 @@ export function pastResult(
   const abortedFrom =
     state.transactions === undefined || position < past.history.endsFrom
       ? Number.POSITIVE_INFINITY
-      : Math.max(state.compaction.to, state.compacting?.to ?? 0)
+      : compactedEnd(state)
   const hide = (item: ReadItem): ReadItem => {
     if (item.kind === 'gap')
       return item.gap === 'compacted' && item.offset >= abortedFrom

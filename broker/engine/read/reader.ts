@@ -14,6 +14,7 @@ import { type PastRange, pastRange } from '../../state/topics/past.ts'
 import { cleanupPolicy } from '../../state/topics/topic-policy.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
 import {
+  compactedEnd,
   type IndexEntry,
   lastStableOffset,
   type PartitionState,
@@ -90,7 +91,7 @@ export interface ReaderOptions {
 interface ColdRead {
   readonly batches: Map<IndexEntry, Uint8Array>
   /** Why the batch no longer exists. */
-  readonly gone: Map<IndexEntry, 'trimmed' | 'compacted'>
+  readonly gone: Map<IndexEntry, 'trimmed' | 'removed'>
 }
 
 /** How many times a read follows a relocated batch. The cleaner cannot relocate it more often during one read. */
@@ -215,18 +216,25 @@ export class Reader {
     return this.readCold(state, cold).then(({ batches, gone }) =>
       buildResult(
         { start: state.start, end: endNow() },
-        { ...known, slices: entries.map((e, i) => slices[i] ?? batches.get(e)), gone },
+        {
+          ...known,
+          slices: entries.map((e, i) => slices[i] ?? batches.get(e)),
+          gone,
+          // Compaction may have started during the read.
+          abortedFrom: this.abortedFrom(state),
+        },
       ),
     )
   }
 
   /** The offset from which holes can only come from removed aborted batches, not from compaction. */
-  private abortedFrom({ compacting, compaction, topicId, transactions }: PartitionState): number {
-    const topic = transactions && this.options.topics.byId.get(topicId)
-    // A restore leaves holes of both kinds.
-    if (topic === undefined || topic.restore !== undefined || cleanupPolicy(topic).compact)
-      return Number.POSITIVE_INFINITY
-    return Math.max(compaction.to, compacting?.to ?? 0)
+  private abortedFrom(state: PartitionState): number {
+    const topic = this.options.topics.byId.get(state.topicId)
+    // A snapshot omits aborted batches, so a restored partition has their holes without having seen a transaction.
+    const mayHaveAborts = state.transactions !== undefined || topic?.restore !== undefined
+    return topic !== undefined && mayHaveAborts && !cleanupPolicy(topic).compact
+      ? compactedEnd(state)
+      : Number.POSITIVE_INFINITY
   }
 
   /** The indexed lost ranges that overlap `[from, to)`. Corrupt batches are detected only when they are read. */
@@ -344,7 +352,7 @@ export class Reader {
         const isTrimmed =
           !this.options.topics.byId.has(topicId) || requested.base + requested.span <= start
         const indexed = isTrimmed ? undefined : this.options.topics.at(state, requested.base)
-        if (indexed === undefined) found.gone.set(requested, isTrimmed ? 'trimmed' : 'compacted')
+        if (indexed === undefined) found.gone.set(requested, isTrimmed ? 'trimmed' : 'removed')
         else if (
           moves < relocationsMax &&
           (indexed.lsn !== current.lsn || indexed.start !== current.start)
@@ -411,7 +419,7 @@ interface RawRead {
   readonly entries: readonly IndexEntry[]
   /** One slice per entry; undefined if there is nothing to read. */
   readonly slices: readonly (Uint8Array | undefined)[]
-  readonly gone: ReadonlyMap<IndexEntry, 'trimmed' | 'compacted'>
+  readonly gone: ReadonlyMap<IndexEntry, 'trimmed' | 'removed'>
   readonly aborted: readonly AbortedRange[]
   readonly holeTo: number | undefined
   readonly abortedFrom: number
@@ -422,14 +430,15 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
   const items: ReadItem[] = []
   let next = from
   let bytes = 0
-  const addHole = (to: number): void => {
-    const gap = next >= found.abortedFrom ? 'aborted' : 'compacted'
-    items.push({ kind: 'gap', gap, offset: next, next: to })
+  const addHole = (offset: number, to: number): void => {
+    const split = Math.min(Math.max(offset, found.abortedFrom), to)
+    if (offset < split) items.push({ kind: 'gap', gap: 'compacted', offset, next: split })
+    if (split < to) items.push({ kind: 'gap', gap: 'aborted', offset: split, next: to })
   }
   entries.forEach((entry, i) => {
     const batch = slices[i]
     const { base, span } = entry
-    if (base > next) addHole(base)
+    if (base > next) addHole(next, base)
     next = base + span
     if (entry.length === 0) {
       addLoss(items, entry, from, found.chain)
@@ -437,7 +446,9 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
     }
     if (batch === undefined) {
       const gap = gone.get(entry) ?? 'lost'
-      items.push({ kind: 'gap', gap, offset: Math.max(base, from), next })
+      const offset = Math.max(base, from)
+      if (gap === 'removed') addHole(offset, next)
+      else items.push({ kind: 'gap', gap, offset, next })
       return
     }
     if (isAborted(batch, base, aborted)) {
@@ -451,7 +462,7 @@ function buildResult({ start, end }: Range, found: RawRead): ReadResult {
     items.push(batchItem(entry, batch))
   })
   if (next < holeTo) {
-    addHole(holeTo)
+    addHole(next, holeTo)
     next = holeTo
   }
   return { items, next, start, end, bytes }

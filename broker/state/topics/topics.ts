@@ -158,3 +158,8 @@ export function newPartitions(topicId: number, from: number, to: number): Partit
     changed: unchanged,
   }))
 }
+
+/** The offset below which compaction may have removed records, including a pass that is in progress. */
+export function compactedEnd({ compacting, compaction }: PartitionState): number {
+  return Math.max(compaction.to, compacting?.to ?? 0)
+}

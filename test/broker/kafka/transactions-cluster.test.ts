@@ -73,7 +73,7 @@ describe('transactions in a cluster', () => {
     const alone = await startBroker({ port: 0, loglet: 'memory' })
     try {
       await connected(alone.url, connection => restoreSnapshot(connection, snapshot))
-      expect(await read(alone.url)).toEqual({ values, gaps: ['compacted'] })
+      expect(await read(alone.url)).toEqual({ values, gaps: ['aborted'] })
     } finally {
       await alone.close()
     }

@@ -68,7 +68,7 @@ export function entryOf(record: HashedRecord | undefined): string {
   return record === undefined ? abortedEntry : `\x01${sha256(encodeRecord(record))}`
 }
 
-/** Whether the gap's offsets were aborted. Once cleaning or a restore has dropped their batch, it says `compacted`. */
+/** Whether the gap's offsets were aborted. After a restore, brokers up to 0.9.1 report them as `compacted`. */
 export const isAbortedGap = (gap: string): boolean => gap === 'aborted' || gap === 'compacted'
 
 export function endOfItem(item: SourceItem): number {

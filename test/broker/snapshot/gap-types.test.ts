@@ -1,0 +1,78 @@
+// A snapshot omits compacted and aborted batches alike. After a restore, their gaps keep their types.
+
+import { Kafka, logLevel } from 'kafkajs'
+import { expect, it } from 'vitest'
+import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
+import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
+import type { RunningBroker } from '../../../broker/index.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { until } from '../../until.ts'
+import { connected } from './dump.ts'
+import { useSnapshotFixture } from './fixture.ts'
+
+const scene = useSnapshotFixture()
+const topic = 't'
+
+/** The gap type, or `record`, at each offset. */
+async function describeOffsets({ url }: RunningBroker): Promise<readonly string[]> {
+  const fields = { topic, partition: 0, from: 0, maxWaitMs: 0, format: 'records' }
+  const { items } = await connected(url, connection => connection.call('fetch', fields))
+  return (items as Frame[]).flatMap(({ gap, offset, next }) =>
+    typeof gap === 'string' ? Array<string>(Number(next) - Number(offset)).fill(gap) : 'record',
+  )
+}
+
+async function transact(
+  { url }: RunningBroker,
+  ...ends: readonly ('commit' | 'abort')[]
+): Promise<void> {
+  const kafka = new Kafka({ brokers: [new URL(url).host], logLevel: logLevel.NOTHING })
+  const producer = kafka.producer({ transactionalId: 'id', maxInFlightRequests: 1 })
+  await producer.connect()
+  for (const end of ends) {
+    const transaction = await producer.transaction()
+    await transaction.send({ topic, messages: [{ value: end }] })
+    await transaction[end]()
+  }
+  await producer.disconnect()
+}
+
+async function restoreCopy({ url }: RunningBroker, file: string): Promise<RunningBroker> {
+  await connected(url, connection => createSnapshot(connection, file, {}))
+  const copy = await scene.broker({ loglet: 'memory' })
+  await connected(copy.url, connection => restoreSnapshot(connection, file))
+  return copy
+}
+
+it.each([
+  { history: 'was never compacted', values: [], compacted: [] },
+  { history: 'is no longer compacted', values: ['a', 'b'], compacted: ['compacted', 'record'] },
+  {
+    history: 'was emptied by compaction',
+    values: ['a', null],
+    compacted: ['compacted', 'compacted'],
+  },
+])(
+  'keeps the gap types of a topic that $history, through two restores',
+  async ({ values, compacted }) => {
+    const source = await scene.broker({ loglet: 'memory' })
+    const client = await scene.clientOf(source.url)
+    await client.admin().createTopic(topic, { partitions: 1 })
+    if (values.length > 0) {
+      for (const value of values) await client.producer().send(topic, { key: 'k', value })
+      const config = { 'max.compaction.lag.ms': '1', 'delete.retention.ms': '0' }
+      await client.admin().alterTopic(topic, { ...config, 'cleanup.policy': 'compact' })
+      await until(async () => {
+        source.broker.enforceRetention()
+        return (await describeOffsets(source)).join() === compacted.join()
+      })
+      await client.admin().alterTopic(topic, { 'cleanup.policy': 'delete' })
+    }
+    await transact(source, 'abort', 'commit', 'abort')
+    const expected = [...compacted, 'aborted', 'record', 'aborted']
+    expect(await describeOffsets(source)).toEqual(expected)
+    const copy = await restoreCopy(source, scene.snapshot)
+    expect(await describeOffsets(copy)).toEqual(expected)
+    expect(await describeOffsets(await restoreCopy(copy, `${scene.snapshot}.2`))).toEqual(expected)
+  },
+)
