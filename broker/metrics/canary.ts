@@ -4,6 +4,7 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { decodeBatch, encodeBatch, readBatchHeader } from '../../wire/batches/batch.ts'
 import type { Broker } from '../broker.ts'
+import { readPage } from '../engine/read/read-range.ts'
 import { logUnexpected } from '../host/background-proposals.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Histogram } from '../load/stats.ts'
@@ -63,9 +64,11 @@ async function probe(
   const decision = await broker.propose({ ...produce, header: readBatchHeader(batch) })
   if (!decision.ok) throw rejectionError(decision)
   const offset = decision.offsets?.[0]?.offset ?? 0
-  const { items } = await broker.read(topicId, 0, offset, readBytesMax)
+  const range = { topicId, partition: 0, from: offset, bytesMax: readBytesMax }
+  const { items } = await readPage(broker, range)
   const [item] = items
-  const records = item?.kind === 'batch' ? await decodeBatch(item.batch.slice()) : []
+  if (item?.kind === 'gap' && item.gap === 'trimmed') throw new Error('the record was trimmed')
+  const records = item?.kind === 'batch' ? await decodeBatch(item.batch) : []
   const found = records.some(
     record => new TextDecoder().decode(record.value ?? undefined) === value,
   )

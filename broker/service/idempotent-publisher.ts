@@ -15,7 +15,7 @@
 import { createHash } from 'node:crypto'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { detachFromCache } from '../engine/read/reader.ts'
+import { readPage } from '../engine/read/read-range.ts'
 import { integrityLevel } from '../state/feature-level.ts'
 import type { PartitionState, TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
@@ -167,13 +167,9 @@ export class IdempotentPublisher {
     markers.topicId = topic.id
     const format = readFormat({ format: 'records' })
     while (markers.next < state.next) {
-      // Retention may have deleted markers that this broker has not read.
-      markers.next = Math.max(markers.next, state.start)
+      const range = { topicId: topic.id, partition, from: markers.next, bytesMax: readBytes }
       // Read past the last stable offset, because the next marker is expected at the very end.
-      const reading = broker.read(topic.id, partition, markers.next, readBytes, undefined, {
-        uncommitted: true,
-      })
-      const result = await detachFromCache(reading)
+      const result = await readPage(broker, { ...range, uncommitted: true })
       const { items, next } = await formatItems(result, markers.next, format)
       for (const item of items) {
         const { key, value, headers } = item as StoredMarker

@@ -7,7 +7,8 @@ import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
-import { detachFromCache, type ReadResult } from '../engine/read/reader.ts'
+import { readPage } from '../engine/read/read-range.ts'
+import type { ReadResult } from '../engine/read/reader.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { OffsetRun } from '../state/share/commands.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
@@ -124,15 +125,9 @@ async function itemsOf(
         break
       }
       await yieldIfNeeded()
-      const start = broker.topicById(topicId)?.partitions[partition]?.start ?? 0
-      if (from < start) {
-        items.push({ gap: 'trimmed', offset: from, next: start })
-        covered = start
-        continue
-      }
       const recordsMax = Math.min(end - from, format.records ? budget.recordsLeft : end)
-      const reading = broker.read(topicId, partition, from, readBytesMax, undefined, { recordsMax })
-      const read = before(await detachFromCache(reading), end)
+      const range = { topicId, partition, from, bytesMax: readBytesMax, recordsMax }
+      const read = before(await readPage(broker, range), end)
       const result = format.records
         ? read
         : await converter.asNative(topicId, partition, read, format)

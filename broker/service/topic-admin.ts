@@ -7,6 +7,7 @@ import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
+import { readPage } from '../engine/read/read-range.ts'
 import { clusterName } from '../security/grant.ts'
 import type { Quota } from '../security/quota.ts'
 import type { Command } from '../state/commands.ts'
@@ -221,7 +222,8 @@ async function endsLoss(
   const { next, start } = context.topics.partition(topic, partition)
   if (hooksOf(context, topic) === undefined || offset <= 0 || offset > next) return false
   if (offset <= start) return true
-  const [item] = (await context.broker.read(topic.id, partition, offset - 1, 1)).items
+  const range = { topicId: topic.id, partition, from: offset - 1, bytesMax: 1 }
+  const [item] = (await readPage(context.broker, range)).items
   return (
     item?.kind === 'gap' && item.gap === 'lost' && item.cause === undefined && item.next === offset
   )

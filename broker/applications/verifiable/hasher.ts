@@ -8,6 +8,7 @@ import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { readBatchHeader } from '../../../wire/batches/batch.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { Broker } from '../../broker.ts'
+import { readPage } from '../../engine/read/read-range.ts'
 import { acceptedOrThrow } from '../../service/propose.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import {
@@ -156,10 +157,8 @@ export class Hasher {
     leavesMax: number,
   ): Promise<HashResult> {
     const { broker } = this
-    const options = { recordsMax: leavesMax }
-    const reading = broker.read(topicId, partition, from, readBytesMax, undefined, options)
-    // A synchronous result is valid only until the next await.
-    const { items } = reading instanceof Promise ? await reading : reading
+    const range = { topicId, partition, from, bytesMax: readBytesMax, recordsMax: leavesMax }
+    const { items } = await readPage(broker, range)
     if (this.isClosed) throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
     if (items.length === 0) throw new LogloomError('INTERNAL', `no item at offset ${from}`)
     return this.thread.hash({ frontier, items, from, leavesMax, now: Math.floor(broker.now) })

@@ -5,6 +5,7 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { latin1Of } from '../../batches/latin1.ts'
 import { decodeStoredSync } from '../../batches/stored-batch.ts'
 import type { Broker } from '../../broker.ts'
+import { readRange } from '../../engine/read/read-range.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
 import { sizeOf, type Tree } from './state/tree.ts'
 import { type Frontier, leafHash } from './tlog/merkle.ts'
@@ -28,12 +29,8 @@ export class TreeReader {
     const values: string[] = []
     // A client can request many tiles at once.
     await yieldIfNeeded()
-    while (values.length < width) {
-      const next = from + values.length
-      const reading = this.broker.read(tree.store.id, partition, next, readBytesMax, to)
-      // A synchronous result is valid only until the next await.
-      const { items } = reading instanceof Promise ? await reading : reading
-      if (items.length === 0) throw lostHashes(tree, partition, next)
+    const range = { topicId: tree.store.id, partition, from, to, bytesMax: readBytesMax }
+    for await (const { items } of readRange(this.broker, range)) {
       for (const item of items) {
         if (item.kind === 'gap') throw lostHashes(tree, partition, item.offset)
         for (const { offsetDelta, value } of decodeStoredSync(item.batch))
@@ -41,6 +38,7 @@ export class TreeReader {
             values.push(latin1Of(value ?? new Uint8Array()))
       }
     }
+    if (values.length < width) throw lostHashes(tree, partition, from + values.length)
     return level === 0 ? values.map(leafHash) : values
   }
 

@@ -2,7 +2,8 @@
 
 import { yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { at, isKafkaBatch, wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
-import { detachFromCache, type ReadItem } from '../../engine/read/reader.ts'
+import { readRange } from '../../engine/read/read-range.ts'
+import { type ReadItem } from '../../engine/read/reader.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import type { PartitionRuns } from '../../service/share-delivery.ts'
 import type { OffsetRun } from '../../state/share/commands.ts'
@@ -76,16 +77,12 @@ async function readBatches(
   uncommitted: boolean,
 ): Promise<readonly BatchItem[]> {
   const batches: BatchItem[] = []
-  for (let next = from; ; ) {
-    next = Math.max(next, broker.topicById(topicId)?.partitions[partition]?.start ?? 0)
-    if (next >= to) return batches
-    // The acquisition has already limited the size.
-    const read = await detachFromCache(
-      broker.read(topicId, partition, next, Infinity, to, { uncommitted }),
-    )
-    for (const item of read.items) if (item.kind === 'batch' && item.count > 0) batches.push(item)
-    next = read.next
+  // The acquisition has already limited the size.
+  const range = { topicId, partition, from, to, bytesMax: Infinity, uncommitted }
+  for await (const { items } of readRange(broker, range)) {
+    for (const item of items) if (item.kind === 'batch' && item.count > 0) batches.push(item)
   }
+  return batches
 }
 
 /** A copy of the fields that the checksum does not cover, with the base offset and the only leader epoch. */

@@ -13,7 +13,7 @@ import type { Broker } from '../../broker.ts'
 import type { BatchWindow, OffsetRange } from '../../engine/read/batch-window.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { sizeOf } from '../../engine/read/read-plan.ts'
-import { detachFromCache } from '../../engine/read/reader.ts'
+import { readPage } from '../../engine/read/read-range.ts'
 import {
   endOf,
   type IndexEntry,
@@ -202,8 +202,8 @@ async function batchOf(
     if (bytes === 'gap' && read.contentOf(i) !== 'gap') return 'aborted'
   }
   const { partition, topicId } = read.state
-  const [item] = (await detachFromCache(broker.read(topicId, partition, from, 1, endOf(entry))))
-    .items
+  const range = { topicId, partition, from, to: endOf(entry), bytesMax: 1 }
+  const [item] = (await readPage(broker, range)).items
   return item?.kind === 'batch' ? item.batch : (item?.gap ?? 'compacted')
 }
 

@@ -3,6 +3,7 @@
 import { partitionPoint } from '../../../../wire/partition-point.ts'
 import { compareKeys, type KeyRange, rangeOfKey } from '../../../../wire/tables.ts'
 import type { Broker } from '../../../broker.ts'
+import { readPage } from '../../../engine/read/read-range.ts'
 import type { PushScheduler } from '../../../gateway/push-scheduler.ts'
 import type { PartitionState } from '../../../state/topics/topics.ts'
 import { openTableBatch } from '../state/table-batch.ts'
@@ -91,11 +92,9 @@ export class History {
     return read
   }
 
-  private async load({ topicId, start }: PartitionState, from: number): Promise<Chunk | undefined> {
-    if (from < start) return undefined
-    const reading = this.broker.read(topicId, 0, from, chunkBytes)
-    // A synchronous result is a view of the tail cache, which does not survive an await.
-    const { items, next, end } = reading instanceof Promise ? await reading : reading
+  private async load({ topicId }: PartitionState, from: number): Promise<Chunk | undefined> {
+    const range = { topicId, partition: 0, from, bytesMax: chunkBytes }
+    const { items, next, end } = await readPage(this.broker, range)
     const changes: Change[] = []
     let lastEntry = { lsn: -1, offset: from }
     for (const item of items) {

@@ -1,0 +1,14 @@
+// `broker.read` may return views of the tail cache that the next await invalidates. Other code uses read-range.ts.
+
+import { expect, it } from 'vitest'
+import { codeOf, sourceFiles } from './sources.ts'
+
+it('calls broker.read only to fetch and to subscribe', () => {
+  const callers = sourceFiles('broker').filter(file => /\bbroker\s*\.read\(/.test(codeOf(file)))
+  expect(callers.sort()).toEqual([
+    'broker/service/fetch.ts',
+    'broker/service/replay/replay-reader.ts',
+    'broker/service/sequential-reader.ts',
+    'broker/service/shared-reads.ts',
+  ])
+})
