@@ -8,7 +8,8 @@ import { nodeEnv, nodeFlags } from '../broker/cli/start/node-flags.ts'
 import { type Admin, connect } from '../client/index.ts'
 import type { BenchContext } from './context.ts'
 import { freePorts } from './free-port.ts'
-import { type BenchProcess, scriptOf, startProcess } from './processes.ts'
+import { launchBroker } from './launch/broker.ts'
+import { type BenchProcess, scriptOf, startProcess, withParent } from './processes.ts'
 
 /** Tests substitute a bundle that starts faster. */
 export const cli =
@@ -53,10 +54,9 @@ export interface BrokerOptions {
 /** Starts a standalone broker. */
 export async function startBroker(context: BenchContext, options: BrokerOptions): Promise<Server> {
   const data = options.data ?? context.directory('broker')
-  const args = ['start', '--data', data, '--port', '0', '--format', 'json']
   const { loglet, env = {}, args: extraArgs = [], checkout, gauges } = options
   const program = checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
-  if (loglet !== undefined) args.push('--loglet', loglet)
+  const args = loglet === undefined ? [] : ['--loglet', loglet]
   return serve(context, data, env, [...args, ...extraArgs], { program, hasGauges: gauges ?? true })
 }
 
@@ -84,7 +84,7 @@ export function startServer(
   data: string,
   args: readonly string[],
 ): Promise<Server> {
-  return serve(context, data, {}, ['start', '--data', data, '--format', 'json', ...args])
+  return serve(context, data, {}, args)
 }
 
 async function serve(
@@ -95,19 +95,21 @@ async function serve(
   { program, hasGauges } = { program: cli, hasGauges: true },
 ): Promise<Server> {
   const gauges = `${data}-gauges.json`
-  const process = startProcess(program, args, {
+  const process = await launchBroker({
+    cli: program,
+    data,
+    args,
     env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges, ...env },
     preload: [
+      withParent,
       ...(hasGauges ? [gaugesUrl] : []),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
       ...('BENCH_LINK_MB' in env ? [linkUrl] : []),
     ],
-    flags: nodeFlags,
   })
   context.defer(() => process.stop())
-  const { url } = JSON.parse(await process.line()) as { url: string }
-  return serverOf(process, url, gauges)
+  return serverOf(process, process.url, gauges)
 }
 
 function serverOf(process: BenchProcess, url: string, file: string): Server {
@@ -158,14 +160,10 @@ export async function startCluster(
         join(data, names[i] as string),
         env,
         [
-          'start',
           ...flagsOf({
             node: names[i] as string,
             peers,
             'cluster-secret': secret,
-            data: join(data, names[i] as string),
-            port: '0',
-            format: 'json',
             roles: roles.join(','),
             loglet,
           }),

@@ -1,13 +1,20 @@
-// Starts, reads and stops a benchmark's child processes. None outlives the benchmark: the remaining ones are killed on
-// exit, and Node children exit when their parent dies (emulate/with-parent.ts).
+// Starts, reads and stops the child processes of benchmarks and tests. The remaining ones are killed on exit, and those
+// of `startProcess` also exit when their parent dies (emulate/with-parent.ts).
 
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 
 export interface BenchProcess {
   readonly child: ChildProcess
   readonly pid: number
+  /** Resolves with the exit code, or the signal's name. */
+  readonly exited: Promise<number | string>
+  /** The last megabyte of stderr. */
+  readonly stderr: () => string
+  /** Polls until the server is ready. @throws with the tail of stderr if it exits first, or takes two minutes */
+  untilReady(isReady: () => Promise<boolean>): Promise<void>
   /** The next line of stdout. @throws with the tail of stderr if the process exits first */
   line(): Promise<string>
   /** Writes a line to stdin. */
@@ -34,8 +41,10 @@ export function killAll(): void {
 
 /** Default flags, for clients. Brokers and the bare loop run with the CLI's flags. */
 const clientFlags = ['--initial-old-space-size=256']
-const withParent = new URL('emulate/with-parent.js', import.meta.url).href
+export const withParent = new URL('emulate/with-parent.js', import.meta.url).href
 const stopTimeoutMs = 5000
+const startTimeoutMs = 120_000
+const stderrBytesMax = 1_000_000
 const errorBytesMax = 2000
 
 /** The uncaught error's line in `stderr`, or else the whole text. */
@@ -73,37 +82,44 @@ export function startProgram(
   running.add(child)
   let stderr = ''
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    stderr = (stderr + text).slice(-errorBytesMax)
+    stderr = (stderr + text).slice(-stderrBytesMax)
   })
   // Ignore write errors to a dead process; `line` reports its exit.
   child.stdin.on('error', () => {})
-  const lines = createInterface({ input: child.stdout })[Symbol.asyncIterator]()
-  let failure = ''
-  let exitStatus = 'not started'
-  const exited = new Promise<void>(resolve => {
-    const onExit = (): void => {
+  const reader = createInterface({ input: child.stdout })
+  const lines = reader[Symbol.asyncIterator]()
+  const exited = new Promise<number | string>(resolve => {
+    const onExit = (status: number | string): void => {
       running.delete(child)
-      resolve()
+      resolve(status)
     }
-    child.once('exit', (code, signal) => {
-      exitStatus = signal ?? `exit code ${code}`
-      onExit()
-    })
-    child.once('error', error => {
-      failure = error.message
-      onExit()
-    })
+    child.once('exit', (code, signal) => onExit(code ?? signal ?? 'unknown'))
+    child.once('error', error => onExit(error.message))
   })
+  const failure = (problem: string): Error =>
+    new Error(`${args.join(' ').slice(-120)} ${problem}: ${reasonIn(stderr.slice(-errorBytesMax))}`)
   return {
     child,
     pid: child.pid ?? -1,
+    exited,
+    stderr: () => stderr,
+    untilReady: async isReady => {
+      // A server's output is not read, and a full pipe would block it.
+      reader.close()
+      child.stdout.resume()
+      for (
+        const deadline = performance.now() + startTimeoutMs;
+        !(await isReady());
+        await sleep(50)
+      ) {
+        if (!running.has(child)) throw failure(`exited with ${await exited}`)
+        if (performance.now() > deadline) throw failure(`was not ready after ${startTimeoutMs} ms`)
+      }
+    },
     line: async () => {
       const { value, done } = await lines.next()
       if (done !== true) return value
-      await exited
-      throw new Error(
-        `${args.join(' ').slice(-120)} exited (${exitStatus}): ${failure}${reasonIn(stderr)}`,
-      )
+      throw failure(`exited with ${await exited}`)
     },
     writeLine: line => {
       child.stdin.write(`${line}\n`)

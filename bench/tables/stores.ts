@@ -7,8 +7,8 @@ import { packageVersion } from '../../broker/host/package-version.ts'
 import { installedProgram } from '../backends/installed.ts'
 import { startBroker, startCluster } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
-import { freePorts } from '../free-port.ts'
-import { startNats, startServer, versionOf } from '../peers/servers.ts'
+import { launchEtcd } from '../launch/etcd.ts'
+import { startNats, versionOf } from '../peers/servers.ts'
 import { type BenchProcess, scriptOf, startProcess, startProgram } from '../processes.ts'
 import type { StoreKind } from './result.ts'
 
@@ -38,24 +38,12 @@ export const stores: Readonly<
   etcd: async (context, nodes) => {
     const program = installedProgram('etcd')
     const callers = buildEtcdCallers(context)
-    const ports = await freePorts(2 * nodes)
-    const urls = ports.map(port => `http://127.0.0.1:${port}`)
-    const peers = urls.splice(nodes)
-    const pids = await Promise.all(
-      urls.map((url, i) => {
-        const flags = [
-          `--name=n${i}`,
-          `--data-dir=${context.directory('etcd')}`,
-          `--listen-client-urls=${url}`,
-          `--advertise-client-urls=${url}`,
-          `--listen-peer-urls=${peers[i]}`,
-          `--initial-advertise-peer-urls=${peers[i]}`,
-          `--initial-cluster=${peers.map((peer, n) => `n${n}=${peer}`).join()}`,
-          '--log-level=error',
-        ]
-        return startServer(context, program, flags, ports[i] as number)
-      }),
-    )
+    const { group, hosts } = await launchEtcd(program, context.directory('etcd'), {
+      servers: nodes,
+    })
+    context.defer(() => group.stop())
+    const { pids } = group
+    const urls = hosts.map(host => `http://${host}`)
     return {
       version: `etcd ${versionOf(program, /Version: ([\d.]+)/)}`,
       pids,

@@ -7,7 +7,7 @@ import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { expect, it } from 'vitest'
 import { type Client, connect } from '../../client/index.ts'
-import { EtcdServers } from '../backends/etcd-server.ts'
+import { startEtcd } from '../backends/etcd-server.ts'
 import { backendProgram } from '../backends/installed.ts'
 import { startZooKeeper } from '../backends/zookeeper-server.ts'
 import { testSeed } from '../seed.ts'
@@ -176,7 +176,7 @@ it.skipIf('skip' in etcdProgram || 'skip' in backendProgram('zookeeper'))(
       try {
         const zookeeper = await startZooKeeper()
         closeLater(() => zookeeper.close())
-        const etcd = await EtcdServers.start('path' in etcdProgram ? etcdProgram.path : '')
+        const etcd = await startEtcd('path' in etcdProgram ? etcdProgram.path : '')
         closeLater(() => etcd.close())
         const specs = [
           `zookeeper://${zookeeper.hosts.join()}/logloom`,

@@ -5,7 +5,7 @@ import { parseEtcdAddress } from '../../loglets/etcd/address.ts'
 import { openEtcdStore } from '../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { runStoreConformance } from '../loglets/block/store-conformance.ts'
-import { EtcdServers } from './etcd-server.ts'
+import { type EtcdServers, startEtcd } from './etcd-server.ts'
 import { backendProgram } from './installed.ts'
 
 const program = backendProgram('etcd')
@@ -14,7 +14,7 @@ describe.skipIf('skip' in program).each([1, 3] as const)('etcd on %i servers', c
   let servers: EtcdServers
 
   beforeAll(async () => {
-    servers = await EtcdServers.start((program as { path: string }).path, { servers: count })
+    servers = await startEtcd((program as { path: string }).path, { servers: count })
   })
   afterAll(() => servers?.close())
 

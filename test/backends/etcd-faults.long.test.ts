@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
+import type { EtcdServersOptions } from '../../bench/launch/etcd.ts'
 import { StoreError } from '../../loglets/block/block-store.ts'
 import { parseEtcdAddress } from '../../loglets/etcd/address.ts'
 import type { EtcdOptions } from '../../loglets/etcd/client.ts'
@@ -11,7 +12,7 @@ import { EtcdMetaStore } from '../../loglets/etcd/etcd-metastore.ts'
 import { type EtcdStore, openEtcdStore } from '../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { TestCa, writeCertificate } from '../broker/security/certificates.ts'
-import { EtcdServers, type EtcdServersOptions } from './etcd-server.ts'
+import { type EtcdServers, startEtcd } from './etcd-server.ts'
 import { backendProgram } from './installed.ts'
 
 const program = backendProgram('etcd')
@@ -24,7 +25,7 @@ afterEach(async () => {
 })
 
 async function start(options?: EtcdServersOptions): Promise<EtcdServers> {
-  const servers = await EtcdServers.start((program as { path: string }).path, options)
+  const servers = await startEtcd((program as { path: string }).path, options)
   open.push(servers)
   return servers
 }

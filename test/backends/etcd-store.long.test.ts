@@ -5,7 +5,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { parseEtcdAddress } from '../../loglets/etcd/address.ts'
 import { type EtcdStore, openEtcdStore } from '../../loglets/etcd/etcd-store.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
-import { EtcdServers } from './etcd-server.ts'
+import { type EtcdServers, startEtcd } from './etcd-server.ts'
 import { backendProgram } from './installed.ts'
 
 const program = backendProgram('etcd')
@@ -17,7 +17,7 @@ describe.skipIf('skip' in program)('a store in etcd', () => {
   let paths = 0
 
   beforeAll(async () => {
-    servers = await EtcdServers.start((program as { path: string }).path)
+    servers = await startEtcd((program as { path: string }).path)
   })
   afterAll(async () => {
     for (const store of stores) await store.close()

@@ -1,13 +1,13 @@
 // A three-server etcd cluster with injectable faults.
 
-import { EtcdServers } from './etcd-server.ts'
+import { startEtcd } from './etcd-server.ts'
 import type { FaultyBackend } from './faulty-backend.ts'
 import { backendProgram } from './installed.ts'
 
 export async function faultyEtcd(): Promise<FaultyBackend> {
   const program = backendProgram('etcd')
   if ('skip' in program) throw new Error(program.skip)
-  const servers = await EtcdServers.start(program.path, { servers: 3 })
+  const servers = await startEtcd(program.path, { servers: 3 })
   const all = [...servers.hosts.keys()]
   let struck = 0
   return {

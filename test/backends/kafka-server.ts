@@ -69,7 +69,6 @@ const defaults: KafkaProperties = {
   'num.io.threads': '4',
   'background.threads': '2',
 }
-const triesMax = 3
 const responseMsMax = 60_000
 const metadataVersion = 12
 
@@ -94,17 +93,14 @@ export class KafkaServers {
   static async start(options: KafkaServersOptions = {}): Promise<KafkaServers> {
     const program = backendProgram('kafka')
     if ('skip' in program) throw new Error(program.skip)
-    for (let tries = 1; ; tries++) {
-      const root = mkdtempSync(join(tmpdir(), 'logloom-kafka-'))
-      const servers = new KafkaServers(jarsOf(program.path), root, await makeNodes(root, options))
-      try {
-        await servers.boot(options)
-        return servers
-      } catch (error) {
-        await servers.close()
-        // Another process may have taken one of the ports.
-        if (tries === triesMax || !/address already in use/i.test(String(error))) throw error
-      }
+    const root = mkdtempSync(join(tmpdir(), 'logloom-kafka-'))
+    const servers = new KafkaServers(jarsOf(program.path), root, await makeNodes(root, options))
+    try {
+      await servers.boot(options)
+      return servers
+    } catch (error) {
+      await servers.close()
+      throw error
     }
   }
 

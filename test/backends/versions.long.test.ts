@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { describe, expect, it } from 'vitest'
 import { rootDirectory } from '../repo/sources.ts'
-import { EtcdServers } from './etcd-server.ts'
+import { startEtcd } from './etcd-server.ts'
 import { type BackendProgram, backendProgram } from './installed.ts'
 
 interface Server {
@@ -83,5 +83,5 @@ it.skipIf('skip' in etcd)('etcd starts with the flags that the manual recommends
   const [paragraph = ''] = /^\*\*etcd:\*\*.*?\n\n/ms.exec(manual) ?? []
   const flags = paragraph.match(/--[a-z-]+=\w+/g) ?? []
   expect(flags).toContain('--snapshot-catchup-entries=500')
-  await (await EtcdServers.start('path' in etcd ? etcd.path : '', { flags })).close()
+  await (await startEtcd('path' in etcd ? etcd.path : '', { flags })).close()
 })

@@ -7,6 +7,7 @@ import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { fileURLToPath } from 'node:url'
 import { quickStartOptions } from '../../bench/kafka/kafka-server.ts'
+import { withDirectory } from '../acceptance/broker-process.ts'
 import { checkOutput } from './check-output.ts'
 import { type GroupProtocol, groupProtocols } from './compare/members.ts'
 import { exactlyOnce } from './exactly-once.ts'
@@ -444,7 +445,7 @@ export const programs: Readonly<Record<string, Program>> = {
   'share queue': env => shareQueueOnOneBroker(java(env, 'ShareWorker')),
   'share queue cluster': env => shareQueueOnCluster(java(env, 'ShareWorker')),
   tables,
-  schemas: env => schemas(python('clients/serializers.py')(env)),
+  schemas: env => withDirectory(data => schemas(python('clients/serializers.py')(env), data)),
   streams: wordCount,
   connect: both(connectFiles),
   compare,

@@ -5,7 +5,7 @@
 import { resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
-import { startBrokerProcess } from './broker.ts'
+import { startBrokerProcess, withDirectory } from '../acceptance/broker-process.ts'
 import { run } from './process.ts'
 import { programs } from './programs.ts'
 
@@ -28,19 +28,28 @@ if (installed.code !== 0) {
   process.stderr.write(`${installed.out}${installed.err}`)
   process.exit(1)
 }
-const broker = values.bootstrap === undefined ? await startBrokerProcess() : undefined
-const env = { tools, bootstrap: values.bootstrap ?? broker?.bootstrap ?? '' }
 let failed = 0
-for (const name of names.length > 0 ? names : Object.keys(programs)) {
-  const begun = performance.now()
-  const seconds = (): string => ((performance.now() - begun) / 1000).toFixed(1)
-  try {
-    const facts = await programs[name]?.(env)
-    process.stdout.write(`ok ${name}: ${facts} (${seconds()} s)\n`)
-  } catch (error) {
-    failed++
-    process.stdout.write(`FAILED ${name} after ${seconds()} s: ${(error as Error).message}\n`)
+if (values.bootstrap !== undefined) await runPrograms(values.bootstrap)
+else {
+  await withDirectory(async data => {
+    const broker = await startBrokerProcess({ data, args: ['--log-level', 'warn'] })
+    await runPrograms(new URL(broker.url).host)
+    await broker.stop()
+    process.stderr.write(broker.stderr())
+  })
+}
+process.exit(failed === 0 ? 0 : 1)
+
+async function runPrograms(bootstrap: string): Promise<void> {
+  for (const name of names.length > 0 ? names : Object.keys(programs)) {
+    const begun = performance.now()
+    const seconds = (): string => ((performance.now() - begun) / 1000).toFixed(1)
+    try {
+      const facts = await programs[name]?.({ tools, bootstrap })
+      process.stdout.write(`ok ${name}: ${facts} (${seconds()} s)\n`)
+    } catch (error) {
+      failed++
+      process.stdout.write(`FAILED ${name} after ${seconds()} s: ${(error as Error).message}\n`)
+    }
   }
 }
-await broker?.stop()
-process.exit(failed === 0 ? 0 : 1)

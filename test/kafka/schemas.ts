@@ -2,8 +2,8 @@
 
 import { deepStrictEqual, strictEqual } from 'node:assert'
 import { fileURLToPath } from 'node:url'
+import { startBrokerProcess } from '../acceptance/broker-process.ts'
 import { startMockRegistry } from '../broker/schemas/mock-registry.ts'
-import { startBrokerProcess } from './broker.ts'
 import { run } from './process.ts'
 
 const cli = fileURLToPath(new URL('../../../broker/cli/logloom.cjs', import.meta.url))
@@ -28,11 +28,11 @@ const expected: Readonly<Record<string, readonly [string, string]>> = {
 }
 
 /** `serializers` is the command that runs clients/serializers.py. @returns a summary @throws if a check fails */
-export async function schemas(serializers: readonly string[]): Promise<string> {
+export async function schemas(serializers: readonly string[], data: string): Promise<string> {
   const registry = await startMockRegistry()
-  const broker = await startBrokerProcess(['--schema-registry-url', registry.url])
+  const broker = await startBrokerProcess({ data, args: ['--schema-registry-url', registry.url] })
   try {
-    const { bootstrap } = broker
+    const bootstrap = new URL(broker.url).host
     const written = await run([...serializers, bootstrap, registry.url, 't', 'prefix', 'header'])
     strictEqual(written.code, 0, written.err.slice(-2000))
     for (const [format, [key, value]] of Object.entries(expected)) {

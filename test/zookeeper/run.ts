@@ -65,8 +65,8 @@ for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const)
 
 // Curator starts a server for each test, and the bundle starts in a third of the time.
 if (kind === 'logloom') process.once('exit', await bundleCli())
-const logloom = [process.execPath, process.env['LOGLOOM_TEST_CLI'] ?? '']
-const env: Environment = { kind, tools: resolve(folder), logloom }
+const cli = process.env['LOGLOOM_TEST_CLI'] ?? ''
+const env: Environment = { kind, tools: resolve(folder), cli }
 const setup = fileURLToPath(new URL('../../../test/zookeeper/setup.sh', import.meta.url))
 const installed = await run([setup, env.tools], { timeoutMs: 600_000 })
 if (installed.code !== 0) {
