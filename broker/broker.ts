@@ -12,6 +12,7 @@ import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
 import { sleepUnless } from '../wire/async/abortable.ts'
 import { errorTable, LogloomError } from '../wire/errors.ts'
+import type { SwitchCheck } from '../wire/responses/log.ts'
 import { isInternalTopicName } from '../wire/topic-name.ts'
 import { Applier } from './engine/applier.ts'
 import {
@@ -40,7 +41,6 @@ import {
   type LogDescription,
   LogOperations,
   operatorError,
-  type SwitchCheck,
   type SwitchResult,
 } from './engine/log-operations.ts'
 import { MemberWatch } from './engine/member-watch.ts'

@@ -15,18 +15,13 @@ export type {
   LoadWindow,
   SwitchComparison,
 } from '../wire/load-history.ts'
-export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/schemas.ts'
-export type { FoundRecord, SearchGap, SearchPage } from '../wire/search.ts'
-export type { SqlCell, SqlColumn, SqlSummary } from '../wire/sql.ts'
-export type { Admin } from './admin/admin.ts'
-export type { AdminOptions } from './admin/admin-calls.ts'
 export type {
   BrokerDescription,
   BrokerHealth,
   BucketCounts,
   ConnectionDescription,
   TransactionDescription,
-} from './admin/broker-description.ts'
+} from '../wire/responses/broker.ts'
 export type {
   CommittedOffset,
   GroupDescription,
@@ -34,10 +29,9 @@ export type {
   GroupMemberDescription,
   GroupPartition,
   OffsetReset,
-  ResetOffsetsOptions,
   ShareGroupDescription,
   SharePartitionDescription,
-} from './admin/group-admin.ts'
+} from '../wire/responses/groups.ts'
 export type {
   ClusterNodeStatus,
   LogDescription,
@@ -49,34 +43,41 @@ export type {
   LostSegmentCopies,
   SegmentMove,
   SwitchCheck,
-} from './admin/log-admin.ts'
-export type { SearchOptions } from './admin/search-records.ts'
+} from '../wire/responses/log.ts'
 export type {
   AclBinding,
-  AclFilter,
   ClientQuota,
   ClientQuotaListing,
-  CreatedToken,
-  NewAclBinding,
-  NewScopedToken,
-  NewToken,
   Quota,
   QuotaEntity,
   ScopeGrant,
   ScramCredential,
   TokenListing,
-} from './admin/security-admin.ts'
+} from '../wire/responses/security.ts'
 export type {
   AlteredTopic,
   CreatedTable,
   CreatedTopic,
-  NewTopic,
   TableListing,
   TopicDescription,
   TopicListing,
   TopicSetting,
-  TopicSettings,
-} from './admin/topic-admin.ts'
+} from '../wire/responses/topics.ts'
+export type { Decoded, DecodedFields, EncodedRecord, SchemaType } from '../wire/schemas.ts'
+export type { FoundRecord, SearchGap, SearchPage } from '../wire/search.ts'
+export type { SqlCell, SqlColumn, SqlSummary } from '../wire/sql.ts'
+export type { Admin } from './admin/admin.ts'
+export type { AdminOptions } from './admin/admin-calls.ts'
+export type { ResetOffsetsOptions } from './admin/group-admin.ts'
+export type { SearchOptions } from './admin/search-records.ts'
+export type {
+  AclFilter,
+  CreatedToken,
+  NewAclBinding,
+  NewScopedToken,
+  NewToken,
+} from './admin/security-admin.ts'
+export type { NewTopic, TopicSettings } from './admin/topic-admin.ts'
 export type { ClientClock } from './base/clock.ts'
 export {
   formatResumeToken,

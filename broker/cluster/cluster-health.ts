@@ -4,10 +4,10 @@ import type { Segment } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
 import { logDirFindings } from '../host/log-dir-status.ts'
-import type { NodeStatus } from '../service/context.ts'
 import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
@@ -24,7 +24,7 @@ import { canRemove, isQuorumLost, type Votes, votesOf } from './votes.ts'
 
 export interface ClusterView {
   readonly self: NodeId
-  readonly nodes: readonly NodeStatus[]
+  readonly nodes: readonly ClusterNodeStatus[]
   readonly members: readonly NodeDescription[]
   readonly segments: readonly Segment[]
   /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
@@ -132,7 +132,7 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
   const { members, nodes, rejections, voters } = view
   const quorumProblem = missingQuorum(view)
   const votes = voters && votesOf(voters, members)
-  const describeRejection = ({ node, peerUrl }: NodeStatus): string | undefined => {
+  const describeRejection = ({ node, peerUrl }: ClusterNodeStatus): string | undefined => {
     const rejection = rejections.get(node)
     return (
       rejection &&
@@ -144,7 +144,7 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
   const isNeeded = (node: NodeId): boolean =>
     stalled.some(({ servers }) => servers.some(server => server.node === node))
-  const describeDown = ({ node, peerUrl }: NodeStatus): string => {
+  const describeDown = ({ node, peerUrl }: ClusterNodeStatus): string => {
     const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
     return isRemovable
       ? `start node ${node} (${peerUrl}), or run \`logloom cluster remove ${node}\` ` +

@@ -17,6 +17,7 @@ import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -24,7 +25,6 @@ import { type Finding, noted } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
-import type { NodeStatus } from '../service/context.ts'
 import { baseLevel, featureLevel, type NodeLevel, scaleOutLevel } from '../state/feature-level.ts'
 import { awaitLog } from './await-log.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
@@ -446,7 +446,7 @@ export class ClusterNode {
   }
 
   /** Every node of the cluster, up or not. */
-  nodes(): readonly NodeStatus[] {
+  nodes(): readonly ClusterNodeStatus[] {
     const up = new Map(this.members().map(member => [member.node, member]))
     return [...this.peers.all].map(([node, peerUrl]) => {
       const member = up.get(node)

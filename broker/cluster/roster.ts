@@ -13,8 +13,8 @@ import {
   nodeIdPattern,
 } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
-
-import { type LogDirStatus, parseLogDirs } from '../host/log-dir-status.ts'
+import type { LogDirStatus } from '../../wire/responses/log.ts'
+import { parseLogDirs } from '../host/log-dir-status.ts'
 import { isPeerUrl } from './cluster-settings.ts'
 import { type Connectivity, PartialPartition } from './partial-partition.ts'
 

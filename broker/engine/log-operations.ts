@@ -10,6 +10,7 @@ import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { SwitchCheck } from '../../wire/responses/log.ts'
 import type { JobReporter } from '../host/background-jobs.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateMachine } from '../state/state-machine.ts'
@@ -63,17 +64,6 @@ export interface SwitchResult {
     /** The new segment's durability guarantee, as a sentence. */
     readonly promise: string
   }
-}
-
-/** What a switch would change. The texts are sentences without the final period. */
-export interface SwitchCheck {
-  readonly from: string
-  readonly to: string
-  readonly promise: string
-  /** The ways in which the new loglet is less durable. */
-  readonly weaker: readonly string[]
-  /** What happens to the new loglet's records when the log is switched again. */
-  readonly afterwards: string
 }
 
 export interface LogOperationsOptions {

@@ -2,6 +2,7 @@
 
 import { optUint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { Grant } from '../security/grant.ts'
 import { readScope } from '../security/scope.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -31,6 +32,6 @@ export function mintToken(
   { authenticator }: GatewayContext,
   { scope, ttlMs }: MintRequest,
   { principal }: Session,
-): Frame {
+): ServiceResponse<'mintToken'> {
   return { ...authenticator.mint(principal, scope, ttlMs) }
 }

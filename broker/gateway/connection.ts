@@ -12,6 +12,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/frames/frame.ts'
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
+import type { ConnectionDescription } from '../../wire/responses/broker.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
@@ -118,7 +119,7 @@ export class Connection
   }
 
   /** The connection's entry in `listConnections`. */
-  describe(): Frame {
+  describe(): ConnectionDescription {
     const { pushes, memberships, principal = anonymous } = this.authenticated?.session ?? {}
     return {
       id: this.id,

@@ -6,6 +6,7 @@ import type { Server as NetServer, Socket } from 'node:net'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
 import {
   createSocketServer,
   type ServerSocket,
@@ -28,12 +29,7 @@ import { DenialLog } from '../security/denial-log.ts'
 import { type HostRules, ignoredWildcards } from '../security/origin.ts'
 import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
 import { BatchConverter } from '../service/batch-converter.ts'
-import type {
-  BrokerAddress,
-  ClusterChanges,
-  GatewayContext,
-  NodeStatus,
-} from '../service/context.ts'
+import type { BrokerAddress, ClusterChanges, GatewayContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/join-batcher.ts'
 import { SharedReads } from '../service/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
@@ -80,7 +76,7 @@ export interface GatewayOptions {
   readonly brokers?: () => readonly BrokerAddress[]
   readonly cordon?: GatewayContext['cordon']
   readonly directory?: GatewayContext['directory']
-  readonly nodes?: () => readonly NodeStatus[]
+  readonly nodes?: () => readonly ClusterNodeStatus[]
   readonly cluster?: ClusterChanges
   readonly kafkaClusterId?: string | undefined
   readonly logDirs?: GatewayContext['logDirs']

@@ -1,23 +1,9 @@
 // What a node reports about its log directories: in health, in the metrics, to Kafka clients and to other nodes.
 
-import { dataDirId, type LogDirState } from '../../loglets/file/log-dir.ts'
+import { dataDirId } from '../../loglets/file/log-dir.ts'
 import type { LogDirs } from '../../loglets/file/log-dirs.ts'
+import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { degraded, type Finding } from './health.ts'
-
-export type LogDirStatus = {
-  readonly id: string
-  readonly path: string
-  readonly state: LogDirState
-  /** Why it is offline, with the remedy. */
-  readonly problem?: string
-  /** Size of its file system, and the free space on it. Absent while it is offline. */
-  readonly totalBytes?: number
-  readonly freeBytes?: number
-  /** Size of the log's files in it; see log-dir-usage.ts. Absent while it is offline or not measured yet. */
-  readonly usedBytes?: number
-  /** Bytes that were appended and synced since the node started. */
-  readonly writtenBytes: number
-}
 
 const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
 

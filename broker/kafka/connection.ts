@@ -5,8 +5,8 @@
 import type { Socket } from 'node:net'
 import { TLSSocket } from 'node:tls'
 import type { Clock } from '../../loglets/ports/ports.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
 import { type RequestHeader, readHeader } from '../../wire/kafka/codec/api.ts'
+import type { ConnectionDescription } from '../../wire/responses/broker.ts'
 import { type ClientConnection, nextConnectionId } from '../gateway/client-connection.ts'
 import { closeCode } from '../gateway/connection.ts'
 import { InboundFlow, type MessageHandler } from '../gateway/inbound.ts'
@@ -109,7 +109,7 @@ export class KafkaConnection implements ClientConnection, MessageHandler {
     return this.requests?.caller.clientDebtMs() ?? 0
   }
 
-  describe(): Frame {
+  describe(): ConnectionDescription {
     return {
       id: this.id,
       client: this.name,

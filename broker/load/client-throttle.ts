@@ -3,11 +3,11 @@
 // The most specific quota applies, in Kafka's order: user and client id, user and default client id, user; the same
 // three for the default user; client id; default client id. A quota without a user is shared by all users.
 
+import type { QuotaEntity } from '../../wire/responses/security.ts'
 import { everyone } from '../security/acl.ts'
 import {
   type ByteRateKind,
   type ClientQuota,
-  type QuotaEntity,
   quotaClientIdLengthMax,
 } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'

@@ -1,7 +1,7 @@
 // Log directory metrics. A node without a broker serves no metrics, so the job leader exports them for it.
 
+import type { LogDirStatus } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
-import type { LogDirStatus } from '../host/log-dir-status.ts'
 import type { Families } from './families.ts'
 
 interface NodeLogDirs {

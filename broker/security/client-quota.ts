@@ -1,15 +1,9 @@
 // Kafka's client quotas (KIP-13, KIP-546), except for the byte rates of a user, which belong to its `Quota`.
 
 import { LogloomError } from '../../wire/errors.ts'
+import type { QuotaEntity } from '../../wire/responses/security.ts'
 import { parseRange } from './ip-range.ts'
 import { checkPrincipal } from './principal-name.ts'
-
-/** A principal, a client id, both, or an address. `User:*` and null are the defaults. */
-export interface QuotaEntity {
-  readonly principal?: string
-  readonly clientId?: string | null
-  readonly ip?: string | null
-}
 
 export const byteRateKinds = ['producerByteRate', 'consumerByteRate'] as const
 export type ByteRateKind = (typeof byteRateKinds)[number]

@@ -3,9 +3,14 @@
 import type { Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { ConnectionDescription } from '../../wire/responses/broker.ts'
+import type {
+  ClusterNodeStatus,
+  LogDirStatus,
+  LostSegmentCopies,
+} from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
-import type { LogDirStatus } from '../host/log-dir-status.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
@@ -27,37 +32,6 @@ export interface BrokerAddress {
   readonly url: string
 }
 
-/** A node of the cluster, as this broker sees it now. */
-export interface NodeStatus {
-  readonly node: string
-  readonly up: boolean
-  readonly self: boolean
-  /** Added to the cluster, but not a member yet because it has not come up since. */
-  readonly joining: boolean
-  /** URL of its peer listener. */
-  readonly peerUrl: string
-  /** URL of its broker, if it runs one and is up. */
-  readonly url?: string
-  readonly version?: string
-  /** The highest feature level that it supports; only known while it is up. */
-  readonly featureLevel?: number
-  /** Whether it runs a log server; only known while it is up. */
-  readonly logServer?: boolean
-  /** Only known while it is up. */
-  readonly logDirs?: readonly LogDirStatus[]
-}
-
-/**
- * A sealed segment that permanently lost replicas. `copies` is the number of remaining replicas, `wanted` the
- * replication factor, and `gone` lists the nodes that lost theirs.
- */
-export interface DegradedSegment {
-  readonly index: number
-  readonly copies: number
-  readonly wanted: number
-  readonly gone: readonly string[]
-}
-
 /** Adds and removes nodes, and reports lost replicas. */
 /** A log directory that gets no new loglets. */
 export interface CordonedLogDir {
@@ -75,7 +49,7 @@ export type Cordon = (dir: string, node: string | undefined) => Promise<Cordoned
 export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
   removeNode(node: string): Promise<void>
-  degradedSegments(): readonly DegradedSegment[]
+  degradedSegments(): readonly LostSegmentCopies[]
   /** The log position that each other broker has applied, by node; undefined if it does not respond. */
   appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
   /** RPC between the nodes. */
@@ -86,7 +60,7 @@ export interface ClusterChanges {
 export interface OpenConnection {
   readonly id: number
   readonly closed: boolean
-  describe(): Frame
+  describe(): ConnectionDescription
   /** Closes the connection. The client may reconnect. */
   disconnect(reason: string): void
 }
@@ -125,7 +99,7 @@ export interface GatewayContext {
   /** The brokers that clients can use, including this one; empty for a standalone broker. */
   readonly brokers: () => readonly BrokerAddress[]
   /** All nodes of the cluster; empty for a standalone broker. */
-  readonly nodes: () => readonly NodeStatus[]
+  readonly nodes: () => readonly ClusterNodeStatus[]
   /** This node's log directories; empty for a broker that keeps nothing on disk. */
   readonly logDirs: () => readonly LogDirStatus[]
   /** Undefined for a standalone broker. */

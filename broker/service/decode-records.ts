@@ -1,12 +1,12 @@
 // The `decodeRecords` operation (protocol.md 6.7): decodes the caller's records with the broker's registry.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
 import type { Decoded, DecodedFields } from '../../wire/schemas.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import type { Call, Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
+import type { HandlerResponse } from './responses.ts'
 
 const responseBytes = 1 << 20
 const resultOverheadBytes = 100
@@ -17,7 +17,7 @@ export async function decodeRecords(
   { topic, records, output }: Requests['decodeRecords'],
   caller: Caller,
   call: Call,
-): Promise<Frame> {
+): Promise<HandlerResponse<'decodeRecords'>> {
   checkTopicName(topic)
   if (schemas === undefined)
     throw new LogloomError(

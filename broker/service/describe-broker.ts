@@ -1,7 +1,8 @@
 // Broker introspection (protocol.md 7.1): its connections, and cumulative counters from which clients compute rates.
 
 import { runSoon } from '../../loglets/ports/timers.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ConnectionDescription } from '../../wire/responses/broker.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { type Histogram, latencyBuckets } from '../load/stats.ts'
 import type { GatewayContext } from './context.ts'
 import type { Requests } from './requests.ts'
@@ -16,7 +17,7 @@ export function describeBroker({
   serverId,
   startedAt,
   schemas,
-}: GatewayContext): Frame {
+}: GatewayContext): ServiceResponse<'describeBroker'> {
   const { heapUsed, rss } = process.memoryUsage()
   const { user, system } = process.cpuUsage()
   const traffic = { produceRecords: 0, produceBytes: 0, fetchRecords: 0, fetchBytes: 0 }
@@ -29,9 +30,6 @@ export function describeBroker({
       requests += count
       if (code !== 'ok') failed += count
     }
-  const durations = Object.fromEntries(
-    [...stats.durations].map(([api, histogram]) => [api, countsOf(histogram)]),
-  )
   return {
     serverId,
     version,
@@ -40,10 +38,8 @@ export function describeBroker({
     uptimeMs: Math.round(broker.clock.now() - startedAt),
     counters: { ...traffic, requests, refused: failed },
     // Upper bounds in seconds; one count per bucket, the last for values above all bounds.
-    latency: { bounds: [...latencyBuckets], durations },
-    stages: Object.fromEntries(
-      [...stats.stages].map(([stage, histogram]) => [stage, countsOf(histogram)]),
-    ),
+    latency: { bounds: [...latencyBuckets], durations: countsByName(stats.durations) },
+    stages: countsByName(stats.stages),
     connections: stats.connections,
     pausedConnections: stats.pausedConnections,
     bufferedBytes: stats.bufferedBytes(),
@@ -52,6 +48,13 @@ export function describeBroker({
     heapBytes: heapUsed,
     cpuMs: Math.round((user + system) / 1000),
   }
+}
+
+function countsByName<Name extends string>(
+  histograms: ReadonlyMap<Name, Histogram>,
+): Record<Name, readonly number[]> {
+  const entries = [...histograms].map(([name, histogram]) => [name, countsOf(histogram)])
+  return Object.fromEntries(entries) as Record<Name, readonly number[]>
 }
 
 function countsOf(histogram: Histogram): readonly number[] {
@@ -63,9 +66,9 @@ function countsOf(histogram: Histogram): readonly number[] {
 export function listConnections(
   { connections }: GatewayContext,
   { limit = connectionsListedMax }: Requests['listConnections'],
-): Frame {
+): ServiceResponse<'listConnections'> {
   checkListLimit(limit, connectionsListedMax, 'connectionsListedMax')
-  const rows: Frame[] = []
+  const rows: ConnectionDescription[] = []
   let total = 0
   for (const connection of connections()) {
     total++
@@ -78,7 +81,7 @@ export function listConnections(
 export function closeConnection(
   { broker, connections }: GatewayContext,
   { connection: id }: Requests['closeConnection'],
-): Frame {
+): ServiceResponse<'closeConnection'> {
   for (const connection of connections()) {
     if (connection.id !== id || connection.closed) continue
     // Deferred, because the response may be sent on this very connection.

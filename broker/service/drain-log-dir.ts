@@ -4,7 +4,7 @@
 // It is idempotent. The cordon is durable, and a retry joins the copy in progress.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { formatBytes } from '../../wire/text/units.ts'
 import type { SegmentDescription } from '../engine/log-operations.ts'
 import type { CordonedLogDir, GatewayContext } from './context.ts'
@@ -17,7 +17,7 @@ const passesMax = 5
 export async function drainLogDir(
   { broker, cordon }: GatewayContext,
   { dir, node }: Requests['drainLogDir'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'drainLogDir'>> {
   if (cordon === undefined)
     throw new LogloomError('INVALID_REQUEST', 'this broker has no log directories', { dir })
   const current = (id: string): SegmentDescription | undefined =>

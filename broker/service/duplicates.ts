@@ -11,19 +11,19 @@ import type { PartitionOffset } from '../state/commands.ts'
 
 type Accepted = ProposalResult & { readonly ok: true }
 
-export interface ResultShape {
+export interface ResultShape<Field extends string> {
   /** Fields that must have these values. */
-  readonly matching?: Readonly<Record<string, unknown>>
+  readonly matching?: { readonly [Name in Field]?: unknown }
   /** Other required fields. */
-  readonly required?: readonly string[]
-  readonly optional?: readonly string[]
+  readonly required?: readonly Field[]
+  readonly optional?: readonly Field[]
 }
 
 /** The command's result. @throws INVALID_REQUEST if it belongs to a different request */
-export function resultOf(
+export function resultOf<Result extends Frame>(
   { duplicate, offsets, result = {} }: Accepted,
-  { matching = {}, required = [], optional = [] }: ResultShape = {},
-): Frame {
+  { matching = {}, required = [], optional = [] }: ResultShape<keyof Result & string> = {},
+): Result {
   const known = [...Object.keys(matching), ...required, ...optional]
   const isMatch =
     offsets === undefined &&
@@ -31,7 +31,7 @@ export function resultOf(
     required.every(name => Object.hasOwn(result, name)) &&
     Object.keys(result).every(name => known.includes(name))
   if (duplicate === true && !isMatch) throw sequenceReused()
-  return { ...result }
+  return { ...result } as Result
 }
 
 /**

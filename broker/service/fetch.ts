@@ -1,7 +1,7 @@
 // `fetch`: a read with long polling (protocol.md 6.3). A waiting request costs only a listener and a timer.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { checkTopicName, sourceTopicName } from '../../wire/topic-name.ts'
 import type { PastResult } from '../engine/read/past-read.ts'
 import { detachFromCache, type OffsetSpec } from '../engine/read/reader.ts'
@@ -33,7 +33,7 @@ export async function fetch(
   caller: Caller,
   call: Call,
   { reader, budget = new RecordBudget() }: FetchOptions = {},
-): Promise<Frame> {
+): Promise<ServiceResponse<'fetch'>> {
   const { broker, settings } = context
   const asOf = await asOfPosition(context, request.asOf)
   // A snapshot also reads the internal topics, with the permission of their source.
@@ -131,7 +131,7 @@ function trimmedSince(
   partition: number,
   from: number,
   past: PastRange,
-): Frame | undefined {
+): { gap: 'trimmed'; offset: number; next: number } | undefined {
   const next = Math.min(topic.partitions[partition]?.start ?? 0, past.end)
   return from < next ? { gap: 'trimmed', offset: from, next } : undefined
 }

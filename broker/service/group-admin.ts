@@ -3,7 +3,8 @@
 
 import { mapSliced, nextSlice } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { GroupMemberDescription, GroupPartition } from '../../wire/responses/groups.ts'
+import type { ServiceResponse, Unbranded } from '../../wire/responses/responses.ts'
 import { checkTopicName } from '../../wire/topic-name.ts'
 import { partitionOf } from '../engine/read/reader.ts'
 import type { Access } from '../security/authorizer.ts'
@@ -33,7 +34,7 @@ export async function listGroups(
   context: GatewayContext,
   { topic }: Requests['listGroups'],
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'listGroups'>> {
   const { broker } = context
   if (topic !== undefined) access?.require('topic', topic, 'describe')
   await broker.fresh()
@@ -45,7 +46,7 @@ export async function listGroups(
       ? []
       : {
           group: group.name,
-          type: 'consumer',
+          type: 'consumer' as const,
           state: stateOf(group),
           members: memberCount(group),
           assignor: assignorOf(group),
@@ -69,7 +70,7 @@ export async function describeGroup(
   context: GatewayContext,
   request: Requests['describeGroup'],
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'describeGroup'>> {
   const { broker } = context
   const name = checkStoredGroupName(context, request.group)
   await broker.fresh()
@@ -96,7 +97,7 @@ export async function resetOffsets(
   context: GatewayContext,
   { group: groupName, topics, to: target, dryRun = false }: ResetOffsetsRequest,
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'resetOffsets'>> {
   const { broker } = context
   const name = checkStoredGroupName(context, groupName)
   await broker.fresh()
@@ -135,19 +136,10 @@ export async function resetOffsets(
   }
 }
 
-interface MemberDescription {
-  readonly memberId: string
-  readonly groupInstanceId: string | null
-  readonly clientId: string | null
-  readonly host: string | null
-  readonly attached: boolean
-  readonly node: string | null
-  readonly topics: readonly string[]
-  readonly pattern: string | null
-  readonly partitions: number
-}
-
-function nativeMembers({ broker }: GatewayContext, group: Group): readonly MemberDescription[] {
+function nativeMembers(
+  { broker }: GatewayContext,
+  group: Group,
+): readonly GroupMemberDescription[] {
   return membersOf(group).map(member => ({
     memberId: member.id,
     groupInstanceId: member.instanceId ?? null,
@@ -162,7 +154,10 @@ function nativeMembers({ broker }: GatewayContext, group: Group): readonly Membe
 }
 
 /** Members that use Kafka's classic protocol. They are shown on the coordinator's node. */
-function classicMembers({ broker }: GatewayContext, group: Group): readonly MemberDescription[] {
+function classicMembers(
+  { broker }: GatewayContext,
+  group: Group,
+): readonly GroupMemberDescription[] {
   const owners = [...classicOwners(broker, group).values()]
   const node = broker.coordinator(group.name)?.node ?? null
   return [...(group.classic?.members.values() ?? [])].map(member => ({
@@ -182,20 +177,6 @@ function classicMembers({ broker }: GatewayContext, group: Group): readonly Memb
 function assignorOf({ assignor, classic, generation, members }: Group): string {
   if (classic !== undefined) return classic.protocol
   return members.size === 0 && generation === 0 ? '' : assignor
-}
-
-interface PartitionDescription {
-  readonly topic: string
-  readonly partition: number
-  readonly offset: number | null
-  readonly startOffset: number
-  readonly endOffset: number
-  /** Null if nothing was committed. */
-  readonly lag: number | null
-  readonly lagMs: number | null
-  readonly memberId: string | null
-  readonly revoking: boolean
-  readonly committedAt: number | null
 }
 
 /** Whether the group has offsets or partitions of the topic, or a classic member that subscribes to it. */
@@ -219,7 +200,7 @@ function lagOf({ broker }: GatewayContext, group: Group, only?: number): number 
 async function describePartitions(
   context: GatewayContext,
   group: Group,
-): Promise<readonly PartitionDescription[]> {
+): Promise<readonly Unbranded<GroupPartition>[]> {
   const owners = classicOwners(context.broker, group)
   const uncommitted = [...owners.values()].filter(
     ({ partition, topicId }) => committed(group, topicId, partition) === undefined,
@@ -243,7 +224,7 @@ function describePartition(
   owners: ReadonlyMap<string, ClassicOwner>,
   topicId: number,
   partition: number,
-): PartitionDescription | undefined {
+): Unbranded<GroupPartition> | undefined {
   const topic = broker.topicById(topicId)
   const state = topic?.partitions[partition]
   if (topic === undefined || state === undefined) return undefined

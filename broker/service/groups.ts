@@ -1,7 +1,8 @@
 // Consumer group operations (protocol.md 10). They translate requests into log commands, and topic names into ids.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { CommittedOffset } from '../../wire/responses/groups.ts'
+import type { ServiceResponse, Unbranded } from '../../wire/responses/responses.ts'
 import { packControl } from '../state/entry/command-writer.ts'
 import { kafka4Level } from '../state/feature-level.ts'
 import {
@@ -33,7 +34,7 @@ export async function joinGroup(
   context: GatewayContext,
   request: JoinGroupRequest,
   caller: MemberCaller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'joinGroup'>> {
   const group = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
   const { groupInstanceId: instanceId, pattern } = request
@@ -126,7 +127,7 @@ export async function leaveGroup(
   context: GatewayContext,
   request: Requests['leaveGroup'],
   caller: MemberCaller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'leaveGroup'>> {
   const [group, memberId] = [checkGroupName(request.group), checkMemberId(request.memberId)]
   const key = memberKey(group, memberId)
   if (request.stay === true) {
@@ -142,7 +143,7 @@ export async function leaveGroup(
 export async function releasePartitions(
   context: GatewayContext,
   request: Requests['releasePartitions'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'releasePartitions'>> {
   const [group, memberId] = [checkGroupName(request.group), checkMemberId(request.memberId)]
   const partitions: [number, number, number][] = []
   for (const { topic: name, partition, generation } of boundedRows(
@@ -159,7 +160,7 @@ export async function releasePartitions(
 export async function commitOffsets(
   context: GatewayContext,
   request: CommitRequest,
-): Promise<Frame> {
+): Promise<ServiceResponse<'commitOffsets'>> {
   const commit = await commitOf(context, request)
   const decision = await proposeOrThrow(context, { type: 'commitOffsets', ...commit })
   countCommit(context, commit.group)
@@ -206,11 +207,11 @@ export async function fetchOffsets(
   context: GatewayContext,
   request: Requests['fetchOffsets'],
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'fetchOffsets'>> {
   const name = checkStoredGroupName(context, request.group)
   await context.broker.fresh()
   const group = context.broker.group(name)
-  const offsets: Frame[] = []
+  const offsets: Unbranded<CommittedOffset>[] = []
   for (const [topicId, topicOffsets] of group?.offsets ?? []) {
     const topic = context.broker.topicById(topicId)?.name
     if (topic !== undefined && access?.mayDescribe('topic', topic) === false) continue
@@ -223,7 +224,7 @@ export async function fetchOffsets(
 export async function deleteGroup(
   context: GatewayContext,
   request: Requests['deleteGroup'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'deleteGroup'>> {
   const group = checkStoredGroupName(context, request.group)
   await requireNoShareConsumers(context, group)
   await proposeOrThrow(context, { type: 'deleteGroup', group })

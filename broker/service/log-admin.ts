@@ -1,7 +1,7 @@
 // Admin operations on the log and the cluster (protocol.md 7.1).
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
 import type { Caller } from './caller.ts'
@@ -14,8 +14,10 @@ import type { ServiceRules } from './topic-hooks.ts'
 const degradedSegmentsListedMax = 1000
 
 /** Describes the log. If this broker cannot catch up, the result has the reason in `stale`. */
-export async function describeLog(context: GatewayContext): Promise<Frame> {
-  const describe = (): Frame => {
+export async function describeLog(
+  context: GatewayContext,
+): Promise<ServiceResponse<'describeLog'>> {
+  const describe = (): ServiceResponse<'describeLog'> => {
     const log = context.broker.describeLog()
     const dirs = context.logDirs()
     return { ...log, segments: log.segments.map(each => ({ ...each, ...locationOf(each, dirs) })) }
@@ -30,7 +32,7 @@ export async function describeLog(context: GatewayContext): Promise<Frame> {
 }
 
 /** A log position that covers everything acknowledged before the request. */
-export async function snapshot({ broker }: GatewayContext): Promise<Frame> {
+export async function snapshot({ broker }: GatewayContext): Promise<ServiceResponse<'snapshot'>> {
   await broker.fresh()
   return { position: broker.applied }
 }
@@ -38,7 +40,7 @@ export async function snapshot({ broker }: GatewayContext): Promise<Frame> {
 export async function switchLog(
   { broker, applications }: GatewayContext,
   { spec, expectedIndex }: Requests['switchLog'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'switchLog'>> {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.switchLog(spec, expectedIndex)) }
 }
@@ -46,7 +48,7 @@ export async function switchLog(
 export async function checkSwitch(
   { broker, applications }: GatewayContext,
   { spec }: Requests['checkSwitch'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'checkSwitch'>> {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.checkSwitch(spec)) }
 }
@@ -54,18 +56,18 @@ export async function checkSwitch(
 export function describeLoad(
   { stats }: GatewayContext,
   { since }: Requests['describeLoad'],
-): Frame {
+): ServiceResponse<'describeLoad'> {
   return { points: [], switches: [], missing: [], ...stats.history?.describe(since) }
 }
 
-export async function sealLog(context: GatewayContext): Promise<Frame> {
+export async function sealLog(context: GatewayContext): Promise<ServiceResponse<'sealLog'>> {
   return { ...(await context.broker.sealLog()) }
 }
 
 export async function moveSegment(
   { broker, applications }: GatewayContext,
   { index, spec }: Requests['moveSegment'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'moveSegment'>> {
   await checkLoglet(applications.rules, spec)
   return { ...(await broker.moveSegment(index, spec)) }
 }
@@ -73,18 +75,18 @@ export async function moveSegment(
 export async function trimLog(
   { broker }: GatewayContext,
   { lsn, force = false }: Requests['trimLog'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'trimLog'>> {
   return { trim: await broker.trimLog(lsn, force) }
 }
 
 /** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
-export async function verifyLog(context: GatewayContext): Promise<Frame> {
+export async function verifyLog(context: GatewayContext): Promise<ServiceResponse<'verifyLog'>> {
   const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
   return { ok, entries, bytes, damaged: damaged.slice(0, 1000) }
 }
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
-export function describeCluster(context: GatewayContext): Frame {
+export function describeCluster(context: GatewayContext): ServiceResponse<'describeCluster'> {
   const lost = context.cluster?.degradedSegments() ?? []
   return {
     nodes: context.nodes().map(node => ({ ...node })),
@@ -96,7 +98,7 @@ export function describeCluster(context: GatewayContext): Frame {
 export async function addNode(
   context: GatewayContext,
   { node, peerUrl }: Requests['addNode'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'addNode'>> {
   await requireCluster(context).addNode(node, peerUrl)
   return { node, peerUrl }
 }
@@ -104,7 +106,7 @@ export async function addNode(
 export async function removeNode(
   context: GatewayContext,
   { node }: Requests['removeNode'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'removeNode'>> {
   await requireCluster(context).removeNode(node)
   return { node }
 }
@@ -124,7 +126,7 @@ export function health(
   context: GatewayContext,
   _: Requests['health'],
   { access, principal }: Caller,
-): Frame {
+): ServiceResponse<'health'> {
   const clusterOperations = (
     ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
   ).filter(operation => access?.may('cluster', clusterName, operation) !== false)
@@ -140,7 +142,10 @@ export function health(
 }
 
 /** The log directories require the describe permission on the cluster, as in the metrics and in DescribeLogDirs. */
-export function healthFor(context: GatewayContext, access: Access | undefined): Frame {
+export function healthFor(
+  context: GatewayContext,
+  access: Access | undefined,
+): ServiceResponse<'health'> {
   const mayDescribe = access?.may('cluster', clusterName, 'describe') !== false
   return {
     ...context.broker.health(),

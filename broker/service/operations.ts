@@ -51,6 +51,7 @@ import {
 import { produce } from './produce.ts'
 import { publish } from './publish.ts'
 import type { Requests } from './requests.ts'
+import type { HandlerResponse } from './responses.ts'
 import { searchRecords } from './search/search-records.ts'
 import {
   createAcls,
@@ -92,20 +93,20 @@ import {
 } from './topic-admin.ts'
 import { abortTransaction, listTransactions } from './transactions.ts'
 
-export type Handler<R, C extends Caller = Caller> = (
+export type Handler<R, C extends Caller = Caller, T = Frame> = (
   context: GatewayContext,
   request: R,
   caller: C,
   call: Call,
-) => Frame | Promise<Frame>
+) => T | Promise<T>
 
-export interface Operation<R, C extends Caller = Caller> {
+export interface Operation<R, C extends Caller = Caller, T = Frame> {
   /** Category for metrics and admission control. Under overload, `produce` is shed. */
   readonly api: Api
   /** A cluster permission that is checked before the request is even parsed. */
   readonly clusterPermission?: AclOperation
   readonly rule: Rule<R>
-  readonly handle: Handler<R, C>
+  readonly handle: Handler<R, C, T>
   /** For `produce`. A request without records is never shed: it frees resources, or only reads. Default: true. */
   readonly hasRecords?: (request: R) => boolean
   /**
@@ -126,19 +127,23 @@ export type GeneralOperation = Exclude<keyof Requests, MemberOperation>
 type Operations = {
   readonly [Op in keyof Requests]: Operation<
     Requests[Op],
-    Op extends MemberOperation ? MemberCaller : Caller
+    Op extends MemberOperation ? MemberCaller : Caller,
+    Frame & HandlerResponse<Op>
   >
 }
 
-const admin = <R>(rule: Rule<R>, handle: Handler<R>): Operation<R> => ({
+const admin = <R, T>(rule: Rule<R>, handle: Handler<R, Caller, T>): Operation<R, Caller, T> => ({
   api: 'admin',
   rule,
   handle,
   isListing: true,
 })
 
-const clusterAdmin = <R>(clusterPermission: AclOperation, handle: Handler<R>): Operation<R> => ({
-  ...admin<R>(anyPrincipal, handle),
+const clusterAdmin = <R, T>(
+  clusterPermission: AclOperation,
+  handle: Handler<R, Caller, T>,
+): Operation<R, Caller, T> => ({
+  ...admin<R, T>(anyPrincipal, handle),
   clusterPermission,
 })
 

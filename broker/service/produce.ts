@@ -2,7 +2,7 @@
 
 import { type BatchHeader, findKeyless } from '../../wire/batches/batch.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type { Command } from '../state/commands.ts'
 import { cleanupPolicy } from '../state/topics/topic-policy.ts'
@@ -20,7 +20,7 @@ export function produce(
   request: ProduceRequest,
   caller: Caller,
   call: Call,
-): Promise<Frame> {
+): Promise<ServiceResponse<'produce'>> {
   const topic = context.topics.find(request.topic, caller)
   return topic instanceof Promise
     ? topic.then(found => produceTo(context, request, caller, call, found))
@@ -33,7 +33,7 @@ async function produceTo(
   caller: Caller,
   call: Call,
   topic: TopicState,
-): Promise<Frame> {
+): Promise<ServiceResponse<'produce'>> {
   if (topic.partitions[partition] === undefined)
     await context.topics.findPartition(topic, partition)
   const header = checkBatchFor(context, topic, batch)
@@ -117,7 +117,9 @@ export function checkPartitions({ settings }: GatewayContext, partitions: number
 }
 
 /** The response field for a request that was delayed by a reconfiguration (protocol.md 7.2). */
-export function sealedAndRetried({ sealedAndRetried: retry }: ProposalResult): Frame | undefined {
+export function sealedAndRetried({
+  sealedAndRetried: retry,
+}: ProposalResult): Pick<ServiceResponse<'produce'>, 'sealedAndRetried'> | undefined {
   if (retry === undefined) return undefined
   const { index, pauseMs } = retry
   return { sealedAndRetried: { index, pauseMs: Math.round(pauseMs * 10) / 10 } }

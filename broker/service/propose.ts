@@ -1,7 +1,6 @@
 // Proposes commands to the log on behalf of a request.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type { Command } from '../state/commands.ts'
 import type { Rejection } from '../state/decisions.ts'
@@ -39,13 +38,13 @@ export const noPreparation = (): undefined => undefined
  * Runs a request on its producer's command lane, if it has one. Asynchronous work before the proposal belongs in
  * `prepare`: `run` MUST propose before its first await, so that the lane keeps its order.
  */
-export async function runOnLane<T>(
+export async function runOnLane<T, R>(
   { broker }: GatewayContext,
   { producer }: { readonly producer?: ProducerIdentity | undefined },
   caller: Caller,
   prepare: () => T | Promise<T>,
-  run: (producer: { readonly producer?: ProducerIdentity }, prepared: T) => Promise<Frame>,
-): Promise<Frame> {
+  run: (producer: { readonly producer?: ProducerIdentity }, prepared: T) => Promise<R>,
+): Promise<R> {
   if (producer === undefined) return run({}, await prepare())
   const slot = caller.enterLane(`${producer.id}/command`)
   try {

@@ -6,7 +6,7 @@ import { readBatchHeader } from '../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
 import { partitionForKey } from '../../wire/batches/partitioner.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type {
   Conditions,
@@ -66,7 +66,7 @@ export interface PublishAddition {
 }
 
 export interface Published {
-  readonly response: Frame
+  readonly response: ServiceResponse<'publish'>
   /** The base offsets of the added batches, which the response does not include. */
   readonly added: readonly PartitionOffset[]
 }
@@ -82,7 +82,7 @@ export async function publish(
   context: GatewayContext,
   request: PublishRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'publish'>> {
   const { batches, commit, ack } = request
   if (batches?.length === 0 && commit === undefined && ack === undefined)
     throw new LogloomError('INVALID_REQUEST', 'publish: field batches is empty', {

@@ -2,10 +2,11 @@
 // authorization, audit, admission control and the handlers work on them.
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
+import type { QuotaEntity } from '../../wire/responses/security.ts'
 import type { DecodeOutput, EncodedRecord } from '../../wire/schemas.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
-import type { ClientQuota, QuotaEntity } from '../security/client-quota.ts'
+import type { ClientQuota } from '../security/client-quota.ts'
 import type { Quota } from '../security/quota.ts'
 import type { SaltedPassword } from '../security/scram.ts'
 import type { ScramMechanism } from '../security/scram-credential.ts'

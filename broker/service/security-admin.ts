@@ -3,6 +3,7 @@
 import { apiKeyHashBytes, apiKeyIdPattern } from '../../wire/api-key.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { type AclBinding, bindingKey, matches } from '../security/acl.ts'
 import { entityKey } from '../security/client-quota.ts'
 import { clusterName } from '../security/grant.ts'
@@ -28,7 +29,7 @@ export async function createToken(
   context: GatewayContext,
   request: CreateTokenRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'createToken'>> {
   const id = checkTokenId(request.tokenId)
   const principal = checkPrincipal(request.principal)
   const { hash, scram, description = '' } = request
@@ -62,7 +63,7 @@ export async function createToken(
       description,
       ...(expiresAt === undefined ? {} : { expiresAt }),
     })
-    return resultOf(decision, {
+    return resultOf<ServiceResponse<'createToken'>>(decision, {
       matching: { tokenId: id, principal, description },
       required: ['createdAt'],
       optional: ['expiresAt'],
@@ -74,11 +75,14 @@ export async function revokeToken(
   context: GatewayContext,
   request: Requests['revokeToken'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'revokeToken'>> {
   const id = checkTokenId(request.tokenId)
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'revokeToken', ...producer, id })
-    return resultOf(decision, { matching: { tokenId: id }, required: ['principal'] })
+    return resultOf<ServiceResponse<'revokeToken'>>(decision, {
+      matching: { tokenId: id },
+      required: ['principal'],
+    })
   })
 }
 
@@ -86,7 +90,7 @@ export async function revokeToken(
 export async function listTokens(
   { broker }: GatewayContext,
   { after = '', limit = tokensListedMax }: Requests['listTokens'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'listTokens'>> {
   checkListLimit(limit, tokensListedMax, 'tokensListedMax')
   await broker.fresh()
   const keys = [...broker.security.apiKeys()].filter(key => key.id > after)
@@ -107,7 +111,7 @@ export async function createAcls(
   context: GatewayContext,
   request: Requests['createAcls'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'createAcls'>> {
   const { bindings } = request
   if (bindings.length === 0 || bindings.length > aclsPerCommandMax)
     throw invalid(
@@ -123,7 +127,7 @@ export async function createAcls(
     )
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'createAcls', ...producer, bindings })
-    return resultOf(decision, { required: ['created'] })
+    return resultOf<ServiceResponse<'createAcls'>>(decision, { required: ['created'] })
   })
 }
 
@@ -131,7 +135,7 @@ export async function deleteAcls(
   context: GatewayContext,
   request: Requests['deleteAcls'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'deleteAcls'>> {
   const { filter, dryRun = false } = request
   if (dryRun) {
     await context.broker.fresh()
@@ -141,15 +145,17 @@ export async function deleteAcls(
   }
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { type: 'deleteAcls', ...producer, filter })
-    const result = resultOf(decision, { required: ['deleted', 'more'] })
-    return { ...result, deleted: forClients(result['deleted'] as readonly AclBinding[]) }
+    const result = resultOf<ServiceResponse<'deleteAcls'>>(decision, {
+      required: ['deleted', 'more'],
+    })
+    return { ...result, deleted: forClients(result.deleted) }
   })
 }
 
 export async function listAcls(
   { broker }: GatewayContext,
   { filter = {}, asStored = false }: Requests['listAcls'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'listAcls'>> {
   await broker.fresh()
   const bindings = [...broker.security.acls()].filter(each => matches(filter, each))
   return { bindings: asStored ? bindings : forClients(bindings) }
@@ -165,7 +171,7 @@ export async function setQuota(
   context: GatewayContext,
   request: Requests['setQuota'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'setQuota'>> {
   const principal = checkPrincipal(request.principal, true)
   const { quota } = request
   return runOnLane(context, request, caller, noPreparation, async producer => {
@@ -175,11 +181,16 @@ export async function setQuota(
       principal,
       ...(quota === null ? {} : { quota }),
     })
-    return resultOf(decision, { matching: { principal }, required: ['quota'] })
+    return resultOf<ServiceResponse<'setQuota'>>(decision, {
+      matching: { principal },
+      required: ['quota'],
+    })
   })
 }
 
-export async function listQuotas({ broker }: GatewayContext): Promise<Frame> {
+export async function listQuotas({
+  broker,
+}: GatewayContext): Promise<ServiceResponse<'listQuotas'>> {
   await broker.fresh()
   const quotas = [...broker.security.quotas()].map(([principal, quota]) => ({ principal, quota }))
   return { quotas: quotas.sort((a, b) => (a.principal < b.principal ? -1 : 1)) }
@@ -189,16 +200,18 @@ export async function setClientQuota(
   context: GatewayContext,
   request: Requests['setClientQuota'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'setClientQuota'>> {
   const { entity, quota } = request
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { entity, ...producer, ...(quota === null ? {} : { quota }) }
     const decision = await proposeOrThrow(context, { type: 'setClientQuota', ...command })
-    return resultOf(decision, { required: ['entity', 'quota'] })
+    return resultOf<ServiceResponse<'setClientQuota'>>(decision, { required: ['entity', 'quota'] })
   })
 }
 
-export async function listClientQuotas({ broker }: GatewayContext): Promise<Frame> {
+export async function listClientQuotas({
+  broker,
+}: GatewayContext): Promise<ServiceResponse<'listClientQuotas'>> {
   await broker.fresh()
   return { quotas: sortedBy(broker.security.clientQuotas(), ({ entity }) => entityKey(entity)) }
 }
@@ -207,7 +220,7 @@ export async function setScramCredential(
   context: GatewayContext,
   request: Requests['setScramCredential'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'setScramCredential'>> {
   const { mechanism, password } = request
   const principal = checkPrincipal(request.principal)
   const verifier = password === null ? undefined : passwordVerifier(mechanism, password)
@@ -219,7 +232,9 @@ export async function setScramCredential(
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const command = { principal, mechanism, ...producer, ...(verifier && { verifier }) }
     const decision = await proposeOrThrow(context, { type: 'setScramCredential', ...command })
-    return resultOf(decision, { matching: { principal, mechanism } })
+    return resultOf<ServiceResponse<'setScramCredential'>>(decision, {
+      matching: { principal, mechanism },
+    })
   })
 }
 
@@ -248,7 +263,9 @@ function checkScramUser(
 }
 
 /** Salts and keys are omitted, because only the broker needs them. */
-export async function listScramCredentials({ broker }: GatewayContext): Promise<Frame> {
+export async function listScramCredentials({
+  broker,
+}: GatewayContext): Promise<ServiceResponse<'listScramCredentials'>> {
   await broker.fresh()
   const all = sortedBy(
     broker.security.scramCredentials(),

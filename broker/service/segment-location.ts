@@ -4,8 +4,8 @@ import { dirIdsOf } from '../../loglets/file/log-dirs.ts'
 import { parseKafkaAddress } from '../../loglets/kafka/address.ts'
 import { decodePlacement } from '../../loglets/native/placement.ts'
 import { type LogletSpec, leafKindOf, leafOf, leavesOf, parseSpec } from '../../loglets/spec.ts'
+import type { LogDirStatus } from '../../wire/responses/log.ts'
 import type { SegmentDescription } from '../engine/log-operations.ts'
-import type { LogDirStatus } from '../host/log-dir-status.ts'
 
 export interface SegmentLocation {
   /** The number of leaf loglets, or of their data partitions on Kafka. Absent if the spec does not determine it. */

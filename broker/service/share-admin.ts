@@ -1,7 +1,8 @@
 // Share group administration (protocol.md 11.4).
 
 import { mapSliced } from '../../wire/async/time-slice.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { GroupListing, ShareGroupDescription } from '../../wire/responses/groups.ts'
+import type { Unbranded } from '../../wire/responses/responses.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import type { PartitionState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
@@ -13,7 +14,7 @@ export function shareListing(
   group: ShareGroup,
   consumers: ShareConsumers,
   only?: number,
-) {
+): GroupListing {
   const members = shareMembersOf(group, consumers).length
   let lag = 0
   for (const [topicId, partition] of partitionIdsOf(group))
@@ -26,7 +27,7 @@ export async function shareDescription(
   context: GatewayContext,
   group: ShareGroup,
   isVisible: (topic: string) => boolean,
-): Promise<Frame> {
+): Promise<Unbranded<ShareGroupDescription>> {
   const { broker } = context
   const members = shareMembersOf(group, await fetchShareConsumers(context, group.name))
   const found = await mapSliced([...group.partitions.values()], partition => {

@@ -7,6 +7,7 @@ import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { Delivered } from '../../wire/responses/groups.ts'
 import { readPage } from '../engine/read/read-range.ts'
 import type { ReadResult } from '../engine/read/reader.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
@@ -59,11 +60,11 @@ export async function deliver(
   acquiredRuns: readonly AcquiredRun[],
   format: ReadFormat,
   call: Call,
-): Promise<readonly Frame[]> {
+): Promise<readonly Delivered[]> {
   const reply: Reply = { format, call, budget: new RecordBudget(), undelivered: [] }
   try {
     const partitions = byPartition(acquiredRuns)
-    const rows: (Frame | undefined)[] = []
+    const rows: (Delivered | undefined)[] = []
     // Reads that start together are joined. The `records` format fills one budget, in order.
     const concurrency = format.records ? 1 : partitions.length
     await forEachConcurrent(partitions, concurrency, async (runs, i) => {

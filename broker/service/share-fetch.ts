@@ -1,6 +1,6 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../state/share-limits.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -27,7 +27,7 @@ export async function shareFetch(
   request: ShareFetchRequest,
   caller: Caller,
   call: Call,
-): Promise<Frame> {
+): Promise<ServiceResponse<'shareFetch'>> {
   const { settings } = context
   const name = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)

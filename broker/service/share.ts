@@ -1,7 +1,8 @@
 // Share group operations other than fetching (protocol.md 11): open, acknowledge and leave.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { RejectedRange } from '../../wire/responses/groups.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { topicsPerMemberMax } from '../state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../state/groups/group-configs.ts'
 import { type AckRun, ackTypes, type OffsetRun, type ShareAck } from '../state/share/commands.ts'
@@ -26,7 +27,7 @@ import { boundedRows, checkCount, checkGroupName, checkMemberId, checkRange } fr
 export async function openShareGroup(
   context: GatewayContext,
   request: OpenShareGroupRequest,
-): Promise<Frame> {
+): Promise<ServiceResponse<'openShareGroup'>> {
   const group = checkGroupName(request.group)
   const { topics: names, autoOffsetReset: reset = 'latest', keepsDead = false } = request
   if (names.length === 0)
@@ -64,7 +65,7 @@ export async function shareAcknowledge(
   context: GatewayContext,
   request: AcknowledgeRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'shareAcknowledge'>> {
   // Records of a deleted topic are not held by any member, but the other acknowledgments must still take effect.
   const missing: RecordRun[] = []
   const prepare = (): Promise<ShareAck> => shareAckOf(context, request, missing)
@@ -76,8 +77,9 @@ export async function shareAcknowledge(
       ...ack,
       acks: accepted,
     })
-    const result = resultOf(decision, { optional: ['refused'] })
-    const refused = (result['refused'] ?? []) as readonly OffsetRun[]
+    const { refused = [] } = resultOf<{ refused?: readonly OffsetRun[] }>(decision, {
+      optional: ['refused'],
+    })
     const nameOf = (topicId: number): string => context.broker.topicById(topicId)?.name ?? ''
     return {
       refused: [
@@ -87,7 +89,12 @@ export async function shareAcknowledge(
           const [topicId, ...rest] = run
           const { code, message, details } = tooManyDelays(context, run)
           const range = [rest[0], rest[1], rest[2]] as const
-          return { ...rejectedRow(nameOf(topicId), range), code, message, limit: details['limit'] }
+          return {
+            ...rejectedRow(nameOf(topicId), range),
+            code,
+            message,
+            limit: details['limit'] as number,
+          }
         }),
       ],
     }
@@ -97,14 +104,14 @@ export async function shareAcknowledge(
 const rejectedRow = (
   topic: string,
   [partition, offset, count]: readonly [number, number, number],
-): Frame => ({ topic, partition, offset, count })
+): RejectedRange => ({ topic, partition, offset, count })
 
 /** Releases all records that the member holds, other than `except`, without counting a delivery. */
 export async function leaveShareGroup(
   context: GatewayContext,
   request: Requests['leaveShareGroup'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'leaveShareGroup'>> {
   const group = checkGroupName(request.group)
   const memberId = checkMemberId(request.memberId)
   abortFetch(caller, memberKey(group, memberId))
@@ -120,7 +127,7 @@ export async function leaveShareGroup(
     memberId,
     except,
   })
-  return { released: result['released'] }
+  return { released: result['released'] as number }
 }
 
 /**

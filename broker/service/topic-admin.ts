@@ -2,7 +2,7 @@
 
 import { mapSliced, nextSlice } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import { checkNewTopicName, checkTopicName } from '../../wire/topic-name.ts'
@@ -41,6 +41,7 @@ import type {
   NoParams,
   Requests,
 } from './requests.ts'
+import type { HandlerResponse } from './responses.ts'
 import {
   checkCompactionLags,
   checkUnset,
@@ -56,7 +57,7 @@ export async function createTopic(
   context: GatewayContext,
   request: CreateTopicRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<HandlerResponse<'createTopic'>> {
   const { topic, ifNotExists = false } = request
   if (context.broker.topicByName(topic) === undefined) checkNewTopicName(topic)
   const { principal } = caller
@@ -82,7 +83,7 @@ export async function createTopic(
   }
   return runOnLane(context, request, caller, noPreparation, async producer => {
     const decision = await proposeOrThrow(context, { ...command, ...producer })
-    const result = resultOf(decision, {
+    const result = resultOf<ServiceResponse<'createTopic'>>(decision, {
       matching: { topic },
       required: ['topicId', 'partitions', 'created'],
     })
@@ -96,13 +97,16 @@ export async function deleteTopic(
   context: GatewayContext,
   request: Requests['deleteTopic'],
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'deleteTopic'>> {
   const { topic: name } = request
   const prepare = (): Promise<number> => topicIdFor(context, request)
   return runOnLane(context, request, caller, prepare, async (producer, topicId) => {
     const decision = await context.broker.propose({ type: 'deleteTopic', ...producer, topicId })
     const accepted = acceptedOrThrow(withName(decision, name))
-    return resultOf(accepted, { matching: { topic: name }, required: ['topicId'] })
+    return resultOf<ServiceResponse<'deleteTopic'>>(accepted, {
+      matching: { topic: name },
+      required: ['topicId'],
+    })
   })
 }
 
@@ -110,7 +114,7 @@ export async function alterTopic(
   context: GatewayContext,
   request: AlterTopicRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'alterTopic'>> {
   const { topic, partitions } = request
   const prepare = (): Promise<Change> => changeOf(context, request)
   if (request.dryRun === true) return { topic, config: (await prepare()).config }
@@ -119,12 +123,15 @@ export async function alterTopic(
     // Adding many partitions blocks the event loop, so yield before continuing.
     if (partitions !== undefined) await nextSlice()
     context.broker.enforceRetention()
-    const result = resultOf(acceptedOrThrow(withName(decision, topic)), {
-      matching: { topic },
-      required: ['config'],
-      optional: ['partitions'],
-    })
-    const all = settableConfig(result.config as Record<string, string>)
+    const result = resultOf<ServiceResponse<'alterTopic'>>(
+      acceptedOrThrow(withName(decision, topic)),
+      {
+        matching: { topic },
+        required: ['config'],
+        optional: ['partitions'],
+      },
+    )
+    const all = settableConfig(result.config)
     const mayReadConfig = caller.access?.may('topic', topic, 'describeConfigs') !== false
     const config = mayReadConfig ? all : command.config
     return { ...result, config, ...configWarnings(context, config) }
@@ -181,7 +188,7 @@ function checkPartitionQuota(
 export async function deleteRecords(
   context: GatewayContext,
   request: Requests['deleteRecords'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'deleteRecords'>> {
   const topic = await currentTopic(context, request.topic)
   const { partition } = context.topics.partition(topic, request.partition)
   const forced = await endsLoss(context, topic, partition, request.before)
@@ -209,7 +216,7 @@ export async function deleteRecords(
     step = broker.stepBelow(topic.id, partition, request.before)
   }
   const decision = await proposeOrThrow(context, { ...command, before: request.before })
-  return { ...decision.result }
+  return { ...decision.result } as ServiceResponse<'deleteRecords'>
 }
 
 /** Whether an application owns the topic, and an unreadable range ends at `offset` or is already deleted. */
@@ -233,7 +240,7 @@ export async function listTopics(
   context: GatewayContext,
   _request: NoParams,
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'listTopics'>> {
   await context.broker.fresh()
   const all = [...context.broker.topics()]
   const visible =
@@ -245,7 +252,7 @@ export async function listTopics(
     // Deleted records of the first batch are still stored in it.
     records: sum(topic, p => Math.min(p.records, p.next - p.start)),
     bytes: sum(topic, p => p.bytes),
-    ...(topic.config[tableConfigKey] === 'true' && { table: true }),
+    ...(topic.config[tableConfigKey] === 'true' && { table: true as const }),
   }))
   return { topics: topics.sort((a, b) => (a.topic < b.topic ? -1 : 1)) }
 }
@@ -258,7 +265,7 @@ export async function describeTopic(
   context: GatewayContext,
   { topic: name, allowStale = false, brief = false }: DescribeTopicRequest,
   { access }: Caller,
-): Promise<Frame> {
+): Promise<HandlerResponse<'describeTopic'>> {
   const topic = await currentTopic(context, name).catch((error: unknown) => {
     const isUnavailable = error instanceof LogloomError && error.code === 'LOG_UNAVAILABLE'
     const known = context.broker.topicByName(name)
@@ -268,36 +275,36 @@ export async function describeTopic(
   const isOwned = topic.config[ownerKey] !== undefined
   const isOperator = access === undefined || access.may('cluster', clusterName, 'describe')
   const mayReadConfig = access?.may('topic', name, 'describeConfigs') !== false
-  return {
+  const description = {
     topic: topic.name,
     topicId: topic.id,
     config: mayReadConfig ? settableConfig(topic.config) : clientConfig(topic.config),
     ...(!brief && mayReadConfig && { settings: settingsOf(context, topic.config) }),
-    ...(topic.config[tableConfigKey] === 'true' && { table: true }),
+    ...(topic.config[tableConfigKey] === 'true' && { table: true as const }),
     ...(isOwned && isOperator ? { owner: ownerOf(topic) } : {}),
     createdAt: topic.createdAt,
     epochs: topic.epochs.map(epoch => ({ ...epoch })),
-    partitions: brief
-      ? topic.partitions.length
-      : topic.partitions.map(state => ({
-          partition: state.partition,
-          startOffset: state.start,
-          endOffset: lastStableOffset(state),
-          bytes: state.bytes,
-        })),
   }
+  if (brief) return { ...description, partitions: topic.partitions.length }
+  const partitions = topic.partitions.map(state => ({
+    partition: state.partition,
+    startOffset: state.start,
+    endOffset: lastStableOffset(state),
+    bytes: state.bytes,
+  }))
+  return { ...description, partitions }
 }
 
 /** The settings that producers and SQL need, and therefore get without `describeConfigs`. */
-function clientConfig(config: TopicState['config']): Frame {
+function clientConfig(config: TopicState['config']): TopicState['config'] {
   const keys = ['max.message.bytes', sqlColumnsKey].filter(key => key in config)
-  return Object.fromEntries(keys.map(key => [key, config[key]]))
+  return Object.fromEntries(keys.map(key => [key, config[key] as string]))
 }
 
 export async function listOffsets(
   context: GatewayContext,
   { topic: name, partition: requested, at, asOf: position }: ListOffsetsRequest,
-): Promise<Frame> {
+): Promise<ServiceResponse<'listOffsets'>> {
   const { broker } = context
   const topic = await currentTopic(context, name)
   const asOf = await asOfPosition(context, position)
@@ -311,18 +318,20 @@ export async function listOffsets(
     return broker.offsetAt(topic.id, partition, at, past)
   }
   const offsets = await mapSliced(partitions, offsetOf)
-  return { offsets: partitions.map(({ partition }, i) => ({ partition, offset: offsets[i] })) }
+  return {
+    offsets: partitions.map(({ partition }, i) => ({ partition, offset: offsets[i] as number })),
+  }
 }
 
 export async function initProducer(
   context: GatewayContext,
   { producerId, producerEpoch, transactionalId }: InitProducerRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'initProducer'>> {
   const { principal } = caller
   if (transactionalId !== undefined) checkMemberId(transactionalId, 'transactionalId')
   if (producerId !== undefined) await checkProducerOwner(context.broker, caller, producerId)
-  const init = async (name?: string): Promise<Frame> => {
+  const init = async (name?: string): Promise<ServiceResponse<'initProducer'>> => {
     const owner = name === undefined ? ownerName(principal) : ownerIn(name)
     const decision = await proposeOrThrow(context, {
       type: 'initProducer',
@@ -331,11 +340,11 @@ export async function initProducer(
       ...(name === undefined ? {} : { transactionalId: name }),
       ...(owner === undefined ? {} : { owner }),
     })
-    return { ...decision.result }
+    return { ...decision.result } as ServiceResponse<'initProducer'>
   }
   if (transactionalId === undefined) return init()
   const own = qualifyTransactionalId(principal, transactionalId)
-  let identity: Frame = {}
+  let identity = { producerId: -1, producerEpoch: -1 }
   for (const name of await idsToInitialize(context, caller, transactionalId, own, producerId))
     identity = await init(name)
   return identity

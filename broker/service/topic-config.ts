@@ -1,8 +1,8 @@
 // Validates and describes topic configs; config/topic-settings.ts defines the keys.
 
 import { LogloomError } from '../../wire/errors.ts'
-import type { Frame } from '../../wire/frames/frame.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import type { ConfigWarnings } from '../../wire/responses/topics.ts'
 import { sqlColumnsBytesMax, sqlColumnsKey } from '../../wire/sql.ts'
 import { quantities } from '../../wire/text/units.ts'
 import type { Settings } from '../config/settings.ts'
@@ -149,7 +149,10 @@ interface SettingEntry {
 }
 
 /** The response field that names the settings of `config` that do not apply as given. */
-export function configWarnings(context: GatewayContext, config: Config): Frame | undefined {
+export function configWarnings(
+  context: GatewayContext,
+  config: Config,
+): ConfigWarnings | undefined {
   const warnings = settingsOf(context, config).flatMap(({ name, note }) =>
     note === undefined ? [] : `${name} ${note}`,
   )

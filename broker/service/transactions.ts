@@ -1,6 +1,8 @@
 // Admin operations on open transactions, each of which holds back the last stable offset.
 
-import type { Frame } from '../../wire/frames/frame.ts'
+import type { TransactionDescription } from '../../wire/responses/broker.ts'
+import type { PartitionOffset } from '../../wire/responses/positions.ts'
+import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { Transaction } from '../state/transactions/transaction.ts'
 import type { GatewayContext } from './context.ts'
 import { clientTransactionalId, ownerIn } from './producer-owner.ts'
@@ -15,10 +17,10 @@ const partitionsListedMax = 10
 export async function listTransactions(
   { broker }: GatewayContext,
   { limit = transactionsListedMax }: Requests['listTransactions'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'listTransactions'>> {
   checkListLimit(limit, transactionsListedMax, 'transactionsListedMax')
   await broker.fresh()
-  const rows: Frame[] = []
+  const rows: TransactionDescription[] = []
   for (const transaction of broker.transactions.open()) {
     if (rows.length === limit) break
     rows.push(describe(broker, transaction))
@@ -26,10 +28,13 @@ export async function listTransactions(
   return { total: broker.transactions.openCount, transactions: rows }
 }
 
-function describe(broker: GatewayContext['broker'], transaction: Transaction): Frame {
+function describe(
+  broker: GatewayContext['broker'],
+  transaction: Transaction,
+): TransactionDescription {
   const { commits, number, places, producerId, startedAt, timeoutMs, transactionalId } = transaction
   const owner = ownerIn(transactionalId)
-  const listed: Frame[] = []
+  const listed: PartitionOffset[] = []
   for (const { first: offset, partition, topicId } of places.values()) {
     if (listed.length === partitionsListedMax) break
     const topic = broker.topicById(topicId)?.name
@@ -53,7 +58,7 @@ function describe(broker: GatewayContext['broker'], transaction: Transaction): F
 export async function abortTransaction(
   { broker }: GatewayContext,
   { transaction: number }: Requests['abortTransaction'],
-): Promise<Frame> {
+): Promise<ServiceResponse<'abortTransaction'>> {
   await broker.fresh()
   for (const { number: transaction, transactionalId } of broker.transactions.open()) {
     if (transaction !== number) continue

@@ -1,6 +1,7 @@
 // Copies the state that a snapshot needs, with apply paused. The copy is minimal, so that writes stall for only
 // milliseconds. Immutable values are shared with the live state and converted for the archive later.
 
+import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import type { AclBinding } from '../security/acl.ts'
 import type { ApiKey } from '../security/api-key.ts'
 import type { ClientQuotaEntry } from '../security/client-quota.ts'
@@ -14,7 +15,6 @@ import type { Steps } from '../state/steps.ts'
 import {
   compactedEnd,
   lastStableOffset,
-  type PartitionEpoch,
   type PartitionState,
   type TopicState,
 } from '../state/topics/topics.ts'

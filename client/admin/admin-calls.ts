@@ -1,6 +1,7 @@
 // The options common to all admin calls, and the ways in which those calls are sent.
 
 import type { Frame } from '../../wire/index.ts'
+import type { Responses } from '../../wire/responses/responses.ts'
 import { nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
 import { unknownOption } from '../base/check-options.ts'
 import { clampedOption } from '../base/validate-number.ts'
@@ -14,8 +15,8 @@ export interface AdminOptions {
 
 /** How {@link Admin} sends requests. `query` is retried freely, and `mutate` takes effect at most once. */
 export interface AdminCalls {
-  query(op: string, fields: Frame, o: AdminOptions): Promise<Frame>
-  mutate(op: string, fields: Frame, o: AdminOptions): Promise<Frame>
+  query<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
+  mutate<Op extends keyof Responses>(op: Op, fields: Frame, o: AdminOptions): Promise<Responses[Op]>
 }
 
 /** The options of each admin operation, in addition to the common ones. */

@@ -6,6 +6,47 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
+import type {
+  BrokerDescription,
+  BrokerHealth,
+  ConnectionDescription,
+  TransactionDescription,
+} from '../../wire/responses/broker.ts'
+import type {
+  CommittedOffset,
+  GroupDescription,
+  GroupListing,
+  OffsetReset,
+  ShareGroupDescription,
+} from '../../wire/responses/groups.ts'
+import type {
+  ClusterNodeStatus,
+  LogDescription,
+  LogDirDrain,
+  LogSwitch,
+  LogVerification,
+  LostSegmentCopies,
+  SegmentMove,
+  SwitchCheck,
+} from '../../wire/responses/log.ts'
+import type { Responses } from '../../wire/responses/responses.ts'
+import type {
+  AclBinding,
+  ClientQuota,
+  ClientQuotaListing,
+  Quota,
+  QuotaEntity,
+  ScramCredential,
+  TokenListing,
+} from '../../wire/responses/security.ts'
+import type {
+  AlteredTopic,
+  CreatedTable,
+  CreatedTopic,
+  TableListing,
+  TopicDescription,
+  TopicListing,
+} from '../../wire/responses/topics.ts'
 import type { DecodedFields, EncodedRecord } from '../../wire/schemas.ts'
 import type { SearchPage } from '../../wire/search.ts'
 import { checkOptions } from '../base/check-options.ts'
@@ -18,38 +59,11 @@ import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { explainUnknownOp } from '../table/lookup.ts'
 import { type AdminCalls, type AdminOptions, checkAdminOptions } from './admin-calls.ts'
-import type {
-  BrokerDescription,
-  BrokerHealth,
-  ConnectionDescription,
-  TransactionDescription,
-} from './broker-description.ts'
 import { decodeRecords } from './decode-records.ts'
-import {
-  type CommittedOffset,
-  type GroupDescription,
-  type GroupListing,
-  type OffsetReset,
-  type ResetOffsetsOptions,
-  resetFields,
-  type ShareGroupDescription,
-} from './group-admin.ts'
-import type {
-  ClusterNodeStatus,
-  LogDescription,
-  LogDirDrain,
-  LogSwitch,
-  LogVerification,
-  LostSegmentCopies,
-  SegmentMove,
-  SwitchCheck,
-} from './log-admin.ts'
+import { type ResetOffsetsOptions, resetFields } from './group-admin.ts'
 import { type SearchOptions, searchRecords } from './search-records.ts'
 import {
-  type AclBinding,
   type AclFilter,
-  type ClientQuota,
-  type ClientQuotaListing,
   type CreatedToken,
   createAcls,
   createToken,
@@ -60,22 +74,8 @@ import {
   type NewToken,
   newScopedTokenFields,
   newTokenFields,
-  type Quota,
-  type QuotaEntity,
-  type ScramCredential,
-  type TokenListing,
 } from './security-admin.ts'
-import {
-  type AlteredTopic,
-  type CreatedTable,
-  type CreatedTopic,
-  type NewTopic,
-  newTopicFields,
-  type TableListing,
-  type TopicDescription,
-  type TopicListing,
-  type TopicSettings,
-} from './topic-admin.ts'
+import { type NewTopic, newTopicFields, type TopicSettings } from './topic-admin.ts'
 
 /** Default timeout of calls that read or copy large parts of the log. */
 const longTimeoutMs = 10 * 60_000
@@ -133,12 +133,12 @@ export class Admin {
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
     const fields = { table, ifNotExists, ...withoutUndefined({ config }) }
-    return this.#mutate<CreatedTable>('createTable', fields, options).catch(explainUnknownOp)
+    return this.#mutate('createTable', fields, options).catch(explainUnknownOp)
   }
 
   /** Lists the tables that the caller may describe. */
   listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
-    return this.#list<TableListing[]>('listTables', 'tables', {}, options).catch(explainUnknownOp)
+    return this.#list('listTables', 'tables', {}, options).catch(explainUnknownOp)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
@@ -174,7 +174,8 @@ export class Admin {
     options: AdminOptions & { readonly config?: Readonly<Record<string, string>> } = {},
   ): Promise<AlteredTopic & { readonly partitions: number }> {
     const { config } = options
-    return this.#mutate('alterTopic', { topic, partitions, ...(config && { config }) }, options)
+    const fields = { topic, partitions, ...(config && { config }) }
+    return this.#mutate('alterTopic', fields, options).then(altered => ({ partitions, ...altered }))
   }
 
   /** Lists the topics that the caller may describe. */
@@ -290,9 +291,13 @@ export class Admin {
     return this.#describeGroup('share', group, options)
   }
 
-  async #describeGroup<R>(type: string, group: string, options: AdminOptions): Promise<R> {
-    const found = await this.#query<R & { type: string }>('describeGroup', { group }, options)
-    if (found.type === type) return found
+  async #describeGroup<R extends Responses['describeGroup']>(
+    type: R['type'],
+    group: string,
+    options: AdminOptions,
+  ): Promise<R> {
+    const found = await this.#query('describeGroup', { group }, options)
+    if (found.type === type) return found as R
     const message = `${group} is a ${found.type} group`
     throw new LogloomError('INCONSISTENT_GROUP_PROTOCOL', message, { group, kind: found.type })
   }
@@ -537,7 +542,7 @@ export class Admin {
    */
   async closeConnection(id: number, options: AdminOptions = {}): Promise<boolean> {
     const fields = { connection: id }
-    return (await this.#sendOnce<{ closed: boolean }>('closeConnection', fields, options)).closed
+    return (await this.#sendOnce('closeConnection', fields, options)).closed
   }
 
   /**
@@ -561,7 +566,7 @@ export class Admin {
    */
   async abortTransaction(transaction: number, options: AdminOptions = {}): Promise<boolean> {
     const fields = { transaction }
-    return (await this.#sendOnce<{ aborted: boolean }>('abortTransaction', fields, options)).aborted
+    return (await this.#sendOnce('abortTransaction', fields, options)).aborted
   }
 
   /**
@@ -588,32 +593,53 @@ export class Admin {
     return clock.nowMs() - startMs
   }
 
-  async #query<R>(op: string, fields: Frame, options: AdminOptions): Promise<R> {
+  async #query<Op extends keyof Responses>(
+    op: Op,
+    fields: Frame,
+    options: AdminOptions,
+  ): Promise<Responses[Op]> {
     checkAdminOptions(op, options)
-    return withoutId(await this.#connection.call(op, fields, { ...options, failFast: true })) as R
+    return withoutId(
+      await this.#connection.call(op, fields, { ...options, failFast: true }),
+    ) as Responses[Op]
   }
 
   /** The list in one field of a query's response. */
-  async #list<R>(op: string, key: string, fields: Frame, options: AdminOptions): Promise<R> {
-    return (await this.#query<Frame>(op, fields, options))[key] as R
+  async #list<Op extends keyof Responses, Key extends keyof Responses[Op]>(
+    op: Op,
+    key: Key,
+    fields: Frame,
+    options: AdminOptions,
+  ): Promise<Responses[Op][Key]> {
+    return (await this.#query(op, fields, options))[key]
   }
 
-  async #mutate<R>(op: string, fields: Frame, options: AdminOptions): Promise<R> {
+  async #mutate<Op extends keyof Responses>(
+    op: Op,
+    fields: Frame,
+    options: AdminOptions,
+  ): Promise<Responses[Op]> {
     checkAdminOptions(op, options)
     const timeoutMs = options.timeoutMs ?? this.#connection.requestTimeoutMs
     return withoutId(
       await this.#commands.run(op, fields, { timeoutMs, signal: options.signal }),
-    ) as R
+    ) as Responses[Op]
   }
 
   /** Sends a non-idempotent request without retrying it. */
-  async #sendOnce<R>(op: string, fields: Frame, options: AdminOptions): Promise<R> {
+  async #sendOnce<Op extends keyof Responses>(
+    op: Op,
+    fields: Frame,
+    options: AdminOptions,
+  ): Promise<Responses[Op]> {
     checkAdminOptions(op, options)
     const timeoutMs = options.timeoutMs ?? this.#connection.requestTimeoutMs
     const link = await this.#connection.waitForLink({ timeoutMs, signal: options.signal })
     try {
       const signal = options.signal ? { signal: options.signal } : {}
-      return withoutId(await link.channel.request(op, fields, { timeoutMs, ...signal })) as R
+      return withoutId(
+        await link.channel.request(op, fields, { timeoutMs, ...signal }),
+      ) as Responses[Op]
     } catch (cause) {
       const code = cause instanceof LogloomError ? cause.code : ''
       if (code !== 'CONNECTION_CLOSED' && code !== 'TIMEOUT') throw cause

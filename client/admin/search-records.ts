@@ -55,7 +55,7 @@ export async function* searchRecords(
   let { cursor } = options
   do {
     const fields = withoutUndefined({ ...common, ...(cursor === undefined ? start : { cursor }) })
-    const page = (await calls.query('searchRecords', fields, callOptions)) as unknown as SearchPage
+    const page = await calls.query('searchRecords', fields, callOptions)
     cursor = page.cursor
     yield page
   } while (cursor !== undefined)

@@ -4,6 +4,7 @@
 // receives only its hash.
 
 import { formatApiKey } from '../../wire/api-key.ts'
+import type { AclBinding, ScopeGrant, TokenListing } from '../../wire/responses/security.ts'
 import type { KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { withoutUndefined } from '../base/values.ts'
@@ -28,15 +29,6 @@ export const newTokenFields: KnownOptions<NewToken> = {
   aliases: { ttl: 'ttlMs', expires: 'expiresAt', expiry: 'expiresAt', user: 'principal' },
 }
 
-/** Operations that a scoped token may perform on matching resources. */
-export interface ScopeGrant {
-  /** `row` allows `read` or `write` on some rows of a table, named `TABLE/KEY`, and nothing on the table's topic. */
-  readonly resource: 'topic' | 'group' | 'cluster' | 'row'
-  readonly pattern: 'literal' | 'prefixed'
-  readonly name: string
-  readonly operations: readonly ('read' | 'write' | 'create' | 'delete' | 'alter' | 'describe')[]
-}
-
 export interface NewScopedToken {
   readonly grants: readonly ScopeGrant[]
   /** The token's lifetime in ms. Default: 15 minutes. The broker's `mintedTokenLifetimeMaxMs` caps it. */
@@ -50,51 +42,9 @@ export const newScopedTokenFields: KnownOptions<NewScopedToken> = {
   aliases: { ttl: 'ttlMs' },
 }
 
-export interface TokenListing {
-  readonly tokenId: string
-  readonly principal: string
-  readonly description: string
-  /** Unix time in ms. */
-  readonly createdAt: number
-  readonly expiresAt: number | null
-}
-
 export interface CreatedToken extends TokenListing {
   /** The API key. It cannot be retrieved again. */
   readonly token: string
-}
-
-/** A password with which a Kafka client authenticates as `principal`. Kafka's tools create it. */
-export interface ScramCredential {
-  readonly principal: string
-  readonly mechanism: 'SCRAM-SHA-256' | 'SCRAM-SHA-512'
-  readonly iterations: number
-  /** Unix time in ms. A password change keeps it. */
-  readonly createdAt: number
-}
-
-export interface AclBinding {
-  /** A principal such as `User:alice`, or `User:*` for all principals. */
-  readonly principal: string
-  /** `deny` takes precedence. */
-  readonly permission: 'allow' | 'deny'
-  /** `delegationToken` and `user` come from Kafka's tools and have no effect. */
-  readonly resource: 'topic' | 'group' | 'cluster' | 'transactionalId' | 'delegationToken' | 'user'
-  readonly pattern: 'literal' | 'prefixed'
-  /** The literal name `*` matches every name. The cluster's name is `logloom`. */
-  readonly name: string
-  /** `describe` includes `describeConfigs`, and `alter` includes `alterConfigs`, unless the broker has `strictAcls`. */
-  readonly operation:
-    | ScopeGrant['operations'][number]
-    | 'describeConfigs'
-    | 'alterConfigs'
-    | 'clusterAction'
-    | 'idempotentWrite'
-    | 'createTokens'
-    | 'describeTokens'
-    | 'twoPhaseCommit'
-  /** The client's IP address, or a CIDR range. Absent if the binding applies to all hosts. */
-  readonly host?: string
 }
 
 /** `permission` defaults to `allow` and `pattern` to `literal`. The cluster resource needs no name. */
@@ -107,44 +57,6 @@ export type NewAclBinding = Pick<AclBinding, 'principal' | 'resource' | 'operati
  */
 export type AclFilter = Partial<Omit<AclBinding, 'pattern'>> & {
   readonly pattern?: AclBinding['pattern'] | 'match'
-}
-
-/** A principal's limits. Rates are per second; the others limit concurrent use. */
-export interface Quota {
-  readonly producerByteRate?: number
-  readonly consumerByteRate?: number
-  readonly requestRate?: number
-  readonly connections?: number
-  readonly inFlightBytes?: number
-  readonly topics?: number
-  readonly partitions?: number
-}
-
-/** What a client quota applies to: a principal, a Kafka `client.id`, both, or an IP address. */
-export interface QuotaEntity {
-  /** `User:*` is the default for all principals. */
-  readonly principal?: string
-  /** null is the default for all client ids. */
-  readonly clientId?: string | null
-  /** null is the default for all addresses. */
-  readonly ip?: string | null
-}
-
-/** Limits for Kafka clients. The byte rates need a `clientId`, and never lift the principal's {@link Quota}. */
-export interface ClientQuota {
-  readonly producerByteRate?: number
-  readonly consumerByteRate?: number
-  /** Stored for Kafka's tools; has no effect. */
-  readonly requestPercentage?: number
-  /** Stored for Kafka's tools; has no effect. */
-  readonly controllerMutationRate?: number
-  /** Of an `ip`. Stored for Kafka's tools; has no effect. */
-  readonly connectionCreationRate?: number
-}
-
-export interface ClientQuotaListing {
-  readonly entity: QuotaEntity
-  readonly quota: ClientQuota
 }
 
 const idAlphabet = 'abcdefghijklmnopqrstuvwxyz0123456789'
@@ -166,7 +78,7 @@ export async function createToken(
   const scram = await scramVerifiers(apiKey)
   const optional = withoutUndefined({ description, expiresAt, ttlMs })
   const fields = { tokenId, hash, scram, principal, ...optional }
-  const created = (await calls.mutate('createToken', fields, o)) as unknown as TokenListing
+  const created = await calls.mutate('createToken', fields, o)
   return { ...created, expiresAt: created.expiresAt ?? null, token: apiKey }
 }
 
@@ -178,9 +90,9 @@ export async function listTokens(
   for (;;) {
     const after = all.at(-1)?.tokenId
     const response = await calls.query('listTokens', withoutUndefined({ after }), o)
-    const tokens = response['tokens'] as readonly TokenListing[]
+    const tokens = response.tokens
     all.push(...tokens)
-    if (response['more'] !== true || tokens.length === 0) return all
+    if (response.more !== true || tokens.length === 0) return all
   }
 }
 
@@ -192,7 +104,7 @@ export async function createAcls(
   let created = 0
   for (let at = 0; at < bindings.length; at += bindingsPerRequest) {
     const chunk = bindings.slice(at, at + bindingsPerRequest)
-    created += Number((await calls.mutate('createAcls', { bindings: chunk }, o))['created'])
+    created += (await calls.mutate('createAcls', { bindings: chunk }, o)).created
   }
   return { created }
 }
@@ -205,13 +117,13 @@ export async function deleteAcls(
   const { dryRun = false, ...options } = o
   if (dryRun) {
     const response = await calls.query('listAcls', { filter }, options)
-    return response['bindings'] as readonly AclBinding[]
+    return response.bindings
   }
   const all: AclBinding[] = []
   for (;;) {
     const response = await calls.mutate('deleteAcls', { filter }, options)
-    all.push(...(response['deleted'] as readonly AclBinding[]))
-    if (response['more'] !== true) return all
+    all.push(...response.deleted)
+    if (response.more !== true) return all
   }
 }
 

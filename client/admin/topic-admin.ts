@@ -1,8 +1,6 @@
-// Admin types for topics and tables (protocol.md 2 and 14).
+// Options for new topics and tables (protocol.md 2 and 14).
 
 import type { KnownOptions } from '../base/check-options.ts'
-import type { Offset } from '../base/positions.ts'
-import type { PartitionEpoch } from '../connection/epochs.ts'
 
 export interface NewTopic extends TopicSettings {
   readonly topic: string
@@ -20,84 +18,4 @@ export interface TopicSettings {
   readonly partitions?: number
   /** Topic configuration with Kafka's dotted keys, such as `retention.ms`. */
   readonly config?: Readonly<Record<string, string>>
-}
-
-/** The result of a request that sets a topic's configuration. */
-export interface ConfigWarnings {
-  /** One sentence per setting of the topic that has no effect or is limited. Absent if there is none. */
-  readonly warnings?: readonly string[]
-}
-
-export interface AlteredTopic extends ConfigWarnings {
-  readonly topic: string
-  readonly config: Readonly<Record<string, string>>
-}
-
-export interface CreatedTopic extends ConfigWarnings {
-  readonly topic: string
-  readonly topicId: number
-  readonly partitions: number
-  /** False if the topic already existed and `ifNotExists` was set. */
-  readonly created: boolean
-}
-
-export interface TopicListing {
-  readonly topic: string
-  readonly topicId: number
-  readonly partitions: number
-  readonly records: number
-  readonly bytes: number
-  /** Set if the topic is a table's changelog. */
-  readonly table?: true
-}
-
-export interface CreatedTable {
-  readonly table: string
-  readonly topicId: number
-  /** False if the table already existed and `ifNotExists` was set. */
-  readonly created: boolean
-}
-
-export interface TableListing {
-  readonly table: string
-  readonly topicId: number
-  readonly rows: number
-  /** The size of the rows, not of the table's topic. */
-  readonly bytes: number
-}
-
-export interface TopicSetting {
-  readonly name: string
-  readonly value: string
-  readonly source: 'topic' | 'default'
-  /** False if the setting is stored, but has no effect on this topic. */
-  readonly effective: boolean
-  /** Set if the value does not apply as given. It continues the name: `has no effect: …` or `is limited to …`. */
-  readonly note?: string
-}
-
-export interface TopicDescription {
-  readonly topic: string
-  readonly topicId: number
-  /** The settings that the topic overrides. */
-  readonly config: Readonly<Record<string, string>>
-  /** The settings in effect, including defaults, and the overrides that have no effect. Absent before broker 0.7.0. */
-  readonly settings?: readonly TopicSetting[]
-  /** Set if the topic is a table's changelog. */
-  readonly table?: true
-  /**
-   * The principal that created the topic and whose quota it counts against, if any. Visible only to callers that may
-   * describe the cluster.
-   */
-  readonly owner?: string
-  /** Unix time in ms. */
-  readonly createdAt: number
-  /** The history of the partition count: one entry for the topic's creation and one for each increase. */
-  readonly epochs: readonly PartitionEpoch[]
-  readonly partitions: readonly {
-    readonly partition: number
-    readonly startOffset: Offset
-    readonly endOffset: Offset
-    readonly bytes: number
-  }[]
 }

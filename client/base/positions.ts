@@ -1,32 +1,21 @@
 // Offsets, LSNs and resume tokens.
 //
-// An offset counts the records of one partition, and an LSN counts the entries of the shared log. Branded types keep
-// them apart. A resume token holds the next offset of every partition that a reader covers, in base 36:
+// A resume token holds the next offset of every partition that a reader covers, in base 36:
 // `lr1~orders:0=2s,1=a;audit:0=7`.
 
 import type { LogloomError } from '../../wire/index.ts'
+import type {
+  Lsn,
+  Offset,
+  PartitionOffset,
+  TopicPartition,
+} from '../../wire/responses/positions.ts'
 import { invalidRequest } from './failures.ts'
 
-declare const offsetBrand: unique symbol
-declare const lsnBrand: unique symbol
-
-/** A record's position in its partition: a safe integer ≥ 0, or −1 if unknown (`acks: 0`). */
-export type Offset = number & { readonly [offsetBrand]: true }
-
-/** A log sequence number, which is a position in the shared log: a safe integer ≥ 0, or −1 if unknown (`acks: 0`). */
-export type Lsn = number & { readonly [lsnBrand]: true }
-
-export interface TopicPartition {
-  readonly topic: string
-  readonly partition: number
-}
+export type { Lsn, Offset, PartitionOffset, TopicPartition }
 
 export const partitionKey = ({ topic, partition }: TopicPartition): string =>
   `${topic}/${partition}`
-
-export interface PartitionOffset extends TopicPartition {
-  readonly offset: number
-}
 
 /** One partition's entry in a resume token. `next` is the next offset to read. */
 export interface Position extends TopicPartition {

@@ -7,13 +7,7 @@
 //   partition 2                  |----------►
 //                           ends             offsets
 
-/** A topic's partition count from the log position `lsn` onward. */
-export interface PartitionEpoch {
-  readonly partitions: number
-  readonly lsn: number
-  /** The end offset of each existing partition at the time of the change. */
-  readonly ends: readonly number[]
-}
+import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 
 /** The offset up to which a partition can be read in an epoch, or 0 if it was added later. */
 export function limitIn(

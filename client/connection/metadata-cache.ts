@@ -4,9 +4,9 @@
 // it; otherwise they get UNKNOWN_TOPIC. An entry is dropped when an error shows that it is stale.
 
 import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
+import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
-import type { PartitionEpoch } from './epochs.ts'
 import { epochsOf, isPartitionCount, partitionCount } from './validate-response.ts'
 
 export class MetadataCache {

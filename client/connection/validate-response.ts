@@ -4,9 +4,9 @@
 // its connection; it cannot crash the client's process.
 
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
+import type { Delivered, RejectedRange } from '../../wire/responses/groups.ts'
+import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { tableLimits } from '../../wire/tables.ts'
-import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
-import type { PartitionEpoch } from './epochs.ts'
 
 /** The highest partition count that any broker allows for a topic. */
 const topicPartitionsMax = 200_000
@@ -99,12 +99,6 @@ export function epochsOf(frame: Frame): readonly PartitionEpoch[] | undefined {
   })
 }
 
-/** One partition's records in a `shareFetch` response. */
-export interface Delivered extends TopicPartition {
-  readonly acquired: readonly (readonly [first: number, count: number, deliveryCount: number])[]
-  readonly items: readonly Frame[]
-}
-
 /** The records in a `shareFetch` response, which must not exceed `recordsMax`. @throws BAD_FRAME */
 export function deliveredOf(response: Frame, recordsMax: number): readonly Delivered[] {
   uintOf(response, 'waitedMs')
@@ -152,14 +146,6 @@ export function rejectedRangesOf(response: Frame, recordsMax: number): readonly 
     if (row['limit'] !== undefined) uintOf(row, 'limit')
   }
   return rows as readonly unknown[] as readonly RejectedRange[]
-}
-
-export interface RejectedRange extends PartitionOffset {
-  readonly count: number
-  /** The error code. Absent if the member simply no longer holds the records. */
-  readonly code?: string
-  readonly message?: string
-  readonly limit?: number
 }
 
 /** Validates a response to `sql` or `sqlFetch`. @throws BAD_FRAME */

@@ -4,11 +4,12 @@
 // request are rejected.
 
 import { type Frame, LogloomError, wireLimits } from '../../wire/index.ts'
+import type { RejectedRange } from '../../wire/responses/groups.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { asLogloomError } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { withoutUndefined } from '../base/values.ts'
-import { type RejectedRange, rejectedRangesOf } from '../connection/validate-response.ts'
+import { rejectedRangesOf } from '../connection/validate-response.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import type { HeldRecord } from './held-record.ts'

@@ -2,9 +2,9 @@
 
 import { decodeBatch } from '../../wire/index.ts'
 import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
+import type { Delivered } from '../../wire/responses/groups.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'
-import type { Delivered } from '../connection/validate-response.ts'
 import type { RawRecord } from '../consumer/dead-letter.ts'
 import { KafkaDecoder } from '../reader/kafka-decoder.ts'
 import type { RecordFields } from '../reader/read-record.ts'

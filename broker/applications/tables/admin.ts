@@ -2,7 +2,7 @@
 
 import { mapSliced } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import { tableConfigKey } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
@@ -35,7 +35,7 @@ async function createTable(
   context: GatewayContext,
   { table, config, ifNotExists, producer }: CreateTableRequest,
   caller: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'createTable'>> {
   const { broker } = context
   const request = {
     topic: table,
@@ -43,15 +43,14 @@ async function createTable(
     ifNotExists,
     producer,
   }
-  const { topicId, created } = await createTopic(context, request, caller).catch(
-    (error: unknown) => {
-      const existing = broker.topicByName(table)
-      const isTaken = error instanceof LogloomError && error.code === 'TOPIC_EXISTS'
-      throw isTaken && existing !== undefined && !isTable(existing)
-        ? notATable(table, error.details)
-        : error
-    },
-  )
+  const topic = await createTopic(context, request, caller).catch((error: unknown) => {
+    const existing = broker.topicByName(table)
+    const isTaken = error instanceof LogloomError && error.code === 'TOPIC_EXISTS'
+    throw isTaken && existing !== undefined && !isTable(existing)
+      ? notATable(table, error.details)
+      : error
+  })
+  const { topicId, created } = topic as ServiceResponse<'createTopic'>
   return { table, topicId, created }
 }
 
@@ -59,7 +58,7 @@ async function listTables(
   { broker }: GatewayContext,
   _request: NoParams,
   { access }: Caller,
-): Promise<Frame> {
+): Promise<ServiceResponse<'listTables'>> {
   await broker.fresh()
   const machine = broker.machineOf(tableState)
   const visible = [...broker.topics()].filter(

@@ -2,7 +2,7 @@
 // requests. The protocol has no error messages and no close reasons, so those go to the broker's log.
 
 import type { Socket } from 'node:net'
-import type { Frame } from '../../../wire/frames/frame.ts'
+import type { ConnectionDescription } from '../../../wire/responses/broker.ts'
 import { JuteError } from '../../../wire/zookeeper/jute.ts'
 import { type ClientConnection, nextConnectionId } from '../../gateway/client-connection.ts'
 import { closeCode } from '../../gateway/connection.ts'
@@ -118,7 +118,7 @@ export class Connection implements ClientConnection, Channel {
     this.close(closeCode.tryLater)
   }
 
-  describe(): Frame {
+  describe(): ConnectionDescription {
     const { processor } = this
     return {
       id: this.id,

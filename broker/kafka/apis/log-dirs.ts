@@ -5,8 +5,8 @@
 // broker are exact.
 
 import { describeLogDirs as describeLogDirsApi } from '../../../wire/kafka/messages/brokers.ts'
+import type { LogDirStatus } from '../../../wire/responses/log.ts'
 import { diskSpace } from '../../host/disk-space.ts'
-import type { LogDirStatus } from '../../host/log-dir-status.ts'
 import { defineHandler } from '../api-handler.ts'
 import { kafkaError } from '../errors.ts'
 

@@ -6,13 +6,13 @@ import {
   alterClientQuotas as alterApi,
   describeClientQuotas as describeApi,
 } from '../../../wire/kafka/messages/security.ts'
+import type { QuotaEntity } from '../../../wire/responses/security.ts'
 import { everyone } from '../../security/acl.ts'
 import {
   type ClientQuota,
   type ClientQuotaEntry,
   type ClientQuotaKind,
   entityKey,
-  type QuotaEntity,
   readClientQuota,
   readEntity,
 } from '../../security/client-quota.ts'

@@ -6,7 +6,7 @@
 import { mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { WeightedSemaphore } from '../../../wire/async/weighted-semaphore.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import type { Frame } from '../../../wire/frames/frame.ts'
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Decoded, DecodedFields } from '../../../wire/schemas.ts'
 import { type FoundRecord, type SearchPage, searchLimits } from '../../../wire/search.ts'
 import type { Broker } from '../../broker.ts'
@@ -44,7 +44,7 @@ export async function searchRecords(
   request: SearchRequest,
   caller: Caller,
   call: Call,
-): Promise<Frame> {
+): Promise<ServiceResponse<'searchRecords'>> {
   const { schemas } = context
   const { cursor, limit, order, text } = request
   const topic = await existingTopic(context, request.topic)

@@ -1,6 +1,7 @@
 // Applies producer id commands, and deduplicates requests that carry a producer id (architecture.md 5.3).
 // Deterministic; uses log time.
 
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import { type ApplyContext, accepted, rejectedUnstored } from '../decisions.ts'
 import type { StateHash } from '../state-hash.ts'
@@ -49,7 +50,10 @@ export class ProducerMachine {
       const epoch = named.epoch + 1
       this.producers.bump(named.id, epoch, context.time)
       this.hash.number(epoch)
-      return accepted(context, { producerId: named.id, producerEpoch: epoch })
+      return accepted(context, {
+        producerId: named.id,
+        producerEpoch: epoch,
+      } satisfies ServiceResponse<'initProducer'>)
     }
     const names = this.producers.namedCount
     if (transactionalId !== undefined && names >= transactionalIdsMax)
@@ -68,7 +72,10 @@ export class ProducerMachine {
     if (producerId === undefined) {
       const { id } = this.producers.allocate(context.time, transactionalId, owner)
       this.hash.number(id)
-      return accepted(context, { producerId: id, producerEpoch: 0 })
+      return accepted(context, {
+        producerId: id,
+        producerEpoch: 0,
+      } satisfies ServiceResponse<'initProducer'>)
     }
     const known = this.producers.get(producerId)
     if (producerId >= this.producers.nextProducerId || producerId < 1)
@@ -83,6 +90,9 @@ export class ProducerMachine {
       )
     const epoch = producerEpoch + 1
     this.producers.bump(producerId, epoch, context.time, owner)
-    return accepted(context, { producerId, producerEpoch: epoch })
+    return accepted(context, {
+      producerId,
+      producerEpoch: epoch,
+    } satisfies ServiceResponse<'initProducer'>)
   }
 }

@@ -1,7 +1,8 @@
 // Commands for API keys, SCRAM users, ACLs and quotas. No command contains an API key or a password.
 
+import type { QuotaEntity } from '../../../wire/responses/security.ts'
 import type { AclBinding, AclFilter } from '../../security/acl.ts'
-import type { ClientQuota, QuotaEntity } from '../../security/client-quota.ts'
+import type { ClientQuota } from '../../security/client-quota.ts'
 import type { Quota } from '../../security/quota.ts'
 import type { ScramMechanism, ScramVerifier } from '../../security/scram-credential.ts'
 import type { ProducerIdentity } from '../producers/producer-identity.ts'

@@ -1,11 +1,7 @@
 // What a client quota and a SCRAM credential contribute to the state hash, whether they are set or restored.
 
-import {
-  type ClientQuota,
-  clientQuotaKinds,
-  entityKey,
-  type QuotaEntity,
-} from '../../security/client-quota.ts'
+import type { QuotaEntity } from '../../../wire/responses/security.ts'
+import { type ClientQuota, clientQuotaKinds, entityKey } from '../../security/client-quota.ts'
 import type { ScramVerifier } from '../../security/scram-credential.ts'
 
 export function clientQuotaStrings(

@@ -3,6 +3,8 @@
 // Each kind has a limit, and each command is atomic. The decision says what was created or deleted, so that a retry
 // with a producer identity gets the same response.
 
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { Responses, ServiceResponse } from '../../../wire/responses/responses.ts'
 import { type AclBinding, bindingKey, isLegacyBinding } from '../../security/acl.ts'
 import { type ApiKey, expiredKeyGraceMs } from '../../security/api-key.ts'
 import { quotaKinds } from '../../security/quota.ts'
@@ -77,7 +79,7 @@ export class SecurityMachine {
     for (const byte of key.hash) this.hash.number(byte)
     for (const byte of key.scram ?? []) this.hash.number(byte)
     this.hash.number(expiresAt ?? 0)
-    return { ok: true, result: { tokenId: id, principal, description, createdAt, ...expires } }
+    return respond<'createToken'>({ tokenId: id, principal, description, createdAt, ...expires })
   }
 
   private revokeToken({ id }: Of<'revokeToken'>): Outcome {
@@ -85,7 +87,7 @@ export class SecurityMachine {
     if (key === undefined)
       return rejected('UNKNOWN_TOKEN', `API key ${id} does not exist`, { tokenId: id })
     this.removeKey(key)
-    return { ok: true, result: { tokenId: id, principal: key.principal } }
+    return respond<'revokeToken'>({ tokenId: id, principal: key.principal })
   }
 
   private sweep({ ids }: Of<'sweepTokens'>, time: number): Outcome {
@@ -118,7 +120,7 @@ export class SecurityMachine {
       this.hashBinding(binding)
       created++
     }
-    return { ok: true, result: { created } }
+    return respond<'createAcls'>({ created })
   }
 
   private deleteAcls({ filter }: Of<'deleteAcls'>): Outcome {
@@ -128,7 +130,7 @@ export class SecurityMachine {
       this.registry.removeAcl(binding)
       this.hashBinding(binding)
     }
-    return { ok: true, result: { deleted, more: found.length > deleted.length } }
+    return respond<'deleteAcls'>({ deleted, more: found.length > deleted.length })
   }
 
   private setQuota({ principal, quota }: Of<'setQuota'>): Outcome {
@@ -139,7 +141,7 @@ export class SecurityMachine {
     if (quota !== undefined || own !== undefined) registry.setQuota(principal, quota)
     this.hash.string(principal)
     for (const kind of quotaKinds) this.hash.number(quota?.[kind] ?? -1)
-    return { ok: true, result: { principal, quota: quota ?? null } }
+    return respond<'setQuota'>({ principal, quota: quota ?? null })
   }
 
   private setClientQuota({ entity, quota }: Of<'setClientQuota'>): Outcome {
@@ -149,7 +151,7 @@ export class SecurityMachine {
       return limitReached('client quotas', clientQuotasMax, 'clientQuotasMax')
     registry.setClientQuota(entity, quota)
     for (const text of clientQuotaStrings(entity, quota)) this.hash.string(text)
-    return { ok: true, result: { entity, quota: quota ?? null } }
+    return respond<'setClientQuota'>({ entity, quota: quota ?? null })
   }
 
   private setScramCredential(command: Of<'setScramCredential'>, time: number): Outcome {
@@ -167,7 +169,7 @@ export class SecurityMachine {
       verifier && { ...verifier, principal, mechanism, createdAt },
     )
     for (const text of credentialStrings(principal, mechanism, verifier)) this.hash.string(text)
-    return { ok: true, result: { principal, mechanism } }
+    return respond<'setScramCredential'>({ principal, mechanism })
   }
 
   private hashBinding(binding: AclBinding): void {
@@ -181,4 +183,8 @@ export class SecurityMachine {
 /** Whether the key expired long enough ago to be removed. */
 export function isRemovable({ expiresAt }: ApiKey, logTime: number): boolean {
   return expiresAt !== undefined && logTime - expiresAt >= expiredKeyGraceMs
+}
+
+function respond<Op extends keyof Responses>(result: Frame & ServiceResponse<Op>): Outcome {
+  return { ok: true, result }
 }

@@ -9,15 +9,11 @@
 // position. Relocation and compaction preserve a batch's offsets and effect LSN.
 
 import { LogloomError } from '../../../wire/errors.ts'
+import type { PartitionEpoch } from '../../../wire/responses/topics.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { AbortedRange, TransactionHistory } from '../transactions/history.ts'
 import type { TopicRegistry } from './topic-registry.ts'
-import {
-  lastStableOffset,
-  type PartitionEpoch,
-  type PartitionState,
-  type TopicState,
-} from './topics.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from './topics.ts'
 
 /** A partition's offsets as of a position. Those from `start` to the partition's current start have been deleted. */
 export interface PastRange {

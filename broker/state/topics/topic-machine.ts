@@ -2,6 +2,7 @@
 //
 // Records that a snapshot still has to read are never dropped, and a relocated batch keeps its identity.
 
+import type { ServiceResponse } from '../../../wire/responses/responses.ts'
 import type { Decision, ParsedCommand } from '../commands.ts'
 import {
   type ApplyContext,
@@ -157,14 +158,20 @@ export class TopicMachine {
     this.deps.transactions.topicDeleted(topic)
     this.deps.applications.topicDeleted(topic)
     this.deps.touched.addAll(topic.partitions)
-    return accepted(context, { topic: topic.name, topicId: topic.id })
+    return accepted(context, {
+      topic: topic.name,
+      topicId: topic.id,
+    } satisfies ServiceResponse<'deleteTopic'>)
   }
 
   private alter({ topicId, config, unset }: Of<'alterTopic'>, context: ApplyContext): Decision {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
     this.topics.configure(topic, mergeConfig(topic.config, config, unset))
-    return accepted(context, { topic: topic.name, config: topic.config })
+    return accepted(context, {
+      topic: topic.name,
+      config: topic.config,
+    } satisfies ServiceResponse<'alterTopic'>)
   }
 
   private addPartitions(command: Of<'addPartitions'>, context: ApplyContext): Decision {
@@ -193,7 +200,11 @@ export class TopicMachine {
     this.deps.groups.partitionsAdded(topic, length, context.time)
     // Readers of the old partitions must learn of the new ones.
     this.deps.touched.addAll(topic.partitions)
-    return accepted(context, { topic: topic.name, config: topic.config, partitions })
+    return accepted(context, {
+      topic: topic.name,
+      config: topic.config,
+      partitions,
+    } satisfies ServiceResponse<'alterTopic'>)
   }
 
   private tooManyPartitions(added: number): Decision | undefined {
@@ -256,7 +267,10 @@ export class TopicMachine {
         actual: before,
       })
     this.advanceStart(partition, before, context)
-    return accepted(context, { partition: number, startOffset: partition.start })
+    return accepted(context, {
+      partition: number,
+      startOffset: partition.start,
+    } satisfies ServiceResponse<'deleteRecords'>)
   }
 
   /** Advances the partition's start to `offset`, unless it is already higher. */
@@ -273,6 +287,6 @@ export class TopicMachine {
   }
 }
 
-function topicResult(topic: TopicState, created: boolean): Readonly<Record<string, unknown>> {
+function topicResult(topic: TopicState, created: boolean): ServiceResponse<'createTopic'> {
   return { topic: topic.name, topicId: topic.id, partitions: topic.partitions.length, created }
 }

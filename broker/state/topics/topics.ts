@@ -1,5 +1,6 @@
 // The state of topics and partitions. topic-registry.ts maintains it.
 
+import type { PartitionEpoch } from '../../../wire/responses/topics.ts'
 import { IndexEntries, type IndexEntry } from '../index/index-entries.ts'
 
 export type { IndexEntry }
@@ -62,15 +63,6 @@ export interface PartitionState {
   recent: IndexEntries
   /** Replacements for entries in `recent` or the store, by base offset; undefined if the entry is gone. */
   changed: ReadonlyMap<number, IndexEntry | undefined>
-}
-
-/** A topic's partition count from one log position onward. */
-export interface PartitionEpoch {
-  readonly partitions: number
-  /** Effect LSN of the change: batches that took effect below it belong to earlier epochs. */
-  readonly lsn: number
-  /** Next offset of each earlier partition at the time of the change. */
-  readonly ends: readonly number[]
 }
 
 /** The restore that created a topic. The topic cannot be found by its name until the restore is complete. */

@@ -1,9 +1,6 @@
 import { expect, it } from 'vitest'
-import {
-  type LogDirStatus,
-  logDirFindings,
-  parseLogDirs,
-} from '../../../broker/host/log-dir-status.ts'
+import { logDirFindings, parseLogDirs } from '../../../broker/host/log-dir-status.ts'
+import type { LogDirStatus } from '../../../wire/responses/log.ts'
 
 const dir: LogDirStatus = { id: 'a1', path: '/a', state: 'online', writtenBytes: 0 }
 

@@ -2,9 +2,9 @@
 
 import { expect, it } from 'vitest'
 import { ClientThrottle, clientBucketsMax } from '../../../broker/load/client-throttle.ts'
-import type { QuotaEntity } from '../../../broker/security/client-quota.ts'
 import { SecurityRegistry } from '../../../broker/state/security/security-registry.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import type { QuotaEntity } from '../../../wire/responses/security.ts'
 
 const kind = 'producerByteRate'
 

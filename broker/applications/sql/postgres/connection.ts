@@ -5,7 +5,7 @@ import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { abortable } from '../../../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
-import type { Frame } from '../../../../wire/frames/frame.ts'
+import type { ConnectionDescription } from '../../../../wire/responses/broker.ts'
 import { type ClientConnection, nextConnectionId } from '../../../gateway/client-connection.ts'
 import { closeCode } from '../../../gateway/connection.ts'
 import { Output } from '../../../gateway/output.ts'
@@ -120,7 +120,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
     return this.socket.isWaiting && this.queries?.isReady !== false
   }
 
-  describe(): Frame {
+  describe(): ConnectionDescription {
     return {
       id: this.id,
       client: this.name,

@@ -1,6 +1,6 @@
-// Admin types for the shared log and the cluster (protocol.md 7).
+// What the broker reports about the shared log and the cluster (protocol.md 7).
 
-import type { Lsn } from '../base/positions.ts'
+import type { Lsn } from './positions.ts'
 
 export interface LogSegment {
   readonly index: number
@@ -31,7 +31,7 @@ export interface LogSegment {
 }
 
 /** A directory in which a node stores the log. */
-export interface LogDirStatus {
+export type LogDirStatus = {
   readonly id: string
   readonly path: string
   /** Only an `online` directory gets new segments. A `full` or `cordoned` one is still read. */

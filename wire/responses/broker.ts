@@ -1,7 +1,7 @@
-// Types for what a broker reports about itself (protocol.md 7.1).
+// What a broker reports about itself (protocol.md 7.1).
 
-import type { Lsn, PartitionOffset } from '../base/positions.ts'
-import type { LogDirStatus } from './log-admin.ts'
+import type { LogDirStatus } from './log.ts'
+import type { Lsn, PartitionOffset } from './positions.ts'
 
 /** Histogram counts: one per bucket bound, plus one for values above the last bound. */
 export type BucketCounts = readonly number[]
@@ -83,6 +83,8 @@ export interface ConnectionDescription {
   /** Size of the send buffer. */
   readonly bufferedBytes: number
   readonly paused: boolean
+  /** Absent for WebSocket connections. */
+  readonly protocol?: 'kafka' | 'postgres' | 'zookeeper'
 }
 
 export interface BrokerHealth {

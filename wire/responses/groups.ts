@@ -1,0 +1,123 @@
+// What the broker reports about consumer groups and share groups (protocol.md 10.4).
+
+import type { Frame } from '../frames/frame.ts'
+import type { Offset, PartitionOffset, TopicPartition } from './positions.ts'
+
+export interface GroupListing {
+  readonly group: string
+  /** Share groups back queues; see {@link Client.queue}. */
+  readonly type: 'consumer' | 'share'
+  readonly state: 'stable' | 'rebalancing' | 'empty'
+  /** For a share group, only members that currently hold records are counted. */
+  readonly members: number
+  /** Consumer groups only. */
+  readonly assignor?: string
+  readonly generation?: number
+  /** Uncommitted records (unacknowledged, for a share group), summed over all partitions. */
+  readonly lag: number
+}
+
+export interface GroupMemberDescription {
+  readonly memberId: string
+  readonly groupInstanceId: string | null
+  /** The member's client id and IP address. Null or absent until all brokers run 0.7.0. */
+  readonly clientId?: string | null
+  readonly host?: string | null
+  /** True while the member is connected to a broker. Otherwise its session timeout is running. */
+  readonly attached: boolean
+  /** The broker that the member is connected to. */
+  readonly node: string | null
+  readonly topics: readonly string[]
+  readonly pattern: string | null
+  readonly partitions: number
+}
+
+export interface GroupPartition extends TopicPartition {
+  /** The committed offset; null if there is none. */
+  readonly offset: Offset | null
+  readonly startOffset: Offset
+  readonly endOffset: Offset
+  readonly lag: number | null
+  /** Age of the first uncommitted record, from its append time, in ms. */
+  readonly lagMs: number | null
+  readonly memberId: string | null
+  /** True while the partition is being revoked from the member. */
+  readonly revoking: boolean
+  /** Unix time in ms. */
+  readonly committedAt: number | null
+}
+
+export interface GroupDescription {
+  readonly group: string
+  readonly type: 'consumer'
+  readonly state: 'stable' | 'rebalancing' | 'empty'
+  readonly assignor: string
+  readonly generation: number
+  readonly members: readonly GroupMemberDescription[]
+  readonly partitions: readonly GroupPartition[]
+}
+
+/** One partition of a share group. */
+export interface SharePartitionDescription extends TopicPartition {
+  /** Every record before this offset has been acknowledged or archived. */
+  readonly startOffset: Offset
+  /** Offset of the first record that was never delivered. */
+  readonly nextOffset: Offset
+  readonly endOffset: Offset
+  /** Records currently acquired by members. */
+  readonly held: number
+  /** Released records awaiting redelivery. */
+  readonly waiting: number
+  /** Records that are not yet acknowledged or archived. */
+  readonly lag: number
+  readonly delivered: number
+  /** How many of the acquired records are redeliveries. */
+  readonly redelivered: number
+  readonly acknowledged: number
+  /** Records that were rejected or reached the delivery limit. */
+  readonly archived: number
+}
+
+export interface ShareGroupDescription {
+  readonly group: string
+  readonly type: 'share'
+  readonly state: 'stable' | 'empty'
+  readonly deliveryCountLimit: number
+  /** True if records that reached the delivery limit are redelivered until a member has dead-lettered them. */
+  readonly keepsDead: boolean
+  /** Kafka's share consumers, and the workers that currently hold records. */
+  readonly members: readonly {
+    readonly memberId: string
+    /** The client id and host of a Kafka client; null for other workers, and absent from brokers up to 0.6.0. */
+    readonly clientId?: string | null
+    readonly host?: string | null
+    readonly records: number
+  }[]
+  readonly partitions: readonly SharePartitionDescription[]
+}
+
+export interface CommittedOffset extends TopicPartition {
+  readonly offset: Offset
+  readonly metadata: string
+  /** Unix time in ms. */
+  readonly committedAt: number
+}
+
+export interface OffsetReset extends TopicPartition {
+  readonly from: Offset | null
+  readonly to: Offset
+}
+
+/** One partition's records in a `shareFetch` response. */
+export interface Delivered extends TopicPartition {
+  readonly acquired: readonly (readonly [first: number, count: number, deliveryCount: number])[]
+  readonly items: readonly Frame[]
+}
+
+export interface RejectedRange extends PartitionOffset {
+  readonly count: number
+  /** The error code. Absent if the member simply no longer holds the records. */
+  readonly code?: string
+  readonly message?: string
+  readonly limit?: number
+}

@@ -1,0 +1,149 @@
+// The response of each service operation that the SDK calls (protocol.md). The broker's handlers return these types,
+// and the admin client passes them on, so the compiler rejects a field on which the two disagree.
+
+import type { Frame } from '../frames/frame.ts'
+import type { LoadDescription } from '../load-history.ts'
+import type { DecodedFields } from '../schemas.ts'
+import type { SearchPage } from '../search.ts'
+import type {
+  BrokerDescription,
+  BrokerHealth,
+  ConnectionDescription,
+  TransactionDescription,
+} from './broker.ts'
+import type {
+  CommittedOffset,
+  Delivered,
+  GroupDescription,
+  GroupListing,
+  OffsetReset,
+  RejectedRange,
+  ShareGroupDescription,
+} from './groups.ts'
+import type {
+  ClusterNodeStatus,
+  LogDescription,
+  LogDirDrain,
+  LogSwitch,
+  LogVerification,
+  LostSegmentCopies,
+  SegmentMove,
+  SwitchCheck,
+} from './log.ts'
+import type { Lsn, Offset, PartitionOffset } from './positions.ts'
+import type {
+  AclBinding,
+  ClientQuota,
+  ClientQuotaListing,
+  Quota,
+  QuotaEntity,
+  ScramCredential,
+  TokenListing,
+} from './security.ts'
+import type {
+  AlteredTopic,
+  CreatedTable,
+  CreatedTopic,
+  TableListing,
+  TopicDescription,
+  TopicListing,
+} from './topics.ts'
+
+export interface Responses {
+  produce: Appended & { offset: Offset; duplicate?: true }
+  publish: Appended & { offsets: readonly PartitionOffset[] }
+  initProducer: { producerId: number; producerEpoch: number }
+  fetch: {
+    items: readonly Frame[]
+    next: Offset
+    start: Offset
+    end: Offset
+    partitions: number
+    compacted?: boolean
+  }
+  decodeRecords: { results: readonly DecodedFields[] }
+  searchRecords: SearchPage
+  snapshot: { position: Lsn }
+
+  createTopic: CreatedTopic
+  deleteTopic: { topic: string; topicId: number }
+  alterTopic: AlteredTopic & { partitions?: number }
+  deleteRecords: { partition: number; startOffset: number }
+  listTopics: { topics: readonly TopicListing[] }
+  describeTopic: TopicDescription
+  listOffsets: { offsets: readonly { partition: number; offset: Offset }[] }
+  createTable: CreatedTable
+  listTables: { tables: readonly TableListing[] }
+
+  joinGroup: Frame & { group: string; memberId: string }
+  leaveGroup: Empty
+  releasePartitions: Empty
+  commitOffsets: { lsn: Lsn }
+  fetchOffsets: { offsets: readonly CommittedOffset[] }
+  openShareGroup: { group: string; deliveryCountLimit: number; keepsDead: boolean }
+  shareFetch: Frame & { records: readonly Delivered[]; waitedMs: number }
+  shareAcknowledge: { refused: readonly RejectedRange[] }
+  leaveShareGroup: { released: number }
+  listGroups: { groups: readonly GroupListing[] }
+  describeGroup: GroupDescription | ShareGroupDescription
+  resetOffsets: { group: string; offsets: readonly OffsetReset[] }
+  deleteGroup: { group: string }
+
+  describeLog: LogDescription
+  switchLog: LogSwitch
+  checkSwitch: SwitchCheck
+  describeLoad: LoadDescription
+  sealLog: LogSwitch
+  drainLogDir: LogDirDrain
+  moveSegment: SegmentMove
+  trimLog: { trim: Lsn }
+  verifyLog: LogVerification
+  describeCluster: {
+    nodes: readonly ClusterNodeStatus[]
+    lostCopies?: readonly LostSegmentCopies[]
+  }
+  addNode: { node: string; peerUrl: string }
+  removeNode: { node: string }
+
+  health: BrokerHealth
+  ping: Empty
+  describeBroker: BrokerDescription
+  listConnections: { total: number; connections: readonly ConnectionDescription[] }
+  closeConnection: { closed: boolean }
+  listTransactions: { total: number; transactions: readonly TransactionDescription[] }
+  abortTransaction: { aborted: boolean }
+
+  createToken: Omit<TokenListing, 'expiresAt'> & { expiresAt?: number }
+  listTokens: { tokens: readonly TokenListing[]; more: boolean }
+  revokeToken: { tokenId: string; principal: string }
+  mintToken: { token: string; expiresAt: number }
+  createAcls: { created: number }
+  deleteAcls: { deleted: readonly AclBinding[]; more: boolean }
+  listAcls: { bindings: readonly AclBinding[] }
+  setQuota: { principal: string; quota: Quota | null }
+  listQuotas: { quotas: readonly { principal: string; quota: Quota }[] }
+  setClientQuota: { entity: QuotaEntity; quota: ClientQuota | null }
+  listClientQuotas: { quotas: readonly ClientQuotaListing[] }
+  setScramCredential: Pick<ScramCredential, 'principal' | 'mechanism'>
+  listScramCredentials: { credentials: readonly ScramCredential[] }
+}
+
+/** A response as the broker builds it. */
+export type ServiceResponse<Op extends keyof Responses> = Unbranded<Responses[Op]>
+
+/** `T` with plain numbers for offsets and LSNs. */
+export type Unbranded<T> = T extends Offset | Lsn
+  ? number
+  : T extends Uint8Array
+    ? T
+    : T extends object
+      ? { readonly [Key in keyof T]: Unbranded<T[Key]> }
+      : T
+
+type Empty = Record<string, never>
+
+interface Appended {
+  lsn: Lsn
+  timestamp: number
+  sealedAndRetried?: { index: number; pauseMs: number }
+}
