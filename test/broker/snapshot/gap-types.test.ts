@@ -46,11 +46,15 @@ async function restoreCopy({ url }: RunningBroker, file: string): Promise<Runnin
 
 it.each([
   { history: 'was never compacted', values: [], compacted: [] },
-  { history: 'is no longer compacted', values: ['a', 'b'], compacted: ['compacted', 'record'] },
   {
-    history: 'was emptied by compaction',
-    values: ['a', null],
-    compacted: ['compacted', 'compacted'],
+    history: 'is no longer compacted',
+    values: ['a', 'b', 'c'],
+    compacted: ['compacted', 'record', 'record'],
+  },
+  {
+    history: 'has an empty compacted range',
+    values: ['a', null, 'c'],
+    compacted: ['compacted', 'compacted', 'record'],
   },
 ])(
   'keeps the gap types of a topic that $history, through two restores',
@@ -60,7 +64,7 @@ it.each([
     await client.admin().createTopic(topic, { partitions: 1 })
     if (values.length > 0) {
       for (const value of values) await client.producer().send(topic, { key: 'k', value })
-      const config = { 'max.compaction.lag.ms': '1', 'delete.retention.ms': '0' }
+      const config = { 'min.cleanable.dirty.ratio': '0', 'delete.retention.ms': '0' }
       await client.admin().alterTopic(topic, { ...config, 'cleanup.policy': 'compact' })
       await until(async () => {
         source.broker.enforceRetention()
