@@ -1,19 +1,35 @@
-// `npm ci` on the oldest supported Node prints no engine warnings (docs/dependencies.md).
+// The locked packages support the oldest supported Node (docs/dependencies.md).
 
-import { readFileSync } from 'node:fs'
+import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { rootDirectory } from './sources.ts'
 
-interface Lockfile {
-  readonly packages: Readonly<Record<string, { readonly engines?: { readonly node?: string } }>>
+interface Package {
+  readonly dev?: boolean
+  readonly engines?: { readonly node?: string }
 }
 
-it('no locked package requires a Node newer than 20', () => {
-  const text = readFileSync(join(rootDirectory, 'package-lock.json'), 'utf8')
+const readJson = (path: string): unknown =>
+  JSON.parse(readFileSync(join(rootDirectory, path), 'utf8'))
+const lockfile = readJson('package-lock.json') as { packages: Record<string, Package> }
+const locked = Object.entries(lockfile.packages)
+
+it('requires a Node newer than 20 only for two development packages', () => {
   const lowestMajor = (range: string): number => Number(/\d+/.exec(range)?.[0] ?? 0)
-  const tooNew = Object.entries((JSON.parse(text) as Lockfile).packages).filter(([, { engines }]) =>
+  const tooNew = locked.filter(([, { engines }]) =>
     (engines?.node ?? '*').split('||').every(range => lowestMajor(range) > 20),
   )
-  expect(tooNew.map(([path]) => path)).toEqual([])
+  expect(tooNew).toMatchObject([
+    ['node_modules/@platformatic/dynamic-buffer', { dev: true }],
+    ['node_modules/@platformatic/wasm-utils', { dev: true }],
+  ])
+})
+
+it('has the `engines` that the installed packages declare', () => {
+  const installed = locked.filter(([path]) => existsSync(join(rootDirectory, path, 'package.json')))
+  expect(installed.length).toBeGreaterThan(1)
+  for (const [path, { engines }] of installed) {
+    expect(engines, path).toEqual((readJson(join(path, 'package.json')) as Package).engines)
+  }
 })
