@@ -1,8 +1,7 @@
-// One round of zookeeper-chaos.ts. In CI, the pause and the partition rotate.
+// One round of zookeeper-chaos.ts.
 
 import { spawnSync } from 'node:child_process'
 import { expect, it } from 'vitest'
-import { rotated } from '../rotation.ts'
 import { testSeed } from '../seed.ts'
 import { zookeeperChaos } from './zookeeper-chaos.ts'
 
@@ -10,12 +9,7 @@ import { zookeeperChaos } from './zookeeper-chaos.ts'
 it.skipIf(spawnSync('go', ['version']).status !== 0)(
   "keeps ZooKeeper's guarantees through log switches and node failures (needs Go)",
   async ({ annotate }) => {
-    const faults = [
-      'switchLog',
-      'kill',
-      ...rotated(['pause', 'partition'] as const, 2),
-      'switchLog',
-    ] as const
+    const faults = ['switchLog', 'kill', 'pause', 'partition', 'switchLog'] as const
     const { counts, anomalies } = await zookeeperChaos({ seed: testSeed, rounds: 1, faults })
     expect(anomalies).toEqual({})
     await annotate(JSON.stringify(counts))

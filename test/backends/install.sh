@@ -22,19 +22,7 @@ if ((${#missing[@]} > 0)); then
   exit 1
 fi
 
-# once NAME PINS COMMAND…: runs the command unless NAME was installed with the same pins.
-once() {
-  [[ ! -e .$1.pins || $(<".$1.pins") != "$2" ]] || return 0
-  rm -f ".$1.pins"
-  "${@:3}"
-  echo "$2" >".$1.pins"
-}
-
-# jars DIR POM
-jars() {
-  rm -rf "$1"
-  mvn -q -f "$2" dependency:copy-dependencies -DoutputDirectory="$PWD/$1"
-}
+source "$from/../install-once.sh"
 
 # Debian and conda-forge have only 3.4. Without a build cache, this takes 90 s of CPU time.
 build_etcd() {
@@ -53,8 +41,8 @@ install_minio() {
 }
 
 {
-  once zookeeper "$(<"$from/pom.xml")" jars zookeeper "$from/pom.xml"
-  once kafka "$(<"$from/../kafka/server/pom.xml")" jars kafka "$from/../kafka/server/pom.xml"
+  install_jars zookeeper "$from/pom.xml"
+  install_jars kafka "$from/../kafka/server/pom.xml"
   once minio "$minio_version" install_minio
 } &
 once etcd "$(<"$from/etcd/go.mod")" build_etcd

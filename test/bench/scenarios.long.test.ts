@@ -10,7 +10,6 @@ import { argumentsOf } from '../../bench/arguments.ts'
 import { scenarios } from '../../bench/scenarios.ts'
 import { backendProgram } from '../backends/installed.ts'
 import { cliPath } from '../broker/cli/cli-process.ts'
-import { rotated } from '../rotation.ts'
 import { sqlToolsDirectory } from '../sql/installed.ts'
 
 const main = fileURLToPath(new URL('../../dist/bench/main.js', import.meta.url))
@@ -61,11 +60,10 @@ describe('npm run bench', () => {
     (name === 'sql-scan' && sqlToolsDirectory() === undefined) ||
     (name.startsWith('storage') && 'skip' in minio)
   const standalone = scenarios.filter(({ name }) => !needKafka.includes(name))
-  const groups = rotated([...new Set(standalone.map(({ group }) => group))], 6)
   // A scenario that is named like its group selects the whole group. It runs last, and `--resume` skips the others.
-  const ordered = standalone
-    .filter(({ group }) => groups.includes(group))
-    .toSorted((a, b) => Number(a.name === a.group) - Number(b.name === b.group))
+  const ordered = standalone.toSorted(
+    (a, b) => Number(a.name === a.group) - Number(b.name === b.group),
+  )
   for (const { name, title } of ordered)
     it.skipIf(isMissing(name))(
       `measures ${name} and shows it`,

@@ -1,8 +1,7 @@
 // Every pair of writer, reader, step in between, kind of record and kind of topic. See CONTRIBUTING.md.
 
-import { rotated } from '../rotation.ts'
 import { testSeed } from '../seed.ts'
 import { describeCases } from './runner.ts'
 import { allCases } from './table.ts'
 
-describeCases(rotated(allCases(testSeed), 3))
+describeCases(allCases(testSeed))

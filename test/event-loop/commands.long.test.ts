@@ -7,7 +7,7 @@ import { runQuery } from '../../broker/applications/sql/query.ts'
 import { SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { operations } from '../../broker/gateway/operations.ts'
 import { commands } from './commands.ts'
-import { longestIteration, machineMs } from './loop-probe.ts'
+import { longestIteration, machineMs, sampleMedian } from './loop-probe.ts'
 import { measure } from './measure.ts'
 import { ThreadClient } from './thread-client.ts'
 import { type Sizes, World } from './world.ts'
@@ -20,8 +20,6 @@ const sizes: Sizes = { topics: size, partitions: size, groups: size, permissions
  * on the size.
  */
 const blockedMax = isFull ? 100 : 60
-/** The machine is shared, so one fast attempt is enough to pass. */
-const tries = 8
 
 let world: World
 let client: ThreadClient
@@ -43,7 +41,7 @@ describe('the largest request of each operation', () => {
 
   it.each(Object.keys(commands))('%s lets others in between', async op => {
     const limit = blockedMax * machineMs()
-    for (const { name, ms } of await measure(world, client, op, { tries, enoughMs: limit }))
+    for (const { name, ms } of await measure(world, client, op))
       expect(ms, name).toBeLessThan(limit)
   })
 })
@@ -56,7 +54,5 @@ it('lets others in while it scans a long SQL statement', async () => {
   const run = () =>
     expect(runQuery(session, { text }, {}).next()).rejects.toThrow('the engine was called')
   const limit = blockedMax * machineMs()
-  let ms = Number.POSITIVE_INFINITY
-  for (let i = 0; i < tries && ms >= limit; i++) ms = await longestIteration(run)
-  expect(ms).toBeLessThan(limit)
+  expect(await sampleMedian(() => longestIteration(run))).toBeLessThan(limit)
 })

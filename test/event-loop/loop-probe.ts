@@ -1,5 +1,5 @@
 // Measures how long this process's event loop is blocked. The machine is shared, so each iteration counts as the
-// smaller of its wall time and CPU time, and the best of several runs is used. CPU time is per thread where the system
+// smaller of its wall time and CPU time, and the median of five runs is used. CPU time is per thread where the system
 // reports it.
 
 import { openSync, readSync } from 'node:fs'
@@ -63,4 +63,11 @@ export function machineMs(): number {
     best = Math.min(best, performance.now() - begun)
   }
   return best
+}
+
+/** The median of five samples, which excludes the compiler's warm-up and an occasional major GC. */
+export async function sampleMedian(sample: () => Promise<number>): Promise<number> {
+  const samples: number[] = []
+  while (samples.length < 5) samples.push(await sample())
+  return samples.sort((a, b) => a - b)[2] as number
 }

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { nodeFlags } from '../../broker/cli/start/node-flags.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
 import { commands } from './commands.ts'
-import { longestIteration } from './loop-probe.ts'
+import { longestIteration, sampleMedian } from './loop-probe.ts'
 import { ThreadClient } from './thread-client.ts'
 import { largest, World } from './world.ts'
 
@@ -15,23 +15,20 @@ const storedMs = 50
 
 export interface Measured {
   readonly name: string
-  /** The longest event loop iteration, ms; the best of all attempts. */
+  /** The longest event loop iteration, ms; the median of the samples. */
   readonly ms: number
   readonly bytes: number
 }
 
-/** Stops early once an attempt takes at most `enoughMs`. */
 export async function measure(
   world: World,
   client: ThreadClient,
   op: string,
-  { tries = 3, enoughMs = 0 } = {},
 ): Promise<readonly Measured[]> {
   const found: Measured[] = []
   for (const { after, fields, refused, what } of commands[op] ?? []) {
-    let ms = Number.POSITIVE_INFINITY
     let bytes = 0
-    for (let i = 0; i < tries && ms > enoughMs; i++) {
+    const ms = await sampleMedian(async () => {
       const send = client.call({ op, ...(await fields(world)) })
       let answer: Frame = {}
       const took = await longestIteration(async () => {
@@ -46,10 +43,10 @@ export async function measure(
         | { readonly code: string; readonly message: string }
         | undefined
       await after?.(world, answer)
-      ms = Math.min(ms, took)
       if (error?.code !== refused && !(refused === 'any' && error !== undefined))
         throw new Error(`${op}: ${error?.code ?? 'ok'} ${error?.message ?? ''}`)
-    }
+      return took
+    })
     found.push({ name: what === undefined ? op : `${op}: ${what}`, ms, bytes })
   }
   return found

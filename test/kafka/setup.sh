@@ -9,29 +9,16 @@ cd "$1"
 for program in java mvn python3 kcat; do
   command -v $program >/dev/null || { echo "setup.sh: $program is missing" >&2; exit 1; }
 done
-if [ ! -e lib/.done ]; then
-  mvn -q -f "$from/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/lib"
-  touch lib/.done
-fi
-if ! cmp -s "$from/server/pom.xml" server/.done; then
-  mvn -q -f "$from/server/pom.xml" dependency:copy-dependencies -DoutputDirectory="$PWD/server"
-  cp "$from/server/pom.xml" server/.done
-fi
-python_clients='confluent-kafka[avro,protobuf,json,schemaregistry]
-  aiokafka[lz4,snappy,zstd] kafka-python[lz4,snappy,zstd]'
-if [ "$(cat venv/.done 2>/dev/null)" != "$python_clients" ]; then
-  python3 -m venv venv
-  # shellcheck disable=SC2086 # word splitting is intended
-  venv/bin/pip -q install $python_clients
-  echo "$python_clients" >venv/.done
-fi
-# Codec plugins for kafkajs, and a self-contained client.
-[ -e node_modules/kafkajs ] ||
-  npm install --silent --no-audit --no-fund --prefix . kafkajs@2 kafkajs-lz4@1 kafkajs-snappy@1 @platformatic/kafka@1
-# Unchanged clients are not rewritten, because another run may be using them.
-checksum=$(cat "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)
-if [ "$(cat classes/.done 2>/dev/null)" != "$checksum" ]; then
+source "$from/../install-once.sh"
+
+install_jars lib "$from/pom.xml"
+install_jars server "$from/server/pom.xml"
+install_python "$from/requirements.txt"
+# Codec plugins for kafkajs, and a self-contained client. The date pins their dependencies.
+packages=(kafkajs@2.2.4 kafkajs-lz4@1.2.1 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 --before=2026-12-21)
+once node_modules "${packages[*]}" npm install --loglevel=error --no-audit --no-fund --prefix . "${packages[@]}"
+build_clients() {
   javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
   cp "$from"/clients/*.mjs .
-  echo "$checksum" >classes/.done
-fi
+}
+once classes "$(cat "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)" build_clients

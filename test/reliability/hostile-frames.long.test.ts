@@ -1,7 +1,6 @@
 // The short run of hostile-frames.ts: each attack once, and the quick ones twice.
 
 import { expect, it } from 'vitest'
-import { rotated } from '../rotation.ts'
 import { run } from './hostile-frames.ts'
 import { run as runKafka } from './hostile-kafka.ts'
 
@@ -10,7 +9,7 @@ const protocols = [
   { name: 'Kafka', run: runKafka },
 ]
 
-it.each(rotated(protocols, 2))(
+it.each(protocols)(
   'a broker with a 512 MB heap survives each attack over $name and keeps serving other clients',
   async protocol => {
     const result = await protocol.run({ form: 'short', seed: 1 })

@@ -1,5 +1,8 @@
 // The programs that `npm run test:soak` runs, with their long-run arguments. Each exits with 1 if a check fails.
 
+import { randomInt } from 'node:crypto'
+import { scenarios } from '../simulation/run.ts'
+
 export interface Program {
   readonly name: string
   /** A module under dist/test, and its arguments. */
@@ -11,10 +14,21 @@ function suite(name: string): Program {
   return { name, command: [`reliability/${name}.js`] }
 }
 
-function simulation(scenario: string, seconds: number): Program {
+/** Differs from run to run, and has 31 bits. The printed command repeats a run. */
+const firstSeed = randomInt(1_000_000, 2_000_000_000)
+
+function simulation(scenario: string): Program {
   return {
     name: `simulation-${scenario}`,
-    command: ['simulation/run.js', '--scenario', scenario, '--seconds', String(seconds)],
+    command: [
+      'simulation/run.js',
+      '--scenario',
+      scenario,
+      '--from',
+      String(firstSeed),
+      '--seconds',
+      '120',
+    ],
   }
 }
 
@@ -27,12 +41,7 @@ function fuzz(target: string, ...limit: string[]): Program {
 }
 
 export const programs: readonly Program[] = [
-  simulation('log', 120),
-  simulation('register', 60),
-  simulation('broker', 180),
-  simulation('cluster', 180),
-  simulation('brokers', 240),
-  simulation('tables', 180),
+  ...Object.keys(scenarios).map(simulation),
   acceptance('kill-nine', '50'),
   acceptance('chaos', '1800', '--seed', '1'),
   acceptance('kafka-chaos', '120', '--seed', '1'),
@@ -62,6 +71,7 @@ export const programs: readonly Program[] = [
   ...[
     'batches-gzip',
     'requests',
+    'kafka-requests',
     'zookeeper-requests',
     'http-records',
     'entries',

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { rotated } from '../rotation.ts'
 import { withAppliedCommands } from './applied-commands.ts'
 import type { RunResult } from './log-scenario.ts'
 import { runSeeds, scenarios } from './run.ts'
@@ -212,7 +211,7 @@ it.each(keptSeeds)(
   },
 )
 
-describe.each(rotated(Object.entries(scenarios), 3))('the %s scenario', (name, run) => {
+describe.each(Object.entries(scenarios))('the %s scenario', (name, run) => {
   const results = new Map<number, RunResult>()
 
   it('keeps every invariant through the first seeds, and reaches the required states', async () => {

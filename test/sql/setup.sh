@@ -8,8 +8,13 @@ cd "$1"
 for program in java jar mvn python3 psql; do
   command -v $program >/dev/null || { echo "setup.sh: $program is missing" >&2; exit 1; }
 done
-mvn -q -f "$from/pom.xml" dependency:copy-dependencies -DexcludeTransitive -Dmdep.stripVersion -DoutputDirectory="$PWD"
-python3 -m venv venv
-venv/bin/pip -q install 'psycopg[binary]>=3.2,<4' 'tpchgen-cli==4.0.0'
-# The queries of TPC-H, and their answers at scale factor 0.01.
-jar xf tpch.jar io/trino/tpch/queries
+source "$from/../install-once.sh"
+
+install_tpch() {
+  rm -f ./*.jar
+  mvn -q -f "$from/pom.xml" dependency:copy-dependencies -DexcludeTransitive -Dmdep.stripVersion -DoutputDirectory="$PWD"
+  # The queries of TPC-H, and their answers at scale factor 0.01.
+  jar xf tpch.jar io/trino/tpch/queries
+}
+once io "$(<"$from/pom.xml")" install_tpch
+install_python "$from/requirements.txt"

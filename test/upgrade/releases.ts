@@ -17,9 +17,10 @@ const commits = {
   '0.8.0': 'b51fb0d746c1a52895823ee5f8ba988f4d18dc21',
   '0.8.1': '46418e04d06d3923adcdd6637b0378fdd3c1c175',
   '0.9.0': 'fc8862d792fd16bc1b0856821a90e3931724b2af',
+  '0.9.1': '3a363f54b551efd5c4ce96c41b2f916fc52dd448',
 } as const
 
-export const lastRelease = '0.9.0'
+export const lastRelease = '0.9.1'
 
 /** The repository, whether this file runs from the sources or from `dist/`. */
 const root = fileURLToPath(new URL('../../', import.meta.url)).replace(/\/dist\/$/, '/')

@@ -1,7 +1,7 @@
 // Runs third-party ZooKeeper clients and their own tests against a broker of this build, or against ZooKeeper as the
-// baseline. Prints a line for each test and the counts of each suite, and exits with 1 if a test fails twice or a suite
+// baseline. Prints a line for each test and the counts of each suite, and exits with 1 if a test fails or a suite
 // does not have the expected number of tests.
-// Usage: node dist/test/zookeeper/run.js TOOLS [--server logloom|zookeeper] [--short] [--match REGEXP] [SUITE …],
+// Usage: node dist/test/zookeeper/run.js TOOLS [--server logloom|zookeeper] [--shard I/N] [--match REGEXP] [SUITE …],
 // where TOOLS is a directory for setup.sh
 
 import { resolve } from 'node:path'
@@ -9,54 +9,31 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { setup as bundleCli } from '../broker/cli/one-file.ts'
 import { run } from '../kafka/process.ts'
-import { rotated } from '../rotation.ts'
-import { curatorFramework, curatorRecipes } from './curator/suite.ts'
 import { isExcluded } from './exclusions.ts'
-import { kafka } from './kafka/suite.ts'
-import { kazoo } from './kazoo/suite.ts'
 import { type Environment, serverKinds } from './server.ts'
-import type { Suite } from './suite.ts'
-import { zkcli } from './zkcli/suite.ts'
-
-interface Entry {
-  readonly suite: Suite
-  /** The number of tests that are not excluded. */
-  readonly tests: number
-  /** `--short` runs one of this many shards. */
-  readonly shards: number
-}
-
-const suites: Readonly<Record<string, Entry>> = {
-  kazoo: { suite: kazoo, tests: 227, shards: 6 },
-  curator: { suite: curatorRecipes, tests: 262, shards: 50 },
-  'curator-framework': { suite: curatorFramework, tests: 137, shards: 50 },
-  zkcli: { suite: zkcli, tests: 2, shards: 2 },
-  kafka: { suite: kafka, tests: 1, shards: 2 },
-}
+import { type Entry, suites } from './suites.ts'
 
 const { positionals, values } = parseArgs({
   allowPositionals: true,
   options: {
     server: { type: 'string', default: 'logloom' },
-    short: { type: 'boolean', default: false },
+    shard: { type: 'string', default: '1/1' },
     match: { type: 'string', default: '' },
   },
 })
 const [folder, ...names] = positionals
 const kind = serverKinds.find(each => each === values.server)
+const [shard = 0, shards = 0] = values.shard.split('/').map(Number)
 if (
+  !(shard >= 1 && shard <= shards) ||
   folder === undefined ||
   kind === undefined ||
   names.some(name => !Object.hasOwn(suites, name))
 ) {
   process.stderr.write(
-    `usage: run.js TOOLS [--server ${serverKinds.join('|')}] [--short] [--match REGEXP] [SUITE …]\n` +
+    `usage: run.js TOOLS [--server ${serverKinds.join('|')}] [--shard I/N] [--match REGEXP] [SUITE …]\n` +
       `suites: ${Object.keys(suites).join(', ')}\n`,
   )
-  process.exit(2)
-}
-if (values.short && process.env['LOGLOOM_TEST_ROTATION'] === undefined) {
-  process.stderr.write('--short needs LOGLOOM_TEST_ROTATION=N, which selects the shards\n')
   process.exit(2)
 }
 // Exiting kills the child processes.
@@ -84,37 +61,26 @@ for (const [name, entry] of Object.entries(suites))
 print(`${total.passed} passed, ${total.failed} failed`)
 process.exit(total.failed === 0 && total.passed > 0 ? 0 : 1)
 
-async function runSuite(name: string, { suite, tests, shards }: Entry): Promise<void> {
+async function runSuite(name: string, { suite, tests }: Entry): Promise<void> {
   const listed = await suite.list(env)
   const included = listed.filter(test => !isExcluded(test))
   if (included.length !== tests)
     throw new Error(`expected ${tests} tests, found ${included.length}`)
-  const chosen = (values.short ? rotated(included, shards) : included).filter(test =>
-    new RegExp(values.match).test(test),
+  const chosen = included.filter(
+    (test, i) => i % shards === shard - 1 && new RegExp(values.match).test(test),
   )
-  // These tests have timeouts that a loaded machine can exceed, so a failed one runs again, and is counted as such.
-  const retried = await runTests(suite, chosen, 'retrying')
-  const failed = await runTests(suite, retried, 'FAILED')
-  total.passed += chosen.length - failed.length
-  total.failed += failed.length
-  print(
-    `${name} on ${kind}: ${chosen.length - failed.length} passed (${retried.length - failed.length} on retry), ` +
-      `${failed.length} failed, ${included.length - chosen.length} not selected, ${listed.length - tests} excluded`,
-  )
-}
-
-/** @returns the tests that failed */
-async function runTests(
-  suite: Suite,
-  tests: readonly string[],
-  failureLabel: string,
-): Promise<readonly string[]> {
+  if (chosen.length === 0) return
   const passed = new Set<string>()
-  if (tests.length > 0)
-    await suite.run(env, tests, ({ name, seconds, failure }) => {
-      const test = `${name} (${seconds.toFixed(1)} s)`
-      if (failure === undefined) passed.add(name)
-      print(failure === undefined ? `ok ${test}` : `${failureLabel} ${test}: ${failure}`)
-    })
-  return tests.filter(test => !passed.has(test))
+  await suite.run(env, chosen, ({ name, seconds, failure }) => {
+    const test = `${name} (${seconds.toFixed(1)} s)`
+    if (failure === undefined) passed.add(name)
+    print(failure === undefined ? `ok ${test}` : `FAILED ${test}: ${failure}`)
+  })
+  const failed = chosen.filter(test => !passed.has(test)).length
+  total.passed += chosen.length - failed
+  total.failed += failed
+  print(
+    `${name} on ${kind}: ${chosen.length - failed} passed, ${failed} failed, ` +
+      `${included.length - chosen.length} not selected, ${listed.length - tests} excluded`,
+  )
 }

@@ -1,7 +1,8 @@
 // Per-connection flow control, and how connections close on shutdown.
 
-import { afterEach, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, it, vi } from 'vitest'
 import { type RunningBroker, type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
+import { sliceClock } from '../../../wire/async/time-slice.ts'
 import { metric } from '../../metrics-page.ts'
 import { type Frame, RawClient, rawBatch, withCrc } from './raw-client.ts'
 
@@ -78,8 +79,7 @@ describe('requests in flight', () => {
   it('are limited to five per lane; a sixth is rejected without effect', async () => {
     const broker = await start()
     const client = await RawClient.connect(broker.url)
-    const tries = 50
-    await client.call('createTopic', { topic: 't', partitions: tries + 1 })
+    await client.call('createTopic', { topic: 't', partitions: 2 })
     const { producerId, producerEpoch } = (await client.call('initProducer')) as Record<
       string,
       number
@@ -93,20 +93,11 @@ describe('requests in flight', () => {
       const batch = rawBatch([{ value: `${baseSequence}` }], identity)
       return client.request('produce', { topic: 't', partition, batch })
     }
-    const other = tries
-    let otherNext = 0
-    let partition = -1
-    let replies: readonly Frame[]
-    // A busy broker may read them in several time slices and acknowledge some before it reads the sixth.
-    do {
-      partition++
-      replies = await Promise.all(
-        client.inOneWrite(() => [
-          ...[0, 1, 2, 3, 4, 5].map(i => send(partition, i)),
-          send(other, otherNext++),
-        ]),
-      )
-    } while (replies[5]?.['error'] === undefined && partition < tries - 1)
+    // Across several time slices, the broker could acknowledge some before it reads the sixth.
+    const stopped = vi.spyOn(sliceClock, 'now').mockReturnValue(0)
+    const replies = await Promise.all(
+      client.inOneWrite(() => [...[0, 1, 2, 3, 4, 5].map(i => send(0, i)), send(1, 0)]),
+    ).finally(() => stopped.mockRestore())
     expect(replies.map(reply => (reply['error'] as Frame | undefined)?.['code'] ?? 'ok')).toEqual([
       'ok',
       'ok',
@@ -117,7 +108,7 @@ describe('requests in flight', () => {
       'ok',
     ])
     expect(replies[5]?.['error']).toMatchObject({ limit: 5, actual: 6 })
-    expect(await send(partition, 5)).toMatchObject({ offset: 5 })
+    expect(await send(0, 5)).toMatchObject({ offset: 5 })
     await client.close()
   })
 

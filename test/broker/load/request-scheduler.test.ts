@@ -1,6 +1,6 @@
 // Connections with a backlog are served round-robin, and those that got only one message go first in the next slice.
 
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import {
   burstMessagesMax,
   deferRequest,
@@ -8,6 +8,7 @@ import {
   isSliceOver,
   mustYield,
 } from '../../../broker/load/request-scheduler.ts'
+import { sliceClock } from '../../../wire/async/time-slice.ts'
 
 /** Each name processes as many messages as it may, `rounds` times. @returns the message counts by name, in order */
 async function served(
@@ -37,8 +38,10 @@ async function served(
   return seen
 }
 
-// If the machine stalls, a slice ends early and the next one starts in a different order.
-it('serves bursts round-robin', { retry: 3 }, async () => {
+it('serves bursts round-robin', async () => {
+  // A slice that ends early changes the order.
+  const stopped = vi.spyOn(sliceClock, 'now').mockReturnValue(0)
+  onTestFinished(() => stopped.mockRestore())
   const seen = await served(['a', 'b', 'c'], 20, () => {})
   expect(seen.map(([, messages]) => messages)).toContain(burstMessagesMax + 1)
   for (let end = 1; end <= seen.length; end++) {

@@ -1,0 +1,87 @@
+// Each test file and program is in exactly one of the two lists.
+
+import { expect, it } from 'vitest'
+import { programs as kafkaPrograms } from '../kafka/programs.ts'
+import { codeOf, importsOf, sourceFiles } from '../repo/sources.ts'
+import { suites } from '../zookeeper/suites.ts'
+import { fullList } from './full-list.ts'
+import { runList } from './run-list.ts'
+
+const stages = [...Object.values(runList), ...Object.values(fullList(1))]
+const sources = sourceFiles('test')
+const tests = sources.filter(file => file.endsWith('.test.ts'))
+
+/** Programs whose checks a test file calls, by that file. `npm run test:soak` has longer runs of them. */
+const calledByTests: Readonly<Record<string, string>> = {
+  'acceptance/acceptance': `add-partitions bounded groups-load kafka-chaos kafka-pipelines kill-nine queue-chaos
+    real-input retention-load`,
+  'acceptance/zookeeper-chaos': 'zookeeper-chaos',
+  'event-loop/commands': 'measure',
+  'reliability/authentication': 'authentication',
+  'reliability/hostile-frames': 'hostile-frames hostile-kafka',
+  'reliability/load': 'fairness idle-sockets overload sigterm stalled-consumers',
+  'reliability/supply-chain': 'supply-chain',
+}
+
+/** These read their arguments, but have no checks of their own to list. */
+const tools = [
+  // Runners, and parsers of options.
+  /^(ci\/main|fuzz\/run|reliability\/(soak|suite)|acceptance\/options)$/,
+  // Child processes of other tests.
+  /^(broker\/cli\/one-file|broker\/cluster\/echo-node|reliability\/bystander|kafka\/compare\/run)$/,
+  // Writers of fixtures and pictures.
+  /^(upgrade\/write-.*|browser\/screenshots)$/,
+]
+
+it('lists each test file once', () => {
+  const quick = tests.filter(file => !file.endsWith('.long.test.ts'))
+  const listed = stages.flatMap(({ files = [], script }) =>
+    script === 'test' ? [...quick, ...files] : files,
+  )
+  expect(listed.sort()).toEqual(tests.toSorted())
+})
+
+it('lists each program in one stage, or calls it from a test file', () => {
+  const imports = importsOf('test')
+  const called = Object.entries(calledByTests).flatMap(([test, names]) =>
+    names.split(/\s+/).map(name => {
+      const module = test.replace(/[^/]+$/, name)
+      const targets = imports.filter(({ file }) => file === `test/${test}.long.test.ts`)
+      expect(targets.map(({ target }) => target)).toContain(`test/${module}.ts`)
+      return module
+    }),
+  )
+  const listed = stages.flatMap(({ programs = [] }) => [
+    ...new Set(programs.map(([module]) => module)),
+  ])
+  const found = sources
+    .filter(
+      file => !tests.includes(file) && /process\.argv|parseArgs\(|suiteMain\(/.test(codeOf(file)),
+    )
+    .map(file => file.slice('test/'.length, -'.ts'.length))
+    .filter(module => !tools.some(tool => tool.test(module)))
+  // The next test covers these by their suites.
+  const isWhole = (module: string): boolean => !/^(kafka|zookeeper)\/run$/.test(module)
+  expect([...listed, ...called].filter(isWhole).sort()).toEqual(found.filter(isWhole).sort())
+})
+
+it.each([
+  ['kafka/run', Object.keys(kafkaPrograms)],
+  ['zookeeper/run', Object.keys(suites)],
+])('lists each suite of %s once, or each of its shards', (runner, names) => {
+  const runs = stages
+    .flatMap(({ programs = [] }) => programs)
+    .filter(([module]) => module === runner)
+  for (const name of names) {
+    const shards = runs
+      .filter(args => args.includes(name))
+      .map(args => args.find(arg => arg.startsWith('--shard=')) ?? '--shard=1/1')
+    expect(shards, name).not.toEqual([])
+    expect(shards, name).toEqual(shards.map((_, i) => `--shard=${i + 1}/${shards.length}`))
+  }
+})
+
+it('retries no test', () => {
+  const files = [...tests, 'vitest.config.ts', 'vitest.all.config.ts']
+  expect(files.filter(file => /\bretry: \d/.test(codeOf(file)))).toEqual([])
+})

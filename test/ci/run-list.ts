@@ -1,0 +1,70 @@
+// The stages of `.ci/run`: the same tests and seeds for each commit. Move a test here from full-list.ts once it has
+// caught a bug.
+
+import { clients, longFiles, type TestList } from './stage.ts'
+
+export const runList: TestList = {
+  check: { script: 'check' },
+  quick: { script: 'test' },
+  simulation: {
+    files: longFiles({
+      mutations: 'mutations',
+      simulation: 'determinism',
+    }),
+  },
+  integration: {
+    files: longFiles({
+      acceptance: 'applications',
+      backends: 'etcd-store kafka-loglet s3-store versions zookeeper-session',
+      'broker/applications':
+        'leases/faults tables/table-model verifiable/proof zookeeper/differential',
+      'broker/cli': 'admin/health',
+      'broker/cluster': 'members storage',
+      'broker/engine': 'checkpoint-crash',
+      'broker/gateway': 'bad-input',
+      'broker/kafka': 'groups-failover share/share-consumers',
+      'broker/maintenance': 'cleaner/cleaning',
+      'broker/schemas': 'decoder-process',
+      'broker/security': 'authentication tls',
+      'broker/snapshot': 'round-trip',
+      browser: 'browser console',
+      client: 'producer/retries reader/as-of',
+      docs: 'samples',
+      grafana: 'values',
+      loglets: 'crash-points file/crash-points',
+      reliability: 'supply-chain',
+      sql: 'clients/node-postgres writes',
+    }),
+  },
+  chaos: { workers: 1, programs: [['acceptance/chaos', '30', '--nodes', '4', '--seed', '1']] },
+  upgrade: {
+    workers: 1,
+    files: longFiles({
+      upgrade: 'rolling-upgrade stored-buckets stored-layouts stored-loglets',
+    }),
+  },
+  compatibility: {
+    programs: [clients('kafka', 'compare', 'kcat', 'java'), clients('zookeeper', 'kazoo')],
+  },
+  'newer-node': {
+    onNode: {
+      majors: [22, 24],
+      paths: [
+        'test/wire/',
+        'test/client/connection/',
+        'test/broker/security/peer-tls',
+        'test/broker/start/start-broker',
+        'test/broker/cli/loads',
+      ],
+    },
+  },
+  // These assert on latency or memory.
+  timing: {
+    workers: 1,
+    files: longFiles({
+      'broker/gateway': 'stalled-consumer stalled-stream',
+      client: 'close-time',
+      wire: 'async/time-slice',
+    }),
+  },
+}

@@ -1,0 +1,34 @@
+// What the two test lists consist of: the stages of `.ci/run` and the parts of `.ci/full`.
+
+/** Its steps run in the order of these fields. */
+export interface Stage {
+  /** An npm script. `test` runs all test files except the long ones. */
+  readonly script?: 'check' | 'test'
+  /** Quick tests, by the start of their path, to repeat on newer major versions of Node. */
+  readonly onNode?: { readonly majors: readonly number[]; readonly paths: readonly string[] }
+  /** Long test files. */
+  readonly files?: readonly string[]
+  readonly programs?: readonly Program[]
+  /** How many files or programs run at once. Default: 2. */
+  readonly workers?: number
+}
+
+export type TestList = Readonly<Record<string, Stage>>
+
+/** A module under test/ without its extension, and its arguments. It exits with 1 if a check fails. */
+export type Program = readonly [module: string, ...args: string[]]
+
+/** Where `.ci/setup` has installed the tools. */
+export const toolsDirectory = process.env['LOGLOOM_TEST_TOOLS'] ?? ''
+
+/** The paths of long test files, from their names by folder. */
+export function longFiles(namesByFolder: Readonly<Record<string, string>>): readonly string[] {
+  return Object.entries(namesByFolder).flatMap(([folder, names]) =>
+    names.split(/\s+/).map(name => `test/${folder}/${name}.long.test.ts`),
+  )
+}
+
+/** Runs third-party clients of a protocol. */
+export function clients(protocol: 'kafka' | 'zookeeper', ...args: readonly string[]): Program {
+  return [`${protocol}/run`, `${toolsDirectory}/${protocol}`, ...args]
+}

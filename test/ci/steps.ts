@@ -1,0 +1,137 @@
+// Runs the steps of a stage, and counts their results. A test that was skipped or did not run fails its stage.
+
+import { execFileSync, spawn } from 'node:child_process'
+import { once } from 'node:events'
+import { existsSync, readFileSync } from 'node:fs'
+import { delimiter, join, relative } from 'node:path'
+import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
+import { withDirectory } from '../acceptance/broker-process.ts'
+import { type Stage, toolsDirectory } from './stage.ts'
+
+export interface Counts {
+  readonly passed: number
+  /** A description of each. */
+  readonly failed: readonly string[]
+  readonly skipped: readonly string[]
+}
+
+/** The part of vitest's JSON report that is used here. */
+export interface Report {
+  readonly testResults: readonly {
+    readonly name: string
+    readonly message: string
+    readonly assertionResults: readonly {
+      readonly fullName: string
+      readonly status: string
+      readonly failureMessages: readonly string[]
+    }[]
+  }[]
+}
+
+type Command = readonly [program: string, ...args: string[]]
+
+/** Only detects hangs. */
+const stepTimeoutMs = 45 * 60_000
+const outputLengthMax = 100_000
+const vitest = ['node', 'node_modules/vitest/vitest.mjs', 'run'] as const
+
+export async function runStage(stage: Stage): Promise<Counts> {
+  const { script, onNode, files, programs = [], workers = 2 } = stage
+  const env = { VITEST_MAX_WORKERS: String(workers) }
+  const counts: Counts[] = []
+  if (script === 'check') counts.push(await runCommand(['npm', 'run', 'check']))
+  if (script === 'test') counts.push(await runTests(['npm', 'test', '--'], [], {}))
+  for (const major of onNode?.majors ?? []) {
+    counts.push(await runTests(vitest, onNode?.paths ?? [], { ...env, PATH: pathWithNode(major) }))
+  }
+  if (files !== undefined) {
+    counts.push(await runTests([...vitest, '--config', 'vitest.all.config.ts'], files, env))
+  }
+  await forEachConcurrent(programs, workers, async ([module, ...args]) => {
+    counts.push(await runCommand(['node', `dist/test/${module}.js`, ...args]))
+  })
+  return sumCounts(counts)
+}
+
+export function sumCounts(all: readonly Counts[]): Counts {
+  return {
+    passed: all.reduce((sum, { passed }) => sum + passed, 0),
+    failed: all.flatMap(({ failed }) => failed),
+    skipped: all.flatMap(({ skipped }) => skipped),
+  }
+}
+
+/** Counts a vitest run that was started for `paths`. */
+export function countTests(
+  { testResults }: Report,
+  paths: readonly string[],
+  exitCode: number | null,
+): Counts {
+  const failed: string[] = []
+  const skipped: string[] = []
+  let passed = 0
+  for (const { name, message, assertionResults } of testResults) {
+    const file = relative('.', name)
+    if (message !== '') failed.push(`${file}: ${message}`)
+    for (const { fullName, status, failureMessages } of assertionResults) {
+      if (status === 'passed') passed++
+      else if (status === 'failed') failed.push(`${file}: ${fullName}: ${failureMessages[0]}`)
+      else skipped.push(`${file}: ${fullName}`)
+    }
+  }
+  for (const path of paths) {
+    if (!testResults.some(({ name }) => name.includes(path))) failed.push(`${path} did not run`)
+  }
+  // An unhandled error, for example, fails no test.
+  if (failed.length === 0 && (exitCode !== 0 || passed === 0)) {
+    failed.push(`vitest exited with ${exitCode} after ${passed} passed tests`)
+  }
+  return { passed, failed, skipped }
+}
+
+function runTests(
+  [program, ...args]: Command,
+  paths: readonly string[],
+  env: Readonly<Record<string, string>>,
+): Promise<Counts> {
+  return withDirectory(async directory => {
+    const file = join(directory, 'report.json')
+    const reporters = ['--reporter=default', '--reporter=json', `--outputFile.json=${file}`]
+    const child = spawn(program, [...args, ...paths, ...reporters], {
+      env: { ...process.env, ...env },
+      stdio: ['ignore', 'inherit', 'inherit'],
+      timeout: stepTimeoutMs,
+    })
+    const [code] = (await once(child, 'exit')) as [number | null]
+    const report = existsSync(file)
+      ? (JSON.parse(readFileSync(file, 'utf8')) as Report)
+      : { testResults: [] }
+    return countTests(report, paths, code)
+  })
+}
+
+/** Counts as one test. Its output is printed at the end, because others run beside it. */
+async function runCommand(command: Command): Promise<Counts> {
+  const [program, ...args] = command
+  const startMs = performance.now()
+  const child = spawn(program, args, { stdio: ['ignore', 'pipe', 'pipe'], timeout: stepTimeoutMs })
+  let output = ''
+  for (const stream of [child.stdout, child.stderr]) {
+    stream.setEncoding('utf8').on('data', (text: string) => {
+      output = (output + text).slice(-outputLengthMax)
+    })
+  }
+  const [code] = (await once(child, 'close')) as [number | null]
+  const name = command.join(' ')
+  console.log(`-- ${name} (${Math.round((performance.now() - startMs) / 1000)} s)\n${output}`)
+  if (code === 0) return { passed: 1, failed: [], skipped: [] }
+  const reason = /^FAILED.*/ms.exec(output)?.[0] ?? output.slice(-500)
+  return { passed: 0, failed: [`${name} exited with ${code}: ${reason}`], skipped: [] }
+}
+
+/** @throws if that version is not installed */
+function pathWithNode(major: number): string {
+  const bin = join(toolsDirectory, `node${major}/node_modules/.bin`)
+  console.log(`-- Node ${execFileSync(join(bin, 'node'), ['--version'], { encoding: 'utf8' })}`)
+  return `${bin}${delimiter}${process.env['PATH']}`
+}

@@ -1,0 +1,9 @@
+// Rolling upgrades from the releases in between, whose missing features wait for the last node.
+
+import { it } from 'vitest'
+import { checkRollingUpgrade } from './rolling-upgrade.ts'
+
+it.each(['0.6.0', '0.7.0', '0.8.1'] as const)(
+  'upgrades from %s under load, and can roll back until the last node',
+  checkRollingUpgrade,
+)
