@@ -3,7 +3,7 @@
 // docs/architecture.md section 9.
 
 import { Broker } from '../../broker/broker.ts'
-import type { Command, Decision } from '../../broker/state/commands.ts'
+import type { Command } from '../../broker/state/commands.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import type { StateStore } from '../../broker/state/store/store.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
@@ -15,11 +15,12 @@ import { BrokerClients } from './broker-clients.ts'
 import { crashDisk } from './crash.ts'
 import { expectBackgroundErrors, expectEvent } from './expected-errors.ts'
 import { type Chaos, flakyErrors, SharedFlakyProvider } from './flaky.ts'
+import { type Attempt, FullDiskClients, toDecision } from './full-disk-clients.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { SimDisk } from './sim-disk.ts'
 import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
-import { Strict } from './strict.ts'
+import { type Codes, type LogLines, Strict } from './strict.ts'
 import { Process, World } from './world.ts'
 
 const durableSpecs = [
@@ -37,11 +38,6 @@ const intervalSpecs = [
 ] as const
 const runMs = 120_000
 const healMs = 20_000
-const switchErrors = [...flakyErrors, 'RECONFIGURE_CONFLICT']
-const logLines = {
-  'a background job failed': flakyErrors,
-  'the log is unavailable': ['LOG_UNAVAILABLE'],
-}
 
 /** Runs the scenario of one seed. @throws InvariantError, StalledError */
 export function brokerScenario(seed: number): Promise<RunResult> {
@@ -53,9 +49,18 @@ export function intervalScenario(seed: number): Promise<RunResult> {
   return runBroker(seed, intervalSpecs)
 }
 
-async function runBroker(seed: number, specs?: readonly string[]): Promise<RunResult> {
+/** The same on a disk that is repeatedly full, for the log and the state store, also across restarts. */
+export function fullDiskScenario(seed: number): Promise<RunResult> {
+  return runBroker(seed, durableSpecs, true)
+}
+
+async function runBroker(
+  seed: number,
+  specs?: readonly string[],
+  fillsDisk = false,
+): Promise<RunResult> {
   const world = new World(seed)
-  const run = new BrokerRun(world, specs)
+  const run = new BrokerRun(world, specs, fillsDisk)
   await world.run(() => run.main(), runMs)
   for (const [state, count] of run.states) world.trace(`${state} ${count}`)
   return { digest: world.digest(), events: world.events, states: run.states }
@@ -69,6 +74,10 @@ export class BrokerRun {
   private readonly store = new MemoryStore()
   private readonly driver: Process
   private readonly clients: BrokerClients
+  private readonly fullDisk: FullDiskClients | undefined
+  /** What the injected faults may cause below the broker, and for its clients. */
+  private readonly storageErrors: Codes
+  private readonly clientErrors: Codes
   private readonly specs: readonly string[]
   private readonly chaos: Chaos
   private readonly hashes = new Map<number, string>()
@@ -80,7 +89,7 @@ export class BrokerRun {
   private died: Promise<'died'> = Promise.resolve('died')
   private die: () => void = () => {}
 
-  constructor(world: World, specs?: readonly string[]) {
+  constructor(world: World, specs?: readonly string[], fillsDisk = false) {
     this.world = world
     this.strict = new Strict(world, state => this.reached(state))
     this.driver = new Process(world)
@@ -92,11 +101,16 @@ export class BrokerRun {
       sealFails: world.rng.pick([0, 0.1]),
       ackLost: world.rng.pick([0, 0.02]),
     }
+    this.storageErrors = fillsDisk ? [...flakyErrors, 'ENOSPC', 'LOGLET_REFUSED'] : flakyErrors
+    this.clientErrors = fillsDisk ? ['THROTTLED', 'STORAGE_FULL'] : ['THROTTLED']
+    if (fillsDisk) {
+      this.fullDisk = new FullDiskClients(world.rng, this.driver, command => this.attempt(command))
+    }
     this.clients = new BrokerClients({
       world,
       driver: this.driver,
       reached: state => this.reached(state),
-      submit: (_, command) => this.submit(command),
+      submit: (_, command) => this.attempt(command).then(toDecision),
       end: topicId => this.broker?.topicById(topicId)?.partitions[0]?.next ?? 0,
       volatile: this.isVolatile,
       failover: false,
@@ -109,8 +123,9 @@ export class BrokerRun {
     await this.disk.mkdir('metastore')
     await this.start()
     const topics = await Promise.all(['one', 'two'].map(topic => this.clients.createTopic(topic)))
-    const producers = this.clients.run(topics)
+    const producers = Promise.all([this.clients.run(topics), this.fullDisk?.run()])
     producers.catch(error => this.world.fail(error))
+    const filling = this.fullDisk && this.fillDisk()
     const crashes = rng.int(4)
     for (let crash = 0; crash <= crashes; crash++) {
       await this.driver.sleep(30 + rng.next() * 300)
@@ -119,10 +134,35 @@ export class BrokerRun {
       await this.driver.sleep(rng.next() * 20)
       await this.start()
     }
+    await filling
     this.chaos.enabled = false
+    this.fullDisk?.stop()
     this.clients.stop()
     await this.strict.within('the pending writes', healMs, producers)
     await this.strict.within('reading and rebuilding', healMs, this.finish(topics))
+  }
+
+  private async fillDisk(): Promise<void> {
+    const { rng } = this.world
+    for (let times = 1 + rng.int(4); times > 0; times--) {
+      await this.driver.latency(150)
+      this.reached('fault: full disk')
+      this.disk.faults.spaceLeft = rng.int(rng.pick([1, 3000, 20_000]))
+      await this.driver.latency(rng.pick([30, 300]))
+      delete this.disk.faults.spaceLeft
+    }
+  }
+
+  private get logLines(): LogLines {
+    return {
+      'a background job failed': [...this.storageErrors, ...this.clientErrors],
+      'the log is unavailable': ['LOG_UNAVAILABLE'],
+      ...(this.isVolatile && { 'part of the log cannot be read': ['LOG_LOST'] }),
+      ...(this.fullDisk && {
+        'writes are rejected': ['STORAGE_FULL'],
+        'cannot store the state: the disk is full': [],
+      }),
+    }
   }
 
   private reached(state: string): void {
@@ -147,10 +187,10 @@ export class BrokerRun {
         this.broker = await this.open(process, this.store)
         break
       } catch (error) {
-        this.strict.expect('open', flakyErrors, error)
+        this.strict.expect('open', [...this.storageErrors, ...this.clientErrors], error)
         await this.driver.sleep(5)
       }
-    expectBackgroundErrors(this.strict, flakyErrors, this.broker)
+    expectBackgroundErrors(this.strict, [...this.storageErrors, ...this.clientErrors], this.broker)
     const { replayed } = this.broker
     this.seeHash(replayed.applied, replayed.hash)
     this.switcher(process, this.broker).catch(error => {
@@ -191,22 +231,21 @@ export class BrokerRun {
       random: rng,
       initialSpec: this.specs[1] as string,
       sealTakeoverMs: 30,
-      onEvent: event => expectEvent(this.strict, flakyErrors, event),
+      onEvent: event => expectEvent(this.strict, this.storageErrors, event),
     })
+    const simStore = new SimStore(store, process)
+    simStore.isFull = () => this.disk.faults.spaceLeft !== undefined && rng.chance(0.5)
     const opening = Broker.open({
       disk,
       clock: process,
       random: rng,
       defer: process.defer,
       log,
-      store: new SimStore(store, process),
+      store: simStore,
       checkpointsDir: 'state/checkpoints',
       checkpointSizes: tinyCheckpointSizes,
       nodeId: 'n1',
-      logger: this.strict.logger({
-        ...logLines,
-        'part of the log cannot be read': this.isVolatile ? ['LOG_LOST'] : [],
-      }),
+      logger: this.strict.logger(this.logLines),
       settings: {
         stateCommitIntervalMs: 40,
         durableSpec: 'file',
@@ -233,6 +272,12 @@ export class BrokerRun {
 
   private async switcher(process: Process, broker: Broker): Promise<void> {
     const { rng } = this.world
+    const switchErrors = [
+      'LOGLET_FLAKY',
+      'LOG_UNAVAILABLE',
+      'RECONFIGURE_CONFLICT',
+      ...this.clientErrors,
+    ]
     while (process.alive) {
       await process.sleep(10 + rng.next() * 80)
       try {
@@ -248,15 +293,11 @@ export class BrokerRun {
     }
   }
 
-  /** The decision, or undefined if the outcome is unknown: the broker died or does not know. */
-  private async submit(command: Command): Promise<Decision | undefined> {
+  private async attempt(command: Command): Promise<Attempt> {
     const { broker } = this
-    if (broker === undefined) return undefined
-    const response = await Promise.race([
-      this.strict.call('propose', ['THROTTLED'], () => broker.propose(command)),
-      this.died,
-    ])
-    return response === 'died' ? undefined : response
+    if (broker === undefined) return 'refused'
+    const proposed = this.strict.call('propose', this.clientErrors, () => broker.propose(command))
+    return (await Promise.race([proposed, this.died])) ?? 'refused'
   }
 
   /** Reads everything, then rebuilds the state from scratch and compares. */
@@ -264,6 +305,7 @@ export class BrokerRun {
     const broker = this.broker as Broker
     await broker.sync()
     await this.clients.readBack(broker, topics)
+    await this.fullDisk?.readBack(broker)
     this.isClosing = true
     await broker.close()
     const applied = broker.applied

@@ -3,40 +3,34 @@
 // occur. Checks invariants 1, 2, 6, 7, 8 and 10 of docs/architecture.md section 9, and that every broker ends in the
 // same state.
 
-import { applications } from '../../broker/applications/index.ts'
-import { Broker } from '../../broker/broker.ts'
-import { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
+import type { Broker } from '../../broker/broker.ts'
+import type { CheckpointExchange } from '../../broker/cluster/checkpoint-exchange.ts'
 import type { Command, Decision } from '../../broker/state/commands.ts'
 import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/store/keys.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import type { Chain } from '../../loglets/chain.ts'
 import { headLength } from '../../loglets/entry-head.ts'
-import { majority } from '../../loglets/majority.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { BrokerClients } from './broker-clients.ts'
 import { brokerErrors, brokerLogLines } from './broker-errors.ts'
 import { CheckpointChecker } from './checkpoint-checker.ts'
 import { expectProgress, healMs, stateOfEvent } from './cluster-scenario.ts'
-import {
-  chainChangeErrors,
-  expectBackgroundErrors,
-  expectEvent,
-  proposeErrors,
-} from './expected-errors.ts'
+import { chainChangeErrors, expectEvent, proposeErrors } from './expected-errors.ts'
 import { GroupClients, type GroupClientsOptions } from './group-clients.ts'
 import { KeyedClient, moveOne } from './keyed-client.ts'
 import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
+import { RollingUpgrade } from './rolling-upgrade.ts'
 import { ShareClients } from './share-clients.ts'
+import { checkpointsDir, cleaningSettings, exchangeCheckpoints, openBroker } from './sim-broker.ts'
 import { SimCluster, type SimClusterOptions, type SimNode, type Started } from './sim-cluster.ts'
-import { SimStore, tinyCheckpointSizes } from './sim-store.ts'
+import { SimStore } from './sim-store.ts'
 import { type Codes, Strict } from './strict.ts'
 import { TableClients } from './table-clients.ts'
 import { Process, World } from './world.ts'
 
 const runMs = 180_000
-const checkpointsDir = 'state/checkpoints'
 /** A client fails over if its broker does not respond within this time. */
 const responseTimeoutMs = 400
 /** A client number in addition to those of BrokerClients. */
@@ -44,13 +38,7 @@ const keyedClient = 4
 const groupClient = 5
 const shareClient = 20
 const tableClient = 40
-const cleaningSettings = {
-  retentionCheckIntervalMs: 60,
-  logCleanerBackoffMs: 60,
-  logCleanerTailBytes: 0,
-  reclaimBytesMin: 2000,
-  logSizeTargetPercent: 120,
-}
+const upgradeClient = 60
 
 /** Specs that ack before they sync: a simultaneous power failure on most nodes loses some acked entries. */
 const intervalSpecs = [
@@ -71,10 +59,17 @@ export function brokersIntervalScenario(seed: number): Promise<RunResult> {
   return runBrokers(new World(seed), { specs: intervalSpecs, isVolatile: true })
 }
 
+/** The same while the feature level rises from the first to the current one. */
+export function upgradeScenario(seed: number): Promise<RunResult> {
+  return runBrokers(new World(seed), { isUpgrading: true })
+}
+
 export interface BrokersOptions
   extends Pick<SimClusterOptions, 'specs' | 'providers' | 'isDiskless' | 'onHeal'> {
   /** Acked entries may be lost. */
   readonly isVolatile?: boolean
+  /** See rolling-upgrade.ts. */
+  readonly isUpgrading?: boolean
   /** Table clients replace those of groups and of the compacted topic. */
   readonly hasTables?: boolean
   /** For a log on a storage backend: whether that holds loglets that the chain does not need. */
@@ -114,6 +109,7 @@ export class BrokersRun {
   /** Set in the runs that write frequent checkpoints. */
   private readonly checker: CheckpointChecker | undefined
   private readonly tables: TableClients | undefined
+  private readonly upgrade: RollingUpgrade | undefined
   /** Consumer groups and share groups, or tables. */
   private readonly groups: readonly (GroupClients | ShareClients | TableClients)[]
   private readonly hasGarbage: BrokersOptions['hasGarbage']
@@ -168,6 +164,7 @@ export class BrokersRun {
             ...(rng.chance(0.4) ? [new GroupClients(this.clientsFrom(groupClient))] : []),
             ...(rng.chance(0.4) ? [new ShareClients(this.clientsFrom(shareClient))] : []),
           ]
+    if (options.isUpgrading) this.upgrade = new RollingUpgrade(this.clientsFrom(upgradeClient))
     this.checker = rng.chance(0.3) ? new CheckpointChecker() : undefined
   }
 
@@ -191,12 +188,15 @@ export class BrokersRun {
     const creating = Promise.all(['one', 'two'].map(topic => this.clients.createTopic(topic)))
     const clients = creating.then(topics => this.clients.run(topics))
     clients.catch(error => this.world.fail(error))
-    const keyed = this.keyed?.run()
-    keyed?.catch(error => this.world.fail(error))
-    const groups = Promise.all(this.groups.map(group => group.run()))
+    const upgrade = this.upgrade?.run()
+    upgrade?.catch(error => this.world.fail(error))
+    const supported = this.waitForBaseLevel()
+    const keyed = supported.then(() => this.keyed?.run())
+    keyed.catch(error => this.world.fail(error))
+    const groups = supported.then(() => Promise.all(this.groups.map(group => group.run())))
     groups.catch(error => this.world.fail(error))
-    // Tables need a longer setup.
-    const rounds = (this.tables === undefined ? 1 : 3) + rng.int(4)
+    // Tables and upgrades need more time.
+    const rounds = ((this.tables ?? this.upgrade) === undefined ? 1 : 3) + rng.int(4)
     for (let round = 0; round < rounds; round++) {
       await this.driver.sleep(50 + rng.next() * 300)
       await this.cluster.injectFault()
@@ -209,14 +209,22 @@ export class BrokersRun {
       for (const group of this.groups) group.stopProducing()
       await clients
       await keyed
-      for (const group of this.groups) {
+      for (const group of [...this.groups, ...(this.upgrade ? [this.upgrade] : [])]) {
         while (!this.everywhere(broker => group.isDone(broker))) await this.driver.sleep(20)
         group.stop()
       }
       await groups
+      await upgrade
       await this.finish(await creating)
     }
     await expectProgress(this.strict, this.cluster, finish())
+  }
+
+  /** Compaction, added partitions and share groups need it. */
+  private async waitForBaseLevel(): Promise<void> {
+    const { upgrade } = this
+    if (upgrade === undefined) return
+    while (!this.everywhere(broker => upgrade.hasBaseLevel(broker))) await this.driver.sleep(20)
   }
 
   private reached(state: string): void {
@@ -248,57 +256,23 @@ export class BrokersRun {
   }
 
   /** Starts a broker on the node's log, and a simulated operator. */
-  private async serve({ node, process, log, net, disk, fail }: Started): Promise<void> {
+  private async serve(started: Started): Promise<void> {
+    const { node, process, log, disk, fail } = started
     const { rng } = this.world
     const home = this.home(node)
     const { store } = home
     if (store.get(metaKey) === undefined && store.range({ ...allKeys, limit: 1 }).length > 0)
       this.reached('restore broken off')
     this.countHeads(log)
-    const checkpoints = new CheckpointExchange({
-      net,
-      disk,
-      dir: checkpointsDir,
-      others: () =>
-        this.cluster.nodes.flatMap(other =>
-          other === node || !other.process.alive ? [] : [other.id],
-        ),
-      replicasNeeded: () => majority(this.cluster.nodes.length),
+    const checkpoints = exchangeCheckpoints(this.cluster, started)
+    home.broker = await openBroker(this.strict, started, {
+      random: rng,
+      store: new SimStore(store, process, () => this.checker?.onCommit(store)),
+      checkpoints,
+      settings: (this.keyed ?? this.tables) === undefined ? {} : cleaningSettings,
+      logger: this.strict.logger(brokerLogLines(this.isVolatile)),
+      ...(this.upgrade && { members: this.upgrade.members }),
     })
-    for (;;) {
-      try {
-        home.broker = await Broker.open({
-          disk,
-          clock: process,
-          random: rng,
-          defer: process.defer,
-          log,
-          store: new SimStore(store, process, () => this.checker?.onCommit(store)),
-          applications: applications.flatMap(({ state }) => state ?? []),
-          checkpointsDir,
-          checkpoints,
-          checkpointSizes: tinyCheckpointSizes,
-          nodeId: node.id,
-          settings: {
-            stateCommitIntervalMs: 40,
-            appendsInFlightMax: 4,
-            entryBytesMax: 2000,
-            shared: true,
-            stampEveryMs: 100,
-            sessionTimeoutMs: 700,
-            groupSweepIntervalMs: 50,
-            ...((this.keyed ?? this.tables) === undefined ? {} : cleaningSettings),
-          },
-          logger: this.strict.logger(brokerLogLines(this.isVolatile)),
-          onFatal: fail,
-        })
-        break
-      } catch (error) {
-        this.strict.expect('open the broker', brokerErrors.open, error)
-        await process.sleep(20)
-      }
-    }
-    expectBackgroundErrors(this.strict, brokerErrors.background, home.broker)
     this.seeHash(home.broker.replayed.applied, home.broker.replayed.hash)
     const go = (task: Promise<void>): void => void task.catch(fail)
     go(this.operator(process, home.broker))
@@ -482,6 +456,7 @@ export class BrokersRun {
         await broker.sync()
         await this.clients.readBack(broker, topics)
         await this.keyed?.readBack(broker)
+        await this.upgrade?.readBack(broker)
         for (const group of this.groups) await group.readBack(broker)
         if (broker.cleaning.relocatedBatches > 0) this.reached('relocated')
       })

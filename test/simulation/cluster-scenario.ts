@@ -7,6 +7,7 @@ import { Healer, isUnavailable } from '../../broker/engine/healer.ts'
 import { LogletSealedError, type Lsn } from '../../loglets/contract.ts'
 import { VirtualLog, type VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import {
+  appendErrors,
   chainChangeErrors,
   expectAppendError,
   expectEvent,
@@ -19,7 +20,6 @@ import { Strict } from './strict.ts'
 import { Process, World } from './world.ts'
 
 export const healMs = 30_000
-const appendErrors = [...unavailable, 'LOGLET_SEALED', 'LOGLET_REFUSED']
 const runMs = 120_000
 const text = new TextEncoder()
 

@@ -15,6 +15,8 @@ export const unavailable: Codes = [
 export const diskErrors: Codes = ['ENOSPC', 'EIO']
 /** For a call that changes the chain of a shared log, which also needs space for a loglet or a note. */
 export const chainChangeErrors: Codes = [...unavailable, ...diskErrors, 'LOGLET_REFUSED']
+/** The causes of a failed append to a shared log. */
+export const appendErrors: Codes = [...unavailable, 'LOGLET_SEALED', 'LOGLET_REFUSED']
 /** See `Broker.propose`. */
 export const proposeErrors: Codes = [
   'THROTTLED',

@@ -2,29 +2,32 @@
 //
 //   node run.js [--scenario NAME|all] [--from 1] [--seeds N | --seconds S]
 //
-// Scenarios: log, moves, broker, interval, brokers, brokers-interval, bucket, tables, cluster, blocks, block-loglet,
-// register (the Paxos metastore), zookeeper.
+// The names are the keys of `scenarios`. `register` is the Paxos metastore, and `zookeeper` the ZooKeeper loglet.
 
 import { pathToFileURL } from 'node:url'
 import { withAppliedCommands } from './applied-commands.ts'
 import { blockLogletScenario } from './block-loglet-scenario.ts'
 import { blocksScenario } from './blocks-scenario.ts'
-import { brokerScenario, intervalScenario } from './broker-scenario.ts'
-import { brokersIntervalScenario, brokersScenario } from './brokers-scenario.ts'
+import { brokerScenario, fullDiskScenario, intervalScenario } from './broker-scenario.ts'
+import { brokersIntervalScenario, brokersScenario, upgradeScenario } from './brokers-scenario.ts'
 import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
+import { zookeeperServerScenario } from './zookeeper-server/scenario.ts'
 
 export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunResult>>> = {
   log: logScenario,
   moves: movesScenario,
   broker: brokerScenario,
   interval: intervalScenario,
+  'full-disk': fullDiskScenario,
   brokers: brokersScenario,
   'brokers-interval': brokersIntervalScenario,
+  upgrade: upgradeScenario,
+  'zookeeper-server': zookeeperServerScenario,
   bucket: bucketScenario,
   tables: tablesScenario,
   cluster: clusterScenario,

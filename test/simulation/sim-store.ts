@@ -2,6 +2,7 @@
 
 import type { CheckpointSizes } from '../../broker/state/checkpoints/incremental.ts'
 import type { StateStore, StoreOp, StoreRange } from '../../broker/state/store/store.ts'
+import { DiskError } from './sim-disk.ts'
 import type { Process } from './world.ts'
 
 /** Makes checkpoints of a few kilobytes incremental, with several files. */
@@ -9,6 +10,8 @@ export const tinyCheckpointSizes: CheckpointSizes = { fileBytes: 512, sweepBytes
 
 /** A store that survives its process. A commit is atomic: if the process dies first, it has no effect. */
 export class SimStore implements StateStore {
+  /** While it returns true, commits fail with ENOSPC. */
+  isFull: () => boolean = () => false
   private readonly inner: StateStore
   private readonly process: Process
   private readonly onCommit: () => void
@@ -33,6 +36,7 @@ export class SimStore implements StateStore {
 
   async commit(ops: readonly StoreOp[]): Promise<void> {
     await this.process.latency(10)
+    if (this.isFull()) throw new DiskError('ENOSPC', 'the state store')
     await this.inner.commit(ops)
     this.onCommit()
     await this.process.latency(2)

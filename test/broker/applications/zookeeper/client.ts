@@ -87,8 +87,16 @@ export class ZooKeeperClient {
   #protocolError: unknown
 
   /** @throws {KeeperError} `SessionExpired` for a timeout of 0, `ConnectionLoss` if the server does not respond */
-  static async connect(options: ConnectOptions): Promise<ZooKeeperClient> {
-    const client = new ZooKeeperClient(options)
+  static connect(options: ConnectOptions): Promise<ZooKeeperClient> {
+    return ZooKeeperClient.handshake(openSocket(options), options)
+  }
+
+  /** Like {@link connect}, on a given socket. */
+  static async handshake(
+    socket: Socket,
+    options: Omit<ConnectOptions, 'port'>,
+  ): Promise<ZooKeeperClient> {
+    const client = new ZooKeeperClient(socket)
     const reader = await new Promise<ResponseReader | void>(resolve => {
       client.#onHandshake = resolve
       void client.closed.then(resolve)
@@ -111,8 +119,8 @@ export class ZooKeeperClient {
     return client
   }
 
-  private constructor(endpoint: Endpoint) {
-    this.socket = openSocket(endpoint).on('data', (chunk: Buffer) => this.#onData(chunk))
+  private constructor(socket: Socket) {
+    this.socket = socket.on('data', (chunk: Buffer) => this.#onData(chunk))
     this.closed = new Promise(resolve => {
       this.socket.once('close', () => {
         this.isClosed = true
