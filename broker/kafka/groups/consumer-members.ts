@@ -28,6 +28,7 @@ import { ApiError, invalidRequest, kafkaError } from '../errors.ts'
 import { randomMemberId } from './member-id.ts'
 import {
   findMember,
+  type MemberSession,
   type MemberSessions,
   nextEpoch,
   notMember,
@@ -199,6 +200,7 @@ export class ConsumerMembers {
     const revision = groupState.holdings.revision(memberId)
     // A member that reports its partitions expects the full assignment.
     const sendsAssignment = revision !== session.sentRevision || topics !== null
+    if (!sendsAssignment && view.revoking.length > 0) requestReport(session)
     session.sentRevision = revision
     const before = request.memberEpoch > joinEpoch ? request.memberEpoch : undefined
     const { assigned, epoch: memberEpoch } = nextEpoch(groupState, member, view, before)
@@ -214,6 +216,20 @@ export class ConsumerMembers {
       assignment: sendsAssignment ? { topics: assignedTopics } : null,
     }
   }
+}
+
+/**
+ * A new coordinator does not know whether a member ever got a revoked partition. If it did not, it has no change to
+ * report, and would block the partition until its rebalance timeout. Clients send all fields after an error.
+ * @throws ApiError, once per session, if the member has not reported its partitions
+ */
+function requestReport(session: MemberSession): void {
+  if (session.mayOwn !== undefined || session.isReportRequested === true) return
+  session.isReportRequested = true
+  throw new ApiError(
+    kafkaError.coordinatorNotAvailable,
+    'the coordinator has changed: send a full heartbeat',
+  )
 }
 
 /** Rethrows the error, with the code that Kafka uses for it in ConsumerGroupHeartbeat. */

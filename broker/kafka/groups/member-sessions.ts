@@ -26,6 +26,8 @@ export interface MemberSession {
   sentRevision: number
   /** The partitions that the member last reported, plus those sent to it since. Undefined until it reports them. */
   mayOwn?: Set<string> | undefined
+  /** True once an error response has asked the member to report its partitions. */
+  isReportRequested?: boolean
   /** For a classic member, its last JoinGroup on this broker and the generation that it got. */
   joined?: { readonly generation: number; readonly protocols: readonly Protocol[] }
   readonly connection: MemberConnection
