@@ -12,6 +12,7 @@ import { brokerScenario, fullDiskScenario, intervalScenario } from './broker-sce
 import { brokersIntervalScenario, brokersScenario, upgradeScenario } from './brokers-scenario.ts'
 import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
+import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
@@ -30,6 +31,8 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   'zookeeper-server': zookeeperServerScenario,
   bucket: bucketScenario,
   tables: tablesScenario,
+  kafka: kafkaScenario,
+  'kafka-groups': kafkaGroupsScenario,
   cluster: clusterScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,

@@ -38,6 +38,8 @@ export interface Workload {
   faults?(): Promise<void>
   /** Runs after the clients have ended, once all brokers are up. */
   verify(): Promise<void>
+  /** The bound for `verify`, if it waits for long timeouts. */
+  readonly verifyMs?: number
 }
 
 export interface ServiceOptions {
@@ -153,7 +155,7 @@ export class ServiceCluster {
     try {
       await this.strict.within('the clients', healMs, clients)
       await this.strict.within('the recovery', healMs, this.converge())
-      await this.strict.within('the final checks', healMs, workload.verify())
+      await this.strict.within('the final checks', workload.verifyMs ?? healMs, workload.verify())
       await this.strict.within('equal states', healMs, this.converge())
       this.count('same state everywhere')
     } catch (error) {

@@ -1,0 +1,62 @@
+// Planted bugs in Kafka's batches, transactions and groups.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const kafkaBugs: readonly PlantedBug[] = [
+  {
+    name: 'kafka batches: a resent batch is appended again',
+    file: 'broker/state/producers/producers.ts',
+    find: `if (recorded?.ok === true) return { ...recorded, duplicate: true }`,
+    replace: `if (recorded?.ok === true) return decide()`,
+    scenario: 'kafka',
+  },
+  {
+    name: 'kafka transactions: aborted records are not hidden',
+    file: 'broker/state/transactions/transaction-machine.ts',
+    find: `if (!commits && partition.start < partition.next)`,
+    replace: `if (false)`,
+    scenario: 'kafka',
+  },
+  {
+    name: 'kafka transactions: an abort commits the offsets',
+    file: 'broker/state/transactions/transaction-machine.ts',
+    find: `commits ? [...transaction.commits] : []`,
+    replace: `[...transaction.commits]`,
+    scenario: 'kafka',
+  },
+  {
+    name: 'kafka transactions: they never time out',
+    file: 'broker/maintenance/sweeps.ts',
+    find: `deadlineOf(each) <= time`,
+    replace: `false`,
+    scenario: 'kafka',
+  },
+  {
+    name: 'kafka share groups: acknowledgments are not proposed',
+    file: 'broker/kafka/share/exchange.ts',
+    find: `proposeAcks(context, this.session, runs)`,
+    replace: `proposeAcks(context, this.session, [])`,
+    scenario: 'kafka',
+  },
+  {
+    name: 'kafka classic groups: a follower gets its previous assignment',
+    file: 'broker/kafka/groups/classic-group.ts',
+    find: `if (this.state === 'Stable') return this.syncResponse(member)`,
+    replace: `if (this.state === 'Stable' || member.id !== this.leader) return this.syncResponse(member)`,
+    scenario: 'kafka-groups',
+  },
+  {
+    name: 'kafka coordinator: a member that times out on a full disk keeps its partitions',
+    file: 'broker/kafka/groups/member-sessions.ts',
+    find: `isNeeded: isCurrent,`,
+    replace: `isNeeded: () => false,`,
+    scenario: 'kafka-groups',
+  },
+  {
+    name: 'kafka coordinator: a classic group that empties on a full disk keeps its members',
+    file: 'broker/kafka/groups/coordinator.ts',
+    find: `this.storeEmpty(group, command)`,
+    replace: `this.store(group, command)`,
+    scenario: 'kafka-groups',
+  },
+]
