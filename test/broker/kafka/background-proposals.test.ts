@@ -16,7 +16,7 @@ import { makeTopic } from '../../kafka/compare/steps.ts'
 import { until } from '../../until.ts'
 import { connected } from '../snapshot/dump.ts'
 import { acquiredIn, RawShareConsumer } from './share/raw-share-consumer.ts'
-import { sideOf } from './side-of.ts'
+import { requestOnce, sideOf } from './side-of.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 const group = 'test-group'
@@ -181,16 +181,16 @@ describe.each(['STORAGE_FULL', 'THROTTLED'] as const)('after %s', code => {
     const { reject, side } = await start()
     const member = new ClassicMember(side)
     await member.rebalance()
-    void reject('commitClassicOffsets', code, Number.POSITIVE_INFINITY)
+    void reject('commitClassicOffsets', code, 1)
     const topics = [{ ...side.found.full, partitions: [{ index: 0, offset: 0, metadata: '' }] }]
     const commit = { ...member.identity, generationOrEpoch: member.generationId, topics }
     const unavailable = { errorCode: kafkaError.coordinatorNotAvailable }
-    expect(await side.request(offsetCommit, commit, 8)).toMatchObject({
+    expect(await requestOnce(side, offsetCommit, commit, 8)).toMatchObject({
       topics: [{ partitions: [unavailable] }],
     })
-    void reject('initTransactions', code, Number.POSITIVE_INFINITY)
+    void reject('initTransactions', code, 1)
     const init = { transactionalId: 't', transactionTimeoutMs: 1000 }
-    expect(await side.request(initProducerId, init, 4)).toMatchObject(unavailable)
+    expect(await requestOnce(side, initProducerId, init, 4)).toMatchObject(unavailable)
   })
 })
 

@@ -7,7 +7,7 @@ import { consumerGroupHeartbeat } from '../../../wire/kafka/messages/consumer-gr
 import { ConsumerMember } from '../../kafka/compare/cases/migration.ts'
 import { beatOf } from '../../kafka/compare/members.ts'
 import { makeTopic } from '../../kafka/compare/steps.ts'
-import { sideOf, withSide } from './side-of.ts'
+import { requestOnce, sideOf, withSide } from './side-of.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 it('asks once for a full heartbeat if a member may never have got its revoked partitions', async () => {
@@ -40,7 +40,8 @@ it('asks once for a full heartbeat if a member may never have got its revoked pa
     { groupId: 'test-group', instanceId: null, memberId: 'B'.repeat(22) },
     unaware.epoch,
   )
-  const heartbeat = async () => (await side.request(consumerGroupHeartbeat, request, 1)).errorCode
+  const heartbeat = async () =>
+    (await requestOnce(side, consumerGroupHeartbeat, request, 1)).errorCode
   expect([await heartbeat(), await heartbeat(), await heartbeat()]).toEqual([
     0,
     kafkaError.coordinatorNotAvailable,

@@ -2,8 +2,9 @@
 
 // A broker imports it on the first request, and under load vitest needs longer for that than the client waits.
 import '../../../broker/kafka/adapter.ts'
+import type { Api } from '../../../wire/kafka/codec/api.ts'
 import { apiVersions } from '../../../wire/kafka/messages/cluster.ts'
-import { Side, type Topic } from '../../kafka/compare/side.ts'
+import { type Decoded, type Loose, Side, type Topic } from '../../kafka/compare/side.ts'
 import type { AnyApi } from './codec/schemas.ts'
 
 const nowhere = { name: '', topicId: '' }
@@ -24,4 +25,16 @@ export async function withSide<T>(
 ): Promise<T> {
   const side = sideOf({ broker: { port: Number(new URL(url as string).port) } })
   return work(side).finally(() => side.close())
+}
+
+/** Unlike `side.request`, it does not retry after a retriable error. */
+export async function requestOnce<Q, R>(
+  side: Side,
+  api: Api<Q, R>,
+  request: Loose<Q>,
+  version: number,
+): Promise<Decoded<R>> {
+  const outcome = await (await side.raw()).send(api as unknown as AnyApi, version, request)
+  if ('none' in outcome) throw new Error(`${api.name} got no response`)
+  return outcome.answer as Decoded<R>
 }
