@@ -1,6 +1,8 @@
 // Planted bugs for mutation testing: each is one change to the production code that the simulation must detect. `find`
 // must match exactly once, so update an entry when its code changes.
 
+import { kafkaBugs } from './kafka-bugs.ts'
+
 export interface PlantedBug {
   readonly name: string
   /** Relative to the root of the repository. */
@@ -12,6 +14,7 @@ export interface PlantedBug {
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
+  ...kafkaBugs,
   {
     name: 'file: acks before the sync',
     file: 'loglets/file/appender.ts',

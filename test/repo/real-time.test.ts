@@ -4,10 +4,13 @@
 import { describe, expect, it } from 'vitest'
 import { codeOf, sourceFiles } from './sources.ts'
 
-const folders = ['service', 'gateway', 'load', 'security']
+const folders = ['service', 'gateway', 'load', 'security', 'kafka', 'applications']
 
 /** Files and folders of broker/ that use real time, and why. */
 const exceptions: Readonly<Record<string, string>> = {
+  'applications/sql/duckdb/': 'runs in a child process',
+  'applications/sql/http.ts': "the idle timeout of a socket, which only Node's I/O can restart",
+  'applications/sql/session/': 'a protocol client that also runs in the CLI',
   'gateway/http/request.ts': "the idle timeout of a socket, which only Node's I/O can restart",
   'load/request-scheduler.ts': 'yields to the event loop, which all brokers of a process share',
   'security/certificate.ts': 'TLS checks certificates against the system clock',

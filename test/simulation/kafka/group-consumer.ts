@@ -58,7 +58,7 @@ export class GroupConsumer {
     await cluster.clock.sleep(sessionTimeoutMs / 4)
   }
 
-  /** Leaves the group, or dies without a word. */
+  /** Leaves the group, or dies without leaving it. */
   async stop(): Promise<void> {
     const leaves = this.cluster.rng.chance(0.4)
     if (leaves) await this.protocol.leave()

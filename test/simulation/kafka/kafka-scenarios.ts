@@ -104,13 +104,13 @@ function groupsWorkload(cluster: ServiceCluster): Workload {
       await Promise.all(groups.map(group => group.verifyProgress()))
       await Promise.all(groups.map(group => group.stop()))
       // No member is left whose next request would repair the state.
-      if (cluster.rng.chance(0.5)) await cluster.fillDisks(1.5 * sessionTimeoutMs)
+      if (cluster.rng.chance(0.7)) await cluster.fillDisks(2 * sessionTimeoutMs)
       await Promise.all(groups.map(group => group.verifyDeletion()))
     },
   }
 }
 
-function commonWorkload(cluster: ServiceCluster): Pick<Workload, 'onStart' | 'setUp'> {
+function commonWorkload(cluster: ServiceCluster): Pick<Workload, 'onStart' | 'setUp' | 'faults'> {
   const replicas = { replicationFactor: -1, assignments: [] }
   // A broker's wall clock may be far behind the clients'.
   const configs = [
@@ -127,6 +127,13 @@ function commonWorkload(cluster: ServiceCluster): Pick<Workload, 'onStart' | 'se
   ]
   return {
     onStart: openAdapter,
+    // The pauses let groups and transactions make progress between the faults.
+    async faults() {
+      for (let rounds = 3 + cluster.rng.int(3); rounds > 0; rounds--) {
+        await cluster.clock.latency(2 * sessionTimeoutMs)
+        await cluster.injectFault()
+      }
+    },
     async setUp() {
       const request = { topics, timeoutMs: 1000, validateOnly: false }
       await new KafkaClient(cluster).call(createTopics, 7, request, [
