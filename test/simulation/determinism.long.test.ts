@@ -161,6 +161,32 @@ const firstSeeds: Readonly<Record<string, FirstSeeds>> = {
       'truncated',
     ],
   },
+  kafka: {
+    seeds: 16,
+    states: [
+      'Produce kafkaStorageError',
+      'transaction committed (commit)',
+      'transaction aborted (abort)',
+      'transaction aborted (timeout)',
+      'transaction aborted (takeover)',
+      'transaction aborted (operator)',
+      'share records acknowledged',
+      'applied abortedRemoved',
+      'applied compacted',
+      'switch',
+    ],
+  },
+  'kafka-groups': {
+    seeds: 16,
+    states: [
+      'JoinGroup notCoordinator',
+      'ConsumerGroupHeartbeat coordinatorNotAvailable',
+      'member died',
+      'member left',
+      'former owner fenced',
+      'applied deleteOffsets',
+    ],
+  },
   cluster: {
     seeds: 50,
     states: [
