@@ -34,7 +34,7 @@ export async function requestOnce<Q, R>(
   request: Loose<Q>,
   version: number,
 ): Promise<Decoded<R>> {
-  const outcome = await (await side.raw()).send(api as unknown as AnyApi, version, request)
+  const outcome = await (await side.raw()).send(api, version, request)
   if ('none' in outcome) throw new Error(`${api.name} got no response`)
   return outcome.answer as Decoded<R>
 }

@@ -26,8 +26,8 @@ export const transactionErrors = ['coordinatorNotAvailable'] as const
 export const groupErrors = [...transactionErrors, 'notCoordinator'] as const
 
 const retriable: ReadonlySet<ErrorName> = new Set([...writeErrors, ...groupErrors])
-const errorNames = new Map<unknown, string>(
-  Object.entries(kafkaError).map(([name, code]) => [code, name]),
+const errorNames = new Map<unknown, ErrorName>(
+  Object.entries(kafkaError).map(([name, code]) => [code, name as ErrorName]),
 )
 const requestTimeoutMs = 2500
 const backoffMsMax = 300
@@ -140,6 +140,6 @@ function errorsIn(value: unknown): ErrorName[] {
   if (typeof value !== 'object' || value === null || value instanceof Uint8Array) return []
   return Object.entries(value).flatMap(([key, field]) => {
     if (key !== 'errorCode' && key !== 'acknowledgeErrorCode') return errorsIn(field)
-    return field === 0 ? [] : [(errorNames.get(field) ?? String(field)) as ErrorName]
+    return field === 0 ? [] : [errorNames.get(field) ?? 'unknownServerError']
   })
 }
