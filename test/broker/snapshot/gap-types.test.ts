@@ -1,10 +1,11 @@
 // A snapshot omits compacted and aborted batches alike. After a restore, their gaps keep their types.
 
 import { Kafka, logLevel } from 'kafkajs'
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { createSnapshot } from '../../../broker/cli/snapshot/snapshot-create.ts'
 import { restoreSnapshot } from '../../../broker/cli/snapshot/snapshot-restore.ts'
 import type { RunningBroker } from '../../../broker/index.ts'
+import { abortedRetentionMs } from '../../../broker/maintenance/cleaner/aborted-batches.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { until } from '../../until.ts'
 import { connected } from './dump.ts'
@@ -64,7 +65,11 @@ it.each([
     await client.admin().createTopic(topic, { partitions: 1 })
     if (values.length > 0) {
       for (const value of values) await client.producer().send(topic, { key: 'k', value })
-      const config = { 'min.cleanable.dirty.ratio': '0', 'delete.retention.ms': '0' }
+      const config = {
+        'min.cleanable.dirty.ratio': '0',
+        'segment.bytes': '14',
+        'delete.retention.ms': '0',
+      }
       await client.admin().alterTopic(topic, { ...config, 'cleanup.policy': 'compact' })
       await until(async () => {
         source.broker.enforceRetention()
@@ -78,5 +83,23 @@ it.each([
     const copy = await restoreCopy(source, scene.snapshot)
     expect(await describeOffsets(copy)).toEqual(expected)
     expect(await describeOffsets(await restoreCopy(copy, `${scene.snapshot}.2`))).toEqual(expected)
+  },
+)
+
+it.each(['new', 'restored'])(
+  'keeps the gap type when aborted batches of a %s topic are cleaned',
+  async origin => {
+    let running = await scene.broker({ loglet: 'memory', numPartitions: 1 })
+    await transact(running, 'commit')
+    if (origin === 'restored') running = await restoreCopy(running, scene.snapshot)
+    await transact(running, 'abort', 'commit', 'abort')
+    const now = Date.now
+    const later = vi.spyOn(Date, 'now').mockImplementation(() => now() + abortedRetentionMs)
+    onTestFinished(() => later.mockRestore())
+    await until(() => {
+      running.broker.enforceRetention()
+      return running.broker.topicByName(topic)?.partitions[0]?.transactions?.abortedTo === 0
+    })
+    expect(await describeOffsets(running)).toEqual(['record', 'aborted', 'record', 'aborted'])
   },
 )
