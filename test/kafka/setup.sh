@@ -16,7 +16,7 @@ install_jars server "$from/server/pom.xml"
 install_python "$from/requirements.txt"
 # Codec plugins for kafkajs, and a self-contained client. The date pins their dependencies.
 packages=(kafkajs@2.2.4 kafkajs-lz4@1.2.1 kafkajs-snappy@1.1.0 @platformatic/kafka@1.35.0 --before=2026-12-21)
-once node_modules "${packages[*]}" npm install --loglevel=error --no-audit --no-fund --prefix . "${packages[@]}"
+once node_modules "${packages[*]}" npm install --loglevel=error --no-audit --no-package-lock --prefix . "${packages[@]}"
 build_clients() {
   javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
   cp "$from"/clients/*.mjs .
