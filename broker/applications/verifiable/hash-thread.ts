@@ -3,12 +3,14 @@
 import { join } from 'node:path'
 import { Worker } from 'node:worker_threads'
 import { packageRoot } from '../../host/package-version.ts'
-import type { HashRequest, HashResult } from './hash-worker.ts'
+import type { HashRequest, HashResult } from './extend-tree.ts'
 
 interface Pending {
   readonly resolve: (result: HashResult) => void
   readonly reject: (error: Error) => void
 }
+
+export type HashExecutor = Pick<HashThread, 'hash' | 'stop'>
 
 export class HashThread {
   private worker: Worker | undefined

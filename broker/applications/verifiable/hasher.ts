@@ -18,8 +18,8 @@ import {
   type TopicState,
 } from '../../state/topics/topics.ts'
 import { durabilityProblem } from './durability.ts'
-import { HashThread } from './hash-thread.ts'
-import type { HashResult } from './hash-worker.ts'
+import type { HashResult } from './extend-tree.ts'
+import type { HashExecutor } from './hash-thread.ts'
 import type { Signing } from './signing.ts'
 import { hashedTo, hasLostTail, type Tree } from './state/tree.ts'
 import { verifiableState } from './state/verifiable-machine.ts'
@@ -47,13 +47,14 @@ export class Hasher {
   private readonly broker: Broker
   private readonly signing: Signing
   private readonly reader: TreeReader
-  private readonly thread = new HashThread()
+  private readonly thread: HashExecutor
   private isClosed = false
 
-  constructor(broker: Broker, signing: Signing, reader: TreeReader) {
+  constructor(broker: Broker, signing: Signing, reader: TreeReader, thread: HashExecutor) {
     this.broker = broker
     this.signing = signing
     this.reader = reader
+    this.thread = thread
   }
 
   /** Returns once each partition has caught up or failed. @throws the first failure */

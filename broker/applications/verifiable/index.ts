@@ -11,6 +11,7 @@ import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
 import { verifiableLevel } from '../../state/feature-level.ts'
 import { mayForget, requireDurableLog } from './durability.ts'
+import { type HashExecutor, HashThread } from './hash-thread.ts'
 import { Hasher } from './hasher.ts'
 import { verifiableOperations } from './operations.ts'
 import { verifiableRoutes } from './routes.ts'
@@ -20,13 +21,14 @@ import { verifiableState } from './state/verifiable-machine.ts'
 import { verifiableFindings, verifiableMetrics } from './status.ts'
 import { TreeReader } from './tree-reader.ts'
 
-export const verifiable: Application = {
+/** The simulation passes an executor without a thread. */
+export const verifiableWith = (newExecutor: (broker: Broker) => HashExecutor): Application => ({
   state: verifiableState,
   start: context => {
     const { broker } = context
     const signing = new Signing(context)
     const reader = new TreeReader(broker)
-    const hasher = new Hasher(broker, signing, reader)
+    const hasher = new Hasher(broker, signing, reader, newExecutor(broker))
     const operations = verifiableOperations(signing, reader, hasher)
     return {
       operations: { ...operations },
@@ -45,7 +47,9 @@ export const verifiable: Application = {
       close: () => hasher.close(),
     }
   },
-}
+})
+
+export const verifiable = verifiableWith(() => new HashThread())
 
 function rulesOf(broker: Broker, signing: Signing): ServiceRules {
   const machine = broker.machineOf(verifiableState)
