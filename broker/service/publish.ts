@@ -210,7 +210,7 @@ async function prepareRecords(
   }
   const round = rotations.get(context) ?? 0
   rotations.set(context, round + 1)
-  const now = context.broker.clock.wall()
+  const now = Math.floor(context.broker.clock.wall())
   const pending: PendingBatch[] = []
   const pendingIndex = new Map<string, number>()
   const maps = new Map<number, number>()

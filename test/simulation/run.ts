@@ -15,6 +15,11 @@ import { clusterScenario } from './cluster-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
+import { adminScenario } from './service/admin-scenario.ts'
+import { groupsScenario } from './service/groups-scenario.ts'
+import { recordsScenario } from './service/records-scenario.ts'
+import { snapshotsScenario } from './service/snapshots-scenario.ts'
+import { verifiableScenario } from './service/verifiable-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
 import { zookeeperServerScenario } from './zookeeper-server/scenario.ts'
@@ -33,6 +38,11 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   tables: tablesScenario,
   kafka: kafkaScenario,
   'kafka-groups': kafkaGroupsScenario,
+  records: recordsScenario,
+  groups: groupsScenario,
+  admin: adminScenario,
+  snapshots: snapshotsScenario,
+  verifiable: verifiableScenario,
   cluster: clusterScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,

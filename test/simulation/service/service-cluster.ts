@@ -23,7 +23,7 @@ import { type LogLines, Strict } from '../strict.ts'
 import { Process, type Rng, StalledError, World } from '../world.ts'
 import { ServiceNode } from './service-node.ts'
 
-const runMsMax = 300_000
+const runMsMax = 1_000_000
 /** On a network that drops many messages, the setup may last until the heal. */
 const setUpWaitMs = 3000
 
@@ -219,7 +219,7 @@ export class ServiceCluster {
   }
 
   /** Waits until all brokers are up and at the same position, and compares their states. */
-  private async converge(): Promise<void> {
+  async converge(): Promise<void> {
     for (;;) {
       const { nodes } = this
       const isUp = nodes.length === this.machines.nodes.length
