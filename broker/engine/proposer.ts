@@ -96,6 +96,8 @@ interface InFlightEntry {
   committedAt: number | undefined
   /** An attempt had an unknown outcome, so the entry may still appear in the log. */
   uncertain: boolean
+  /** Its proposals were rejected before its sequence was settled, so they must never be sent again. */
+  isRejected?: true
   /** The last seal that delayed it or its proposals. */
   seal: Seal | undefined
 }
@@ -125,6 +127,8 @@ export class Proposer {
   private sentAt = Number.NEGATIVE_INFINITY
   private isPacing = false
   private session: number | undefined
+  /** A full log fails the start of a broker, but a running one waits for space. */
+  private hasHadSession = false
   private nextSequence = 0
   private isFlushScheduled = false
   /** No new entries are sent while a refused sequence is being settled. */
@@ -202,6 +206,7 @@ export class Proposer {
     if (session.node !== this.options.node || session.incarnation !== this.options.incarnation)
       return
     this.session = session.id
+    this.hasHadSession = true
     this.nextSequence = 0
     this.requeue()
     this.opened?.resolve()
@@ -228,8 +233,14 @@ export class Proposer {
   onSessionLost(): void {
     if (this.ended !== undefined || this.session === undefined) return
     this.session = undefined
-    const reopened = this.options.beforeReopen?.()?.then(() => this.open()) ?? this.open()
-    reopened.catch(error => this.options.onFatal(error as Error))
+    this.reopen().catch(error => this.options.onFatal(error as Error))
+  }
+
+  private async reopen(): Promise<void> {
+    // A session can expire before the append that opened it has settled. A retry of that append opens another one.
+    await this.opening
+    await this.options.beforeReopen?.()
+    if (this.session === undefined && this.ended === undefined) await this.open()
   }
 
   /** Resolves when no proposal is pending. */
@@ -526,11 +537,7 @@ export class Proposer {
         if (error.cause instanceof LogletSealedError) await log.waitWritable(error.segmentIndex)
         else if (isUnavailable(error))
           await this.options.onUnavailable(error.segmentIndex, error.cause)
-        else if (
-          error.outcome === 'refused' &&
-          this.session === undefined &&
-          this.nextSequence === 0
-        )
+        else if (error.outcome === 'refused' && !this.hasHadSession)
           throw toProtocolError(error.cause)
         else await clock.sleep(retryMs)
       }
@@ -540,13 +547,16 @@ export class Proposer {
 
   /** Requeues the old session's unapplied proposals, in order. */
   private requeue(): void {
-    const unapplied = this.entries.values().flatMap(entry => entry.proposals)
+    const unapplied = this.entries
+      .values()
+      .flatMap(entry => (entry.isRejected ? [] : entry.proposals))
     this.entries.clear()
     this.inFlightBytes = 0
     this.settling = false
     this.queue = [...unapplied, ...this.queue]
     this.queueBytes = this.queue.reduce((sum, p) => sum + p.bytes, 0)
     this.scheduleFlush()
+    this.wakeIdle()
   }
 
   private release(entry: InFlightEntry): void {
@@ -561,8 +571,10 @@ export class Proposer {
 }
 
 /** Rejects the proposals of a refused entry before its sequence is settled. */
-function rejectRefused({ proposals, rejection }: InFlightEntry): void {
-  if (rejection !== undefined) for (const p of proposals) p.reject(rejection)
+function rejectRefused(entry: InFlightEntry): void {
+  if (entry.rejection === undefined) return
+  entry.isRejected = true
+  for (const p of entry.proposals) p.reject(entry.rejection)
 }
 
 function toProtocolError(cause: unknown): LogloomError {

@@ -106,7 +106,11 @@ async function setUpProposer(clock: Clock = nodeClock) {
   })
   await proposer.open()
   await proposer.propose(createTopic)
-  return { proposer, machine, plan, disk, late, sent, fatal }
+  const expireSession = (): void => {
+    for (const session of machine.sessions.live.values()) machine.sessions.close(session)
+    proposer.onSessionLost()
+  }
+  return { proposer, machine, plan, disk, late, sent, fatal, expireSession }
 }
 
 describe('a proposer', () => {
@@ -138,6 +142,42 @@ describe('a proposer', () => {
     expect(await whenThereIsSpace()).toMatchObject({ ok: true, offsets: [{ offset: 1 }] })
     expect(machine.topics.partition(1, 0)?.next).toBe(2)
     expect(fatal).toEqual([])
+  })
+
+  it('opens another session if one expires while it is being opened', async () => {
+    const { proposer, expireSession } = await setUpProposer()
+    expireSession()
+    const opening = proposer.open()
+    while (proposer.sessionId === undefined) await Promise.resolve()
+    expireSession()
+    await opening
+    await turn()
+    expect(proposer.sessionId).toBeDefined()
+    expect(await proposer.propose(produce('A'))).toMatchObject({ ok: true })
+  })
+
+  it('waits for space to replace a session that had no entries', async () => {
+    const { proposer, plan, fatal, expireSession } = await setUpProposer()
+    expireSession()
+    await proposer.open()
+    plan.push('refuse')
+    expireSession()
+    await proposer.open()
+    expect(fatal).toEqual([])
+  })
+
+  it('does not send a rejected proposal again in its next session', async () => {
+    const { proposer, machine, plan, disk, expireSession } = await setUpProposer()
+    plan.push('late')
+    disk.otherwise = 'refuse'
+    const uncertain = proposer.propose(produce('A'))
+    await turn()
+    await expect(proposer.propose(produce('B'))).rejects.toMatchObject({ code: 'STORAGE_FULL' })
+    disk.otherwise = 'take'
+    expireSession()
+    await uncertain
+    await proposer.drain()
+    expect(machine.topics.partition(1, 0)?.next).toBe(1)
   })
 
   it('does not fill sequence holes of an old session', async () => {
