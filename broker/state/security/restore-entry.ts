@@ -13,6 +13,9 @@ import {
   scramCredentialsMax,
 } from './security-registry.ts'
 
+/** The same for a Buffer and a plain Uint8Array, since an entry can be read as either. */
+const hashedText = (bytes: Uint8Array): string => Buffer.from(bytes).toString()
+
 /** Skips entries that would exceed a limit. @returns the strings to mix into the state hash */
 export function restoreSecurityEntry(
   registry: SecurityRegistry,
@@ -25,8 +28,8 @@ export function restoreSecurityEntry(
     const { scram } = key
     const copied = scram === undefined ? {} : { scram: scram.slice() }
     registry.addKey({ ...key, ...copied, hash: key.hash.slice() })
-    const mixed = [key.id, key.principal, String(key.hash), String(key.expiresAt ?? 0)]
-    return scram === undefined ? mixed : [...mixed, String(scram)]
+    const mixed = [key.id, key.principal, hashedText(key.hash), String(key.expiresAt ?? 0)]
+    return scram === undefined ? mixed : [...mixed, hashedText(scram)]
   }
   if (entry.kind === 'acl') {
     const { binding } = entry
