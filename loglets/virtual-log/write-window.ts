@@ -1,7 +1,7 @@
 // Appends entries in bulk to a new loglet that has no other writer, with bounded memory.
 
 import { abortable } from '../../wire/async/abortable.ts'
-import { type Entry, type Loglet, LogletFailedError } from '../contract.ts'
+import { type Entry, type Loglet, LogletUnavailableError } from '../contract.ts'
 
 /** Bytes in flight to the copy, unless its `copyBytes` is higher. Loglets refuse appends beyond a backlog of 64 MiB. */
 const inFlightBytesMax = 32 << 20
@@ -60,11 +60,10 @@ export class WriteWindow {
     this.bytes += cost
     this.copy.append(entry).then(
       actual => {
-        if (actual !== at)
-          this.failure ??= new LogletFailedError(
-            `position ${at} was copied to ${actual}`,
-            'unknown',
-          )
+        // The network may reorder appends, or the loglet refuse an earlier one. A new copy can succeed.
+        if (actual !== at) {
+          this.failure ??= new LogletUnavailableError(`position ${at} was copied to ${actual}`)
+        }
         this.settled(cost)
       },
       error => {
