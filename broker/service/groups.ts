@@ -1,5 +1,6 @@
 // Consumer group operations (protocol.md 10). They translate requests into log commands, and topic names into ids.
 
+import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { CommittedOffset } from '../../wire/responses/groups.ts'
 import type { ServiceResponse, Unbranded } from '../../wire/responses/responses.ts'
@@ -110,6 +111,7 @@ export async function joinGroup(
     return { group, memberId, ...view }
   } finally {
     memberships.endJoin(join)
+    runSoon(context.broker.clock, () => memberships.pushChanges(key))
   }
 }
 

@@ -62,7 +62,10 @@ export class Membership {
     const { broker } = this.context
     const view = broker.memberView(name, memberId)
     const holdings = broker.group(name)?.holdings
-    if (view === undefined || holdings === undefined) return {}
+    if (view === undefined || holdings === undefined) {
+      // The member was removed right after its join. The next push says so.
+      return { generation: 0, assigned: [], revoking: [], ...(steps && { revision: 0 }) }
+    }
     this.sentRevision = holdings.revision(memberId)
     this.withheld.clear()
     if (!steps) return this.frameOf(view)
@@ -147,7 +150,7 @@ export class Membership {
   }
 
   /** Pushes any assignment change, or the end of the membership. @returns the number of partitions pushed */
-  private pushChanges(): number {
+  pushChanges(): number {
     const { group: name, memberId, attachment, instanceId } = this.options
     // While the member rejoins on this connection, the new membership reports changes.
     if (this.ended || this.caller.memberships.isJoining(memberKey(name, memberId))) return 0

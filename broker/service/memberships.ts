@@ -9,6 +9,8 @@ import type { Access } from '../security/authorizer.ts'
 interface Membership {
   /** Detaches the member from this connection and starts its session timeout. */
   detach(): void
+  /** Notifies the client of changes since the last notification. */
+  pushChanges(): void
   /** Stops all notifications. */
   end(): void
   /** @returns whether the member is still authorized */
@@ -51,6 +53,11 @@ export class Memberships {
   endJoin(join: PendingJoin): void {
     const joins = this.pending.get(join.key)
     if (joins?.delete(join) === true && joins.size === 0) this.pending.delete(join.key)
+  }
+
+  /** Call after a join's response. While it was pending, the member may have been removed, fenced or detached. */
+  pushChanges(key: string): void {
+    this.members.get(key)?.pushChanges()
   }
 
   /** Call when the join has taken effect. The membership replaces any earlier one. */

@@ -1,7 +1,7 @@
 // Consumer groups at the protocol level (protocol.md 10), tested with a raw client.
 
 import { setTimeout as sleep } from 'node:timers/promises'
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { metric, scrape } from '../../metrics-page.ts'
 import { type Frame, RawClient } from './raw-client.ts'
@@ -70,6 +70,24 @@ async function withTopic(partitions = 4): Promise<RawClient> {
 }
 
 describe('group members', () => {
+  it.each(['UNKNOWN_MEMBER', 'MEMBER_FENCED'])(
+    'get %s for a change between their join and its response',
+    async code => {
+      const client = await withTopic()
+      const propose = broker.broker.propose.bind(broker.broker)
+      const leave = { type: 'leaveGroup', group: 'g', memberId: 'a' } as const
+      vi.spyOn(broker.broker, 'propose').mockImplementation(async command => {
+        const decision = await propose(command)
+        if (command.type === 'joinGroup') await propose(code === 'UNKNOWN_MEMBER' ? leave : command)
+        return decision
+      })
+      expect(await join(client, 'a')).toMatchObject({ revoking: [] })
+      expect(await pushed(client, 'a', frame => 'error' in frame)).toMatchObject({
+        error: { code },
+      })
+    },
+  )
+
   it('share the partitions, and only those that move are revoked', async () => {
     const a = await withTopic()
     const first = await join(a, 'a')
