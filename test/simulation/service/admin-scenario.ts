@@ -12,6 +12,7 @@ export function adminScenario(seed: number): Promise<RunResult> {
   return simulateServices(seed, {
     settings: { authentication: 'required', autoCreateTopicsEnable: false },
     logLines: { 'authentication failed': [], denied: [] },
+    hasLaggingBroker: seed % 4 < 2,
     workload: cluster => ({
       clients: [
         () => new TopicAdmin(cluster, 'managed').run(),

@@ -10,6 +10,7 @@ const topic = 'input'
 
 export function groupsScenario(seed: number): Promise<RunResult> {
   return simulateServices(seed, {
+    hasLaggingBroker: seed % 4 < 2,
     workload: cluster => {
       const model = new RecordModel(cluster, [{ topic, partitions: 3 }])
       const consumers = new ConsumerGroup(cluster, model, topic)

@@ -13,6 +13,7 @@ export function recordsScenario(seed: number): Promise<RunResult> {
   return simulateServices(seed, {
     // Without the cache, all reads go to the log, and subscriptions replay.
     settings: { tailCacheBytes: seed % 3 === 0 ? 1 << 20 : 0 },
+    hasLaggingBroker: seed % 4 < 2,
     workload: cluster => {
       const model = new RecordModel(cluster, [
         { topic: 'wide', partitions: 5 },

@@ -26,6 +26,7 @@ import { ServiceNode } from './service-node.ts'
 const runMsMax = 1_000_000
 /** On a network that drops many messages, the setup may last until the heal. */
 const setUpWaitMs = 3000
+const lagMsMax = 100
 
 export interface Workload {
   /** Called for each incarnation of a broker, before clients can pick it. */
@@ -49,6 +50,8 @@ export interface ServiceOptions {
   /** Warnings that the workload causes. */
   readonly logLines?: LogLines
   readonly directory?: GatewayContext['directory']
+  /** Makes one broker read the log slowly, so that its state is often stale. */
+  readonly hasLaggingBroker?: boolean
   readonly workload: (cluster: ServiceCluster) => Workload
 }
 
@@ -184,6 +187,7 @@ export class ServiceCluster {
     const { options, strict } = this
     const store = this.stores.get(machine) ?? new MemoryStore()
     this.stores.set(machine, store)
+    if (options.hasLaggingBroker && machine === this.machines.nodes[0]) delayReads(started)
     const logger = strict.logger({ ...brokerLogLines(false), ...options.logLines })
     const broker = await openBroker(strict, started, {
       random: this.rng,
@@ -229,5 +233,13 @@ export class ServiceCluster {
       }
       await this.clock.latency(10)
     }
+  }
+}
+
+function delayReads({ log, process }: Started): void {
+  const readHeads = log.readHeads.bind(log)
+  log.readHeads = async (...args) => {
+    await process.latency(lagMsMax)
+    return readHeads(...args)
   }
 }

@@ -29,6 +29,7 @@ const restore = 'restored'
 export function snapshotsScenario(seed: number): Promise<RunResult> {
   return simulateServices(seed, {
     settings: cleaningSettings,
+    hasLaggingBroker: seed % 4 < 2,
     workload: cluster => new Snapshots(cluster),
   })
 }

@@ -54,6 +54,7 @@ export async function verifiableScenario(seed: number): Promise<RunResult> {
       settings: cleaningSettings,
       directory: { path, copyId: seed % 2 === 0 ? undefined : 'copy' },
       applications: applications.map(each => (each === verifiable ? withoutThread : each)),
+      hasLaggingBroker: seed % 4 < 2,
       workload: cluster => new Auditor(cluster),
     })
   } finally {
