@@ -35,6 +35,8 @@ export async function openShareGroup(
       field: 'topics',
     })
   checkCount(names.length, 'topics', topicsPerMemberMax, 'topicsPerMemberMax')
+  // A topic may have been recreated on another broker, with a new id.
+  await context.broker.fresh()
   const topics: number[] = []
   for (const topic of names) topics.push((await existingTopic(context, topic)).id)
   if (reset !== 'earliest' && reset !== 'latest')

@@ -173,11 +173,22 @@ export async function restoreBatches(
   if (last === undefined) throw invalid('items', 'is empty')
   const topic = restoredTopic(context, restore, index)
   const { partition, next } = context.topics.partition(topic, request.partition)
-  // Offsets only grow, so these records have already been restored.
-  if (last.next <= next || !isHidden(topic)) return { next, taken: 0 }
+  // The restore may have been dropped and started again, which this broker learns only by catching up or proposing.
+  const isReplaced = (): boolean =>
+    (context.broker.restoredTopics(restore).get(index) ?? topic) !== topic
+  if (last.next <= next || !isHidden(topic)) {
+    await context.broker.fresh()
+    // Offsets only grow, so the same topic already has these records.
+    return isReplaced() ? restoreBatches(context, request) : { next, taken: 0 }
+  }
   const command = { type: 'restoreBatches', topicId: topic.id, partition, after, items } as const
-  if (hooks !== undefined) return restoreOwned(context, hooks, command)
-  return { ...(await proposeOrThrow(context, command)).result }
+  try {
+    if (hooks !== undefined) return await restoreOwned(context, hooks, command)
+    return { ...(await proposeOrThrow(context, command)).result }
+  } catch (error) {
+    if (isReplaced()) return restoreBatches(context, request)
+    throw error
+  }
 }
 
 /** Restores batches of an application's topic. The commands are proposed together, ahead of the next request's. */

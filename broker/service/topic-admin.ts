@@ -362,7 +362,7 @@ async function topicIdFor(
   { topic, producer }: Requests['deleteTopic'],
 ): Promise<number> {
   try {
-    return (await context.topics.find(topic)).id
+    return (await currentTopic(context, topic)).id
   } catch (error) {
     const isMissing = error instanceof LogloomError && error.code === 'UNKNOWN_TOPIC'
     if (isMissing && producer !== undefined) return noTopic

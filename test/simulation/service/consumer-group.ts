@@ -71,7 +71,7 @@ export class ConsumerGroup {
     const { offsets } = await client.read('fetchOffsets', { group })
     checkFields(
       'fetchOffsets',
-      offsets.sort(byPartition),
+      offsets.toSorted(byPartition),
       ends.filter(({ offset }) => offset > 0),
     )
     await client.write('commitOffsets', { group, offsets: ends })

@@ -1,6 +1,7 @@
-// The fields of responses and pushes that the workloads read, as docs/protocol.md specifies them.
+// The protocol's response types, with the fields that the SDK's types leave open or lack.
 
 import type { Frame } from '../../../wire/frames/frame.ts'
+import type { Responses } from '../../../wire/responses/responses.ts'
 
 export interface TopicPartition {
   readonly topic: string
@@ -23,48 +24,23 @@ export type Assignment = {
   gone?: Claim[]
 }
 
-type Reconfiguration = {
-  sealed: { index: number; end: number }
-  opened: { index: number; start: number; spec: string }
-}
 type SignedCheckpoint = { checkpoint: string; key: string; end: number }
 
-interface Responses {
-  initProducer: { producerId: number; producerEpoch: number }
-  produce: { offset: number; lsn: number }
-  publish: { lsn: number; offsets: Location[] }
+interface Refined {
   fetch: { items: Item[]; next: number; end: number }
   subscribe: { sub: number; offset: number }
-  snapshot: { position: number }
   searchRecords: {
     records: (PlainRecord & { partition: number })[]
     gaps: Frame[]
     cursor?: Uint8Array
   }
-  createTopic: { topicId: number }
-  listTopics: { topics: { topic: string }[] }
   joinGroup: Assignment
-  fetchOffsets: { offsets: Location[] }
-  listGroups: { groups: { group: string }[] }
-  describeGroup: { members: Frame[]; partitions: (TopicPartition & Frame)[] }
   shareFetch: {
     records: (TopicPartition & {
       acquired: [offset: number, count: number, deliveries: number][]
       items: Item[]
     })[]
   }
-  shareAcknowledge: { refused: (Location & { count: number })[] }
-  describeLog: {
-    applied: number
-    stale?: string
-    segments: { index: number; start: number; end: number | null }[]
-  }
-  switchLog: Reconfiguration
-  sealLog: Reconfiguration
-  trimLog: { trim: number }
-  listConnections: { connections: { id: number; client: string }[] }
-  listTokens: { tokens: { tokenId: string }[] }
-  mintToken: { token: string }
   openSnapshot: { snapshot: string; position: number; pages: number; nextProducerId: number }
   readSnapshot: { kind: string; page: Uint8Array }
   describeRestore: { topics: { index: number; next: Uint8Array }[] }
@@ -74,4 +50,8 @@ interface Responses {
   fetchTile: { data: Uint8Array }
 }
 
-export type Response<Op> = Op extends keyof Responses ? Responses[Op] : Frame
+export type Response<Op> = Op extends keyof Refined
+  ? Refined[Op]
+  : Op extends keyof Responses
+    ? Responses[Op]
+    : Frame

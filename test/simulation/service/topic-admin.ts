@@ -1,9 +1,10 @@
 // An administrator who creates, alters, fills, truncates and deletes one topic again and again. Each response, from any
 // broker, must reflect all earlier ones (protocol.md 2).
 
-import type { ErrorCode } from '../../../wire/errors.ts'
+import type { ErrorCode, LogloomError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
+import type { Response } from './responses.ts'
 import { repeat, ServiceClient } from './service-client.ts'
 import type { ServiceCluster } from './service-cluster.ts'
 
@@ -75,13 +76,19 @@ export class TopicAdmin {
   }
 
   private async append({ partitions }: Topic): Promise<void> {
-    const { client, cluster, topic } = this
+    const { cluster, topic } = this
     const state = cluster.rng.pick(partitions)
     const { partition } = state
     const expect = [{ topic, partition, offset: state.endOffset++ }]
     const fields = { records: [{ topic, partition, value: 'value' }], expect }
-    checkEqual('the published offsets', (await client.command('publish', fields)).offsets, expect)
-    if (cluster.rng.chance(0.5)) return this.expectRejection('publish', fields, 'OFFSET_CONFLICT')
+    checkEqual('the published offsets', (await this.publish(fields))?.offsets, expect)
+    if (cluster.rng.chance(0.5)) {
+      return checkEqual(
+        'a conflicting publish',
+        await this.publish(fields, ['OFFSET_CONFLICT']),
+        undefined,
+      )
+    }
     const startOffset = ++state.startOffset
     const operator = new ServiceClient(cluster, { waitsForOutcome: true })
     checkFields(
@@ -89,6 +96,24 @@ export class TopicAdmin {
       await operator.write('deleteRecords', { topic, partition, before: startOffset }),
       { startOffset },
     )
+  }
+
+  /** A write may meet the deleted topic on a lagging broker (protocol.md 2). Returns undefined after a rejection. */
+  private async publish(
+    fields: Frame,
+    rejections: readonly ErrorCode[] = [],
+  ): Promise<Response<'publish'> | undefined> {
+    const codes: readonly ErrorCode[] = [...rejections, 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION']
+    // That rejection brings the broker up to date.
+    for (let stale = 0; stale < this.cluster.machines.nodes.length; stale++) {
+      try {
+        return await this.client.command('publish', fields, codes)
+      } catch (error) {
+        this.cluster.strict.expect('publish', codes, error)
+        if (rejections.some(code => code === (error as LogloomError).code)) return undefined
+      }
+    }
+    return this.client.tryCommand('publish', fields, rejections)
   }
 
   private async describe(model: Topic): Promise<void> {
