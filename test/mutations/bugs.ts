@@ -2,6 +2,7 @@
 // must match exactly once, so update an entry when its code changes.
 
 import { kafkaBugs } from './kafka-bugs.ts'
+import { serviceBugs } from './service-bugs.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -15,6 +16,7 @@ export interface PlantedBug {
 
 export const plantedBugs: readonly PlantedBug[] = [
   ...kafkaBugs,
+  ...serviceBugs,
   {
     name: 'file: acks before the sync',
     file: 'loglets/file/appender.ts',

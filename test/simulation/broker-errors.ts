@@ -12,7 +12,8 @@ export const brokerErrors = {
   stopped,
   read,
   background,
-  open: [...unavailable, ...diskErrors, 'STORAGE_FULL'],
+  /** After STATE_BEHIND, a node waits until one with a recent checkpoint is reachable. */
+  open: [...unavailable, ...diskErrors, 'STORAGE_FULL', 'STATE_BEHIND'],
   /** Without a read barrier, the broker may lag behind what the client has seen. */
   staleRead: [...read, 'UNKNOWN_TOPIC', 'UNKNOWN_PARTITION', 'OFFSET_OUT_OF_RANGE'],
   lookup: [...read, 'LOG_UNAVAILABLE'],

@@ -1,0 +1,78 @@
+// Planted bugs for the scenarios in test/simulation/service/.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const serviceBugs: readonly PlantedBug[] = [
+  {
+    name: 'service: a position without a read barrier',
+    file: 'broker/service/log-admin.ts',
+    find: `  await broker.fresh()
+  return { position: broker.applied }`,
+    replace: `  return { position: broker.applied }`,
+    scenario: 'records',
+  },
+  {
+    name: 'service: a fetch reads past its position',
+    file: 'broker/service/fetch.ts',
+    find: `const until = past?.end`,
+    replace: `const until = undefined`,
+    scenario: 'records',
+  },
+  {
+    name: 'service: a disconnect does not detach the member',
+    file: 'broker/service/membership.ts',
+    find: `caller.onClosing(() => this.detach())`,
+    replace: `caller.onClosing(() => this.end())`,
+    scenario: 'groups',
+  },
+  {
+    name: 'service: an admin command loses its producer id',
+    file: 'broker/service/propose.ts',
+    find: `run({ producer }, prepared)`,
+    replace: `run({}, prepared)`,
+    scenario: 'admin',
+  },
+  {
+    name: 'service: a deleted ACL does not end subscriptions',
+    file: 'broker/gateway/gateway.ts',
+    find: `for (const connection of this.connections) connection.reauthorize()`,
+    replace: ``,
+    scenario: 'admin',
+  },
+  {
+    name: 'snapshot: a hold does not pause cleaning',
+    file: 'broker/state/restore/holds.ts',
+    find: `if (until > time) return true`,
+    replace: `if (until < time) return true`,
+    scenario: 'snapshots',
+  },
+  {
+    name: 'snapshot: omits the unfinished records of a queue',
+    file: 'broker/snapshot/state-copy.ts',
+    find: `state.records.size === 0`,
+    replace: `state.records.size >= 0`,
+    scenario: 'snapshots',
+  },
+  {
+    name: 'restore: a resumed request appends its batches again',
+    file: 'broker/state/restore/restore-machine.ts',
+    find: `if (offset < partition.next || to > end) return`,
+    replace: `if (to > end) return`,
+    scenario: 'snapshots',
+  },
+  {
+    name: 'restore: finishes with missing batches',
+    file: 'broker/state/restore/restore-machine.ts',
+    find: `if (start === end || next === end) continue`,
+    replace: `if (start === end || next <= end) continue`,
+    scenario: 'snapshots',
+  },
+  {
+    name: 'verifiable: a lagging broker signs an old tree',
+    file: 'broker/applications/verifiable/operations.ts',
+    find: `looks like a rollback.
+    await context.broker.fresh()`,
+    replace: `looks like a rollback.`,
+    scenario: 'verifiable',
+  },
+]
