@@ -129,12 +129,10 @@ export class ConsumerGroup {
         const isMember = await this.poll(member, connection)
         if (isMember && !this.isDone && (cluster.isHealed || rng.chance(0.93))) continue
         if (rng.chance(0.5)) {
-          await session.once(
-            connection,
-            'leaveGroup',
-            { group, memberId, stay: rng.chance(0.3) },
-            writeErrors,
-          )
+          await session.once(connection, 'leaveGroup', { group, memberId, stay: rng.chance(0.3) }, [
+            ...writeErrors,
+            'UNKNOWN_MEMBER',
+          ])
         }
         connection.close()
         return

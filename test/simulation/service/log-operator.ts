@@ -12,6 +12,7 @@ export function logOperator(cluster: ServiceCluster): Promise<void> {
   /** Where each segment ends, once any broker has reported it. */
   const ends = new Map<number, number>()
   let openIndex = 0
+  let highestTrim = 0
   const seeEnd = (index: number, end: number): void => {
     checkEqual(`the end of segment ${index}`, end, ends.get(index) ?? end)
     ends.set(index, end)
@@ -29,7 +30,10 @@ export function logOperator(cluster: ServiceCluster): Promise<void> {
     const connection = await client.connect()
     if (op === 'trimLog') {
       // Without force, the readers must lose nothing.
-      await client.once(connection, op, { lsn: rng.int(applied) }, [...writeErrors, 'TRIM_BLOCKED'])
+      const lsn = rng.int(rng.pick([applied, Math.min(applied, 10)]))
+      highestTrim = Math.max(highestTrim, lsn)
+      const trimmed = await client.once(connection, op, { lsn }, [...writeErrors, 'TRIM_BLOCKED'])
+      check((trimmed?.trim ?? 0) <= highestTrim, `the log was trimmed past ${highestTrim}`)
     } else if (op === 'moveSegment') {
       const { index, end } = rng.pick(segments)
       if (end === null) return

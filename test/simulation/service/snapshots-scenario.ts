@@ -24,6 +24,7 @@ const topics = [
 ]
 const plain = { topic: 'plain', partition: 0 }
 const worker = { group: 'workers', memberId: 'worker' }
+const faultsMsMax = 6000
 const restore = 'restored'
 
 export function snapshotsScenario(seed: number): Promise<RunResult> {
@@ -57,6 +58,15 @@ class Snapshots implements Workload {
       autoOffsetReset: 'earliest',
       keepsDead: true,
     })
+  }
+
+  /** Most runs have faults until the restore has finished. */
+  async faults(): Promise<void> {
+    const { cluster } = this
+    while (this.archive === undefined && cluster.clock.now() < faultsMsMax) {
+      await cluster.clock.sleep(50 + cluster.rng.next() * 400)
+      await cluster.injectFault()
+    }
   }
 
   async verify(): Promise<void> {
