@@ -340,6 +340,15 @@ async function withSpecErrors<T>(check: () => Promise<T>): Promise<T> {
 /** Maps a storage error to a protocol error, so that the operator sees the cause instead of INTERNAL. */
 export function operatorError(error: unknown): unknown {
   if (error instanceof NotOwnerError) return notOwner(error)
+  if (error instanceof Error && 'code' in error && error.code === 'EIO') {
+    const options = { cause: error, hint: "check the broker's disk, or use another broker" }
+    return new LogloomError(
+      'STORAGE_FULL',
+      `the data disk is failing: ${error.message}`,
+      {},
+      options,
+    )
+  }
   if (error instanceof LogletRefusedError ? error.reason === 'no-space' : isDiskFull(error))
     return new LogloomError('STORAGE_FULL', (error as Error).message, {}, { cause: error })
   return asUnavailable(error) ?? error
