@@ -163,10 +163,12 @@ export class RequestProcessor implements Reader {
   onResult(epoch: number, result: WriteResult): void {
     const request = this.queue[0]
     if (epoch !== this.epoch || request === undefined) return
-    if (--this.proposed === 0) this.throttle.end('applied')
+    const now = this.clock.now()
+    if (--this.proposed === 0) this.throttle.end('applied', now)
     this.complete(
       writeResponse(request.xid, this.dependencies.machine.zxid, result),
       result.failure,
+      now,
     )
     if (request.type === opCodes.closeSession) this.channel.close(1000)
   }
@@ -179,7 +181,7 @@ export class RequestProcessor implements Reader {
   end(): void {
     const { attached, watches, machine, renewals, context } = this.dependencies
     for (const { bytes } of this.queue.splice(0)) this.account(bytes, -1)
-    this.throttle.end('failed')
+    this.throttle.end('failed', this.clock.now())
     if (attached.get(this.session) === this) attached.delete(this.session)
     // After the caller: apply may be ending or moving the session, and `setWatches` may still be adding watches.
     queueMicrotask(() => {
@@ -290,8 +292,9 @@ export class RequestProcessor implements Reader {
       if (isComplete || request.type === opCodes.closeSession) break
     }
     const { timeoutMs } = this.request as SessionRequest
-    const isExempt = this.queue[0]?.type === opCodes.closeSession
-    if (!isExempt && !this.throttle.admit(requests.length, bytes, timeoutMs)) return
+    const { type, receivedAt } = this.queue[0] as Request
+    const isExempt = type === opCodes.closeSession
+    if (!isExempt && !this.throttle.admit(requests.length, bytes, receivedAt, timeoutMs)) return
     this.proposed = requests.length
     const writes = [this.session, this.epoch, this.identities, requests] as const
     this.dependencies.writes.add({ writes, bytes, rows, connection: this.channel })
@@ -303,12 +306,12 @@ export class RequestProcessor implements Reader {
   }
 
   /** Sends the response to the request at the head of the queue. */
-  private complete(response: Buffer, failure: Failure | undefined): void {
+  private complete(response: Buffer, failure: Failure | undefined, now = this.clock.now()): void {
     const { stats, warn } = this.dependencies
     const request = this.queue.shift()
     if (request === undefined) return
     this.account(request.bytes, -1)
-    stats.complete(request.type, this.clock.now() - request.receivedAt)
+    stats.complete(request.type, now - request.receivedAt)
     if (failure !== undefined) count(stats.errors, failure.name)
     if (failure?.reason !== undefined)
       warn(

@@ -16,8 +16,9 @@ export class WriteThrottle {
   private readonly onRetry: () => void
   /** Quotas do not apply, so each connection gets its own share of the admission window. */
   private readonly account = new Account('zookeeper')
-  /** When the current run was first offered. */
-  private startedAt: number | undefined
+  /** When the delayed run must be admitted. */
+  private deadline: number | undefined
+  private receivedAt = 0
   /** The size of the admitted run; 0 if there is none. */
   private writes = 0
   private bytes = 0
@@ -28,37 +29,43 @@ export class WriteThrottle {
   }
 
   /** Whether the run may be proposed now. If so, {@link end} must be called before the next one is offered. */
-  admit(writes: number, bytes: number, sessionTimeoutMs: number): boolean {
+  admit(writes: number, bytes: number, receivedAt: number, sessionTimeoutMs: number): boolean {
+    const { context, deadline } = this
+    const isOverdue = deadline !== undefined && context.broker.clock.now() + 1 > deadline
+    const rejection = beginWrite(context, this.account, bytes, isOverdue)
+    if (rejection !== undefined) {
+      this.delay(Number(rejection.details.retryAfterMs), sessionTimeoutMs)
+      return false
+    }
+    this.deadline = undefined
+    this.receivedAt = receivedAt
+    this.writes = writes
+    this.bytes = bytes
+    return true
+  }
+
+  /** Ends the admitted run, if there is one. A response such as NodeExists counts as applied. */
+  end(outcome: 'applied' | 'failed', now: number): void {
+    const { context, writes, bytes } = this
+    if (writes === 0) return
+    this.writes = 0
+    endWrite(context, this.account, bytes, now - this.receivedAt, outcome === 'failed')
+    if (outcome === 'failed') return
+    context.stats.meter.records += writes
+    context.stats.meter.bytes += bytes
+  }
+
+  private delay(retryAfterMs: number, sessionTimeoutMs: number): void {
     const { clock } = this.context.broker
     const now = clock.now()
-    this.startedAt ??= now
-    const remainingMs = this.startedAt + sessionTimeoutMs / 6 - now
-    const rejection = beginWrite(this.context, this.account, bytes, remainingMs < 1)
-    if (rejection === undefined) {
-      this.writes = writes
-      this.bytes = bytes
-      return true
-    }
+    this.deadline ??= now + sessionTimeoutMs / 6
     this.isDelaying = true
     const retry = (): void => {
       this.isDelaying = false
       this.onRetry()
     }
-    const delayMs = Math.min(Number(rejection.details.retryAfterMs), remainingMs)
-    runAfter(clock, delayMs, retry, { unref: true })
-    return false
-  }
-
-  /** Ends the admitted run, if there is one. A response such as NodeExists counts as applied. */
-  end(outcome: 'applied' | 'failed'): void {
-    const { context, writes, bytes, startedAt = 0 } = this
-    if (writes === 0) return
-    this.writes = 0
-    this.startedAt = undefined
-    const latencyMs = context.broker.clock.now() - startedAt
-    endWrite(context, this.account, bytes, latencyMs, outcome === 'failed')
-    if (outcome === 'failed') return
-    context.stats.meter.records += writes
-    context.stats.meter.bytes += bytes
+    runAfter(clock, Math.max(1, Math.min(retryAfterMs, this.deadline - now)), retry, {
+      unref: true,
+    })
   }
 }
