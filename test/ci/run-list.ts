@@ -9,7 +9,7 @@ export const runList: TestList = {
   simulation: {
     files: longFiles({
       mutations: 'mutations',
-      simulation: 'determinism',
+      simulation: 'commands determinism',
     }),
   },
   integration: {

@@ -1,8 +1,10 @@
 // Planted bugs for mutation testing: each is one change to the production code that the simulation must detect. `find`
 // must match exactly once, so update an entry when its code changes.
 
+import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
+import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
 
 export interface PlantedBug {
   readonly name: string
@@ -17,6 +19,8 @@ export interface PlantedBug {
 export const plantedBugs: readonly PlantedBug[] = [
   ...kafkaBugs,
   ...serviceBugs,
+  ...zookeeperServerBugs,
+  ...engineBugs,
   {
     name: 'file: acks before the sync',
     file: 'loglets/file/appender.ts',

@@ -195,6 +195,8 @@ export class BrokersRun {
     keyed.catch(error => this.world.fail(error))
     const groups = supported.then(() => Promise.all(this.groups.map(group => group.run())))
     groups.catch(error => this.world.fail(error))
+    // Most faults should hit the higher levels, which change the stored formats.
+    if (upgrade && rng.chance(0.7)) await Promise.race([supported, this.driver.sleep(3000)])
     // Tables and upgrades need more time.
     const rounds = ((this.tables ?? this.upgrade) === undefined ? 1 : 3) + rng.int(4)
     for (let round = 0; round < rounds; round++) {

@@ -1,8 +1,14 @@
 // Bugs that the simulation found, as dedicated tests: a seed's run changes with the scenario, but these do not.
 
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
+import { Broker } from '../../broker/broker.ts'
+import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
+import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
+import { LogletRegistry } from '../../loglets/registry.ts'
+import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { ports } from '../loglets/fixture.ts'
 import { intervalScenario } from './broker-scenario.ts'
 import { brokersIntervalScenario } from './brokers-scenario.ts'
 import { SimDisk } from './sim-disk.ts'
@@ -35,6 +41,34 @@ it('keeps what was acked into a segment file whose name was not synced when its 
   const third = await provider(killed).open(id, params)
   expect((await third.checkTail()).tail).toBe(at + 1)
   await third.close()
+})
+
+// Found by the tables scenario: the client got INTERNAL.
+it('rejects a trim with STORAGE_FULL if its checkpoint does not fit on the disk', async () => {
+  const [logDisk, disk] = [new SimDisk(), new SimDisk()]
+  await logDisk.mkdir('loglets')
+  const registry = new LogletRegistry([provider(logDisk)])
+  const log = await VirtualLog.open({
+    ...ports,
+    registry,
+    metaStore: new MemoryMetaStore(),
+    initialSpec: 'file',
+  })
+  const broker = await Broker.open({
+    ...ports,
+    defer: setImmediate,
+    disk,
+    log,
+    store: new MemoryStore(),
+    checkpointsDir: 'checkpoints',
+    nodeId: 'n1',
+    onFatal: error => expect.unreachable(error.message),
+  })
+  onTestFinished(() => broker.close())
+  disk.faults.spaceLeft = 0
+  await expect(broker.trimLog(1, true)).rejects.toMatchObject({ code: 'STORAGE_FULL' })
+  delete disk.faults.spaceLeft
+  expect(await broker.trimLog(1, true)).toBe(1)
 })
 
 // Seeds that expose each planted bug in `file,sync`; mutations.long.test.ts has the rest.

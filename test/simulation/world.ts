@@ -120,8 +120,18 @@ export class World {
     this.failure ??= error
   }
 
-  /** Runs events until `main` settles. @throws StalledError past `untilMs` of simulated time. */
+  /** Runs events until `main` settles. @throws an unhandled rejection; StalledError past `untilMs` of simulated time */
   async run(main: () => Promise<void>, untilMs: number): Promise<void> {
+    const fail = (error: unknown): void => this.fail(error)
+    process.on('unhandledRejection', fail)
+    try {
+      await this.runEvents(main, untilMs)
+    } finally {
+      process.off('unhandledRejection', fail)
+    }
+  }
+
+  private async runEvents(main: () => Promise<void>, untilMs: number): Promise<void> {
     const task = { settled: false }
     main().then(
       () => {

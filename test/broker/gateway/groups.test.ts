@@ -4,6 +4,7 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { metric, scrape } from '../../metrics-page.ts'
+import { until } from '../../until.ts'
 import { type Frame, RawClient } from './raw-client.ts'
 
 let broker: RunningBroker
@@ -390,5 +391,50 @@ it('a transactional id keeps its producer id and fences the previous producer', 
   const records = [{ topic: 't', value: 'v' }]
   expect(await a.request('publish', { records, producer })).toMatchObject({
     error: { code: 'PRODUCER_FENCED' },
+  })
+})
+
+it('a join that takes effect after its connection has closed leaves no member', async () => {
+  const [admin, gone] = [await withTopic(), await connect()]
+  const core = broker.broker
+  const propose = core.propose.bind(core)
+  let hasJoined = false
+  vi.spyOn(core, 'propose').mockImplementation(async command => {
+    if (command.type !== 'joinGroup') return propose(command)
+    gone.ws.terminate()
+    await until(
+      async () =>
+        ((await admin.call('listConnections', {}))['connections'] as Frame[]).length === 1,
+    )
+    const decision = await propose(command)
+    hasJoined = decision.ok
+    return decision
+  })
+  void Promise.allSettled([join(gone, 'a', { sessionTimeoutMs: 0 })])
+  await until(() => hasJoined)
+  await until(() => core.memberView('g', 'a') === undefined)
+})
+
+describe('after partitions were added', () => {
+  async function grown(): Promise<RawClient> {
+    const client = await withTopic(1)
+    expect((await join(client, 'a'))['assigned']).toMatchObject([{ partitions: 1 }])
+    await client.call('alterTopic', { topic: 't', partitions: 2 })
+    return client
+  }
+
+  it('a read reports the new count, and a member that rejoins gets the limit for its reads', async () => {
+    await grown()
+    const client = await connect()
+    const read = await client.call('fetch', { topic: 't', partition: 0, from: 0 })
+    expect(read).toMatchObject({ partitions: 2 })
+    expect((await join(client, 'a'))['assigned']).toMatchObject([{ partitions: 2, until: 20 }])
+  })
+
+  it('trimmed records need no commit before the new partitions are assigned', async () => {
+    const client = await grown()
+    await client.call('deleteRecords', { topic: 't', partition: 0, before: 20 })
+    const { assigned } = await join(client, 'b', { group: 'other' })
+    expect(partitionIds(assigned)).toEqual(['t0', 't1'])
   })
 })

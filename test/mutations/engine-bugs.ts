@@ -1,0 +1,55 @@
+// Planted bugs in feature levels and in the handling of a full disk; see bugs.ts.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const engineBugs: readonly PlantedBug[] = [
+  {
+    name: 'levels: a command is admitted before its level is finalized',
+    file: 'broker/engine/level-gate.ts',
+    find: 'this.require(command.type, needed)',
+    replace: 'void needed',
+    scenario: 'upgrade',
+  },
+  {
+    name: 'levels: a member without a session does not delay finalization',
+    file: 'broker/engine/level-gate.ts',
+    find: 'const level = lowestLevel(this.others())',
+    replace: 'const level = lowestLevel(this.options.sessions())',
+    scenario: 'upgrade',
+  },
+  {
+    name: 'levels: a new field does not raise the level of a command',
+    file: 'broker/state/command-levels.ts',
+    find: 'alterTopic: c => ifSet(c.unset, kafkaLevel)',
+    replace: 'alterTopic: () => firstFeatureLevel',
+    scenario: 'upgrade',
+  },
+  {
+    name: 'levels: a restart forgets the finalized level',
+    file: 'broker/state/state-machine.ts',
+    find: 'this.finalized = level\n',
+    replace: 'this.finalized = baseLevel\n',
+    scenario: 'upgrade',
+  },
+  {
+    name: 'full disk: a refused sequence is left as a hole',
+    file: 'broker/engine/proposer.ts',
+    find: 'void this.fillHoles(holes)',
+    replace: 'this.settling = false',
+    scenario: 'full-disk',
+  },
+  {
+    name: 'full disk: a refused entry is appended to fill its hole',
+    file: 'broker/engine/proposer.ts',
+    find: "entry.encoded = this.encode(entry.sequence, [{ type: 'void' }])",
+    replace: 'rejectRefused(entry)',
+    scenario: 'full-disk',
+  },
+  {
+    name: 'full disk: a write fails with INTERNAL',
+    file: 'broker/engine/proposer.ts',
+    find: "new LogloomError('STORAGE_FULL', cause.message",
+    replace: "new LogloomError('INTERNAL', cause.message",
+    scenario: 'full-disk',
+  },
+]

@@ -1,0 +1,46 @@
+// Defines the tests of a table in first-seeds.ts.
+
+import { describe, expect, it } from 'vitest'
+import type { SeedTable } from './first-seeds.ts'
+import type { RunResult } from './log-scenario.ts'
+import { runSeeds } from './run.ts'
+
+/** The first seeds that run a second time. */
+const repeatedSeeds = 3
+
+/** @returns a function for the states that all scenarios reach. It runs only those that have not run yet. */
+export function testFirstSeeds(table: SeedTable): () => Promise<readonly string[]> {
+  const runs = Object.entries(table).map(([name, { seeds, states }]) => {
+    let results: Promise<readonly RunResult[]> | undefined
+    const runOnce = () => (results ??= run(name, seeds))
+    describe(`the ${name} scenario`, () => {
+      it('keeps every invariant through the first seeds, and reaches the required states', async () => {
+        const reached = reachedStates(await runOnce())
+        expect(states.filter(state => !reached.includes(state))).toEqual([])
+      })
+
+      it('is deterministic for one seed, and differs for another', async () => {
+        const first = (await runOnce()).slice(0, repeatedSeeds)
+        expect(await run(name, repeatedSeeds)).toEqual(first)
+        expect(new Set(first.map(({ digest }) => digest)).size).toBe(repeatedSeeds)
+      })
+    })
+    return runOnce
+  })
+  return async () => {
+    const results: RunResult[] = []
+    for (const runOnce of runs) results.push(...(await runOnce()))
+    return reachedStates(results)
+  }
+}
+
+async function run(name: string, seeds: number): Promise<readonly RunResult[]> {
+  const results: RunResult[] = []
+  const { failure } = await runSeeds(name, 1, { seeds }, (_, result) => results.push(result))
+  if (failure === undefined) return results
+  throw new Error(`seed ${failure.seed} of ${name} failed`, { cause: failure.error })
+}
+
+function reachedStates(results: readonly RunResult[]): readonly string[] {
+  return results.flatMap(({ states }) => [...states.keys()])
+}
