@@ -85,7 +85,7 @@ export class BrokerClients {
 
   /** Pipelines up to five batches on one lane, and resends all unresolved ones in order after a failure. */
   private async producer(n: number, topics: readonly number[]): Promise<void> {
-    const { submit, clientCrash = 0, driver, reached, volatile, world } = this.options
+    const { clientCrash = 0, driver, reached, volatile, world } = this.options
     const { rng } = world
     const topicId = topics[n % topics.length] as number
     const partition = n % partitions
@@ -94,6 +94,8 @@ export class BrokerClients {
     let serial = 0
     let rejections = 0
     let life = 0
+    const codes = ['OUT_OF_ORDER_SEQUENCE', ...(volatile ? ['UNKNOWN_PRODUCER'] : [])]
+    const send = ({ command }: Pending) => this.as(n).once(command, codes)
     const window: Pending[] = []
     for (;;) {
       while (!this.stopping && window.length < 1 + rng.int(windowMax)) {
@@ -104,7 +106,7 @@ export class BrokerClients {
         })
       }
       if (window.length === 0) return
-      const responses = window.map(({ command }) => submit(n, command))
+      const responses = window.map(send)
       if (rng.chance(clientCrash)) {
         reached('client crash')
         life++
@@ -114,15 +116,14 @@ export class BrokerClients {
         continue
       }
       // Occasionally a duplicate is in flight at the same time, as after a reconnect.
-      if (rng.chance(0.1)) void submit(n, (window[0] as Pending).command)
+      if (rng.chance(0.1)) void send(window[0] as Pending)
       for (const response of responses) {
         const decision = await response
         if (decision?.ok !== true) {
           if (
             decision !== undefined &&
             volatile &&
-            (decision.code === 'UNKNOWN_PRODUCER' ||
-              (decision.code === 'OUT_OF_ORDER_SEQUENCE' && ++rejections > 20))
+            (decision.code === 'UNKNOWN_PRODUCER' || ++rejections > 20)
           ) {
             // The producer's state was lost with a volatile range, so it needs a new id.
             reached('producer forgotten')
@@ -132,10 +133,6 @@ export class BrokerClients {
             window.length = 0
             break
           }
-          if (decision !== undefined && decision.code !== 'OUT_OF_ORDER_SEQUENCE')
-            throw new InvariantError(
-              `producer ${n} was refused: ${decision.code} ${decision.message}`,
-            )
           reached(decision === undefined ? 'produce unknown' : 'produce out of order')
           await driver.sleep(rng.next() * 10)
           break

@@ -45,6 +45,8 @@ export function brokerLogLines(isVolatile: boolean): LogLines {
     'the log is unavailable': ['LOG_UNAVAILABLE'],
     'writes are rejected': ['STORAGE_FULL'],
     'the clock is far ahead': [],
+    'cannot look for newer checkpoints': unavailable,
+    'cannot read a checkpoint': [...unavailable, ...diskErrors],
     'cannot store the state': [],
     ...(isVolatile && { 'part of the log cannot be read': ['LOG_LOST'] }),
   }

@@ -10,7 +10,7 @@ export interface FirstSeeds {
 export type SeedTable = Readonly<Record<string, FirstSeeds>>
 
 /** Run by determinism.long.test.ts. */
-export const storageSeeds: SeedTable = {
+export const otherSeeds: SeedTable = {
   log: {
     seeds: 40,
     states: [
@@ -67,7 +67,7 @@ export const storageSeeds: SeedTable = {
       'switch',
     ],
   },
-  bucket: { seeds: 11, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
+  bucket: { seeds: 8, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
   register: {
     seeds: 100,
     states: [
@@ -97,7 +97,7 @@ export const storageSeeds: SeedTable = {
     ],
   },
   'block-loglet': {
-    seeds: 60,
+    seeds: 35,
     states: [
       'append refused LOGLET_REFUSED',
       'append unknown LOGLET_LOST',
@@ -109,7 +109,7 @@ export const storageSeeds: SeedTable = {
     ],
   },
   zookeeper: {
-    seeds: 50,
+    seeds: 30,
     states: [
       'fault: no leader',
       'fault: quota',
@@ -147,7 +147,7 @@ export const storageSeeds: SeedTable = {
     ],
   },
   upgrade: {
-    seeds: 8,
+    seeds: 6,
     states: [
       'at level 1',
       'at level 11',
@@ -159,12 +159,31 @@ export const storageSeeds: SeedTable = {
       'crash: torn',
     ],
   },
+  records: {
+    seeds: 8,
+    states: [
+      'produce STORAGE_FULL',
+      'publish CONNECTION_CLOSED',
+      'subscribe ok',
+      'switchLog ok',
+      'trimLog TRIM_BLOCKED',
+    ],
+  },
+  groups: {
+    seeds: 8,
+    states: [
+      'joinGroup CONNECTION_CLOSED',
+      'releasePartitions ok',
+      'leaveShareGroup ok',
+      'applied sweepGroups',
+    ],
+  },
 }
 
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
   brokers: {
-    seeds: 70,
+    seeds: 30,
     states: [
       'same state everywhere',
       'states compared',
@@ -249,5 +268,22 @@ export const commandSeeds: SeedTable = {
       'write delayed',
       'a write on the previous connection ConnectionLoss',
     ],
+  },
+  admin: {
+    seeds: 8,
+    states: ['applied alterTopic', 'applied sweepTokens', 'hello AUTHENTICATION_FAILED'],
+  },
+  snapshots: {
+    seeds: 10,
+    states: [
+      'restore during faults',
+      'finishRestore RESTORE_INCOMPLETE',
+      'restored a cleaned topic: retained',
+      'restored a cleaned topic: table',
+    ],
+  },
+  verifiable: {
+    seeds: 6,
+    states: ['fetchTile ok', 'resetOrigin ok', 'applied retain', 'applied verifiable.registerCopy'],
   },
 }

@@ -34,7 +34,8 @@ export async function downloadCheckpoint(
     } catch (error) {
       failure = error
       failed.add(ownLogletOf(record).id)
-      logger?.warn({ applied, spec, error: (error as Error).message }, 'cannot read a checkpoint')
+      const { code, message } = error as NodeJS.ErrnoException
+      logger?.warn({ applied, spec, code, error: message }, 'cannot read a checkpoint')
       await log.refresh()
     }
   }

@@ -49,8 +49,8 @@ export async function loadState(options: EngineOptions, start: number): Promise<
   let backendProblem = ''
   // The trim that overtook this state may rely on checkpoints that the cached chain does not have yet.
   if (isBehind())
-    await log.refresh().catch((error: Error) => {
-      options.logger?.warn({ error: error.message }, 'cannot look for newer checkpoints')
+    await log.refresh().catch(({ code, message }: NodeJS.ErrnoException) => {
+      options.logger?.warn({ code, error: message }, 'cannot look for newer checkpoints')
     })
   const stored = log.checkpoints.kept.at(-1)
   if (isBehind() || machine.applied === 0 || isFarBehind(stored, replayCostMin)) {
