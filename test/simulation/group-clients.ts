@@ -317,8 +317,9 @@ export class GroupClients {
     const { client, memberId, instanceId } = member
     const end = await this.live(member)
     this.options.reached(`member ${end}`)
+    // It may have timed out, or an attempt with an unknown outcome may have succeeded.
     if (end === 'left' && instanceId === undefined)
-      await this.as(client).decided({ type: 'leaveGroup', group, memberId })
+      await this.as(client).decided({ type: 'leaveGroup', group, memberId }, ['UNKNOWN_MEMBER'])
     // Its broker notices that the socket is gone.
     else if (end === 'vanished') this.detach(member).catch(error => this.options.world.fail(error))
   }
