@@ -64,7 +64,12 @@ export function kafkaScenario(seed: number): Promise<RunResult> {
 
 /** Classic groups, KIP-848 groups, conversions between them, and their administration. */
 export function kafkaGroupsScenario(seed: number): Promise<RunResult> {
-  return simulateServices(seed, { settings, workload: groupsWorkload })
+  // If the brokers' sessions expire on a full disk, the groups are loaded again, which hides a lost proposal.
+  const longSessions = seed % 2 === 1 ? { sessionTimeoutMs: 3 * sessionTimeoutMs } : {}
+  return simulateServices(seed, {
+    settings: { ...settings, ...longSessions },
+    workload: groupsWorkload,
+  })
 }
 
 function recordsWorkload(cluster: ServiceCluster, removesAborted: boolean): Workload {
