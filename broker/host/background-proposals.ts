@@ -54,6 +54,7 @@ export async function proposeWithRetry(
         if (++unexpectedErrors === unexpectedErrorsMax) return
       }
     }
+    if (!isNeeded()) return
     await new Promise<void>(resolve => timers.after(backoffMs(backoff, attempt), resolve))
   }
 }

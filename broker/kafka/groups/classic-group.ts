@@ -60,7 +60,7 @@ export class ClassicGroup {
   /** True during the initial rebalance delay. */
   private isInInitialDelay = false
   private newMemberAdded = false
-  /** True if the group's record in the log has members. */
+  /** True if the group's record in the log may have members, now or after a write in flight. */
   private isStored = false
   private storing = 0
   /** The generation for which the leader has sent assignments. */
@@ -391,6 +391,8 @@ export class ClassicGroup {
       member.cancelExpiration()
       this.scheduleExpiration(member)
     }
+    // Members that have just expired may have completed the rebalance.
+    if (this.state !== 'PreparingRebalance') return
     if (isFirst && this.deps.initialDelayMs > 0) {
       this.isInInitialDelay = true
       this.delayInitialJoin(this.deps.now() + this.rebalanceTimeoutMs)
@@ -496,8 +498,7 @@ export class ClassicGroup {
     // Keep the protocol, because DescribeGroups reports the last one used.
     this.state = 'Empty'
     this.leader = ''
-    // A write in flight may still store members.
-    if (this.isStored || this.isStoring) void this.store()
+    if (this.isStored) void this.store()
     else this.notifyIfIdle()
   }
 
@@ -516,10 +517,11 @@ export class ClassicGroup {
         ] as const
       }),
     )
+    if (members.size > 0) this.isStored = true
     this.storing++
     const code = await this.deps.store({ leader, protocol, protocolType, members }, generation)
     this.storing--
-    if (code === 0) this.isStored = members.size > 0
+    if (code === 0 && members.size === 0 && this.generation === generation) this.isStored = false
     this.notifyIfIdle()
     return code
   }

@@ -155,7 +155,9 @@ export class GroupCoordinator {
     if (broker.term === this.term) return
     this.term = broker.term
     for (const [name, group] of this.loaded) {
-      const isSame = group.isStoring || broker.group(name)?.classic === this.lastStored.get(name)
+      // An empty group may wait long for a retry, and another coordinator may have stored it meanwhile.
+      const isWriting = group.isStoring && group.size > 0
+      const isSame = isWriting || broker.group(name)?.classic === this.lastStored.get(name)
       if (!isSame || !this.coordinates(name)) this.unload(name, kafkaError.notCoordinator)
     }
     for (const group of broker.classicGroups()) this.loadIfCoordinator(group)
@@ -242,7 +244,10 @@ export class GroupCoordinator {
     await proposeWithRetry(this.context, {
       operation: 'store an empty Kafka group',
       isNeeded: () =>
-        this.loaded.get(command.group) === group && group.generation === command.generation,
+        this.loaded.get(command.group) === group &&
+        group.generation === command.generation &&
+        // A retry must not recreate a deleted group.
+        this.context.broker.group(command.group) !== undefined,
       expected: ['STALE_GENERATION'],
       propose: async () => {
         code = await this.propose(group, command)

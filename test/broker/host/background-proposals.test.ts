@@ -36,7 +36,12 @@ it.each(['SHUTTING_DOWN', 'OUTCOME_UNKNOWN', 'UNKNOWN_MEMBER'] as const)(
 )
 
 it('does not retry a proposal that is no longer needed', async () => {
-  expect(await run('STORAGE_FULL', 50, () => false)).toMatchObject({ attempts: 1 })
+  expect(await run('STORAGE_FULL', 50, () => false)).toMatchObject({ attempts: 1, delays: [] })
+  const answers = [true, false]
+  expect(await run('STORAGE_FULL', 50, () => answers.shift() === true)).toMatchObject({
+    attempts: 1,
+    delays: [100],
+  })
 })
 
 it('logs other errors, and gives up after ten', async () => {

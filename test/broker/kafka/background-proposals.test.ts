@@ -6,7 +6,7 @@ import type { StartBrokerOptions } from '../../../broker/index.ts'
 import { kafkaError } from '../../../broker/kafka/errors.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
-import { leaveGroup } from '../../../wire/kafka/messages/groups.ts'
+import { deleteGroups, leaveGroup, listGroups } from '../../../wire/kafka/messages/groups.ts'
 import { offsetCommit } from '../../../wire/kafka/messages/offsets.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
 import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
@@ -45,6 +45,7 @@ async function start(options: StartBrokerOptions = {}) {
     topic,
     warnings,
     configure,
+    propose,
     members: () => broker.group(group)?.members.size ?? 0,
     classicMembers: () => broker.group(group)?.classic?.members.size,
     setSessionTimeout: (ms: number) => configure({ 'consumer.session.timeout.ms': String(ms) }),
@@ -226,4 +227,23 @@ it('loads a classic group again if its write was fenced by a new term with the s
   ])
   // The log still lists the member, so it needs a session that can time out.
   expect(await member.heartbeat()).toBe(0)
+})
+
+it('drops the retry for an empty classic group that was stored in another term', async () => {
+  const { broker, hold, propose, side } = await start()
+  const member = new ClassicMember(side)
+  await member.rebalance()
+  const [release] = await Promise.all([
+    hold('arrangeClassicGroup'),
+    side.prepare(leaveGroup, member.identity, 2),
+  ])
+  const { term } = broker
+  const empty = { protocolType: 'consumer', protocol: 'range', leader: '', members: [] }
+  await propose({ type: 'arrangeClassicGroup', group, term, generation: 2, ...empty })
+  // The first entry of the log opened the session.
+  while (broker.term === term) await propose({ type: 'expire', session: 0, next: 30 })
+  await side.prepare(deleteGroups, { groupIds: [group] }, 2)
+  expect((await side.prepare(listGroups, {}, 3)).groups).toEqual([])
+  await release()
+  expect(broker.group(group)).toBeUndefined()
 })

@@ -23,6 +23,8 @@ class Fixture {
   readonly stored: { arrangement: ClassicArrangement; generation: number }[] = []
   over = 0
   storeCode = 0
+  /** Delays the result of storing an empty group. */
+  emptyResult: Promise<void> | undefined
   readonly group: ClassicGroup
 
   constructor(known?: { arrangement: ClassicArrangement; generation: number }) {
@@ -37,6 +39,7 @@ class Fixture {
         store: async (arrangement, generation) => {
           await settled()
           if (this.storeCode === 0) this.stored.push({ arrangement, generation })
+          if (arrangement.members.size === 0) await this.emptyResult
           return this.storeCode
         },
         onIdle: () => this.over++,
@@ -120,6 +123,35 @@ describe('a classic group', () => {
     expect(responses.map(({ generationId }) => generationId)).toEqual([1, 1, 1])
     expect(new Set(responses.map(({ leader }) => leader)).size).toBe(1)
     expect(responses.map(({ members }) => members?.length)).toEqual([3, 0, 0])
+  })
+
+  it('stays stable if the expiry of the loaded members completes a rebalance as it starts', async () => {
+    const before = new Fixture()
+    await before.stable(1)
+    const world = new Fixture(before.stored[0])
+    await world.time.advance(sessionTimeoutMs / 2)
+    const member = await world.join()
+    await world.sync(member)
+    for (let ms = 0; ms < 2 * rebalanceTimeoutMs; ms += sessionTimeoutMs / 2) {
+      await world.time.advance(sessionTimeoutMs / 2)
+      expect(world.beat(member)).toBe(0)
+    }
+  })
+
+  it('is stored as empty again if the result of an earlier empty write came late', async () => {
+    const world = new Fixture()
+    let deliver = (): void => {}
+    world.emptyResult = new Promise(resolve => {
+      deliver = resolve
+    })
+    await world.stable(1)
+    await world.time.advance(2 * sessionTimeoutMs)
+    await world.stable(1)
+    deliver()
+    await settled()
+    await world.time.advance(2 * sessionTimeoutMs)
+    await settled()
+    expect(world.stored.map(({ arrangement }) => arrangement.members.size)).toEqual([1, 0, 1, 0])
   })
 
   it('distributes an assignment only once it is in the log', async () => {
