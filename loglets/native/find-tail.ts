@@ -24,8 +24,16 @@ const requestTimeoutMs = 1000
 const stalledMs = 1000
 const backoff = { baseMs: 1, maxMs: 50 }
 
-/** @throws {LogletUnavailableError} if no quorum responds, or the responses do not determine the open tail */
-export async function findTail(context: LogletContext, signal?: AbortSignal): Promise<TailState> {
+/**
+ * `isSequencerSealed` also finishes a seal that no response shows. The sequencer stops at the first sign of one, even
+ * if it then fails on a full disk, or the only sealed server goes down.
+ * @throws {LogletUnavailableError} if no quorum responds, or the responses do not determine the open tail
+ */
+export async function findTail(
+  context: LogletContext,
+  signal?: AbortSignal,
+  isSequencerSealed = false,
+): Promise<TailState> {
   const { clock, random } = context
   let target: number | undefined
   const seen = new Map<string, number>()
@@ -37,7 +45,9 @@ export async function findTail(context: LogletContext, signal?: AbortSignal): Pr
     if (sealed === responses.length) return sealedEnd(context, responses, signal)
     // Use the responses of servers that sealed: one that cannot seal because its disk is full might always respond
     // first.
-    if (sealed > 0) return sealedEnd(context, await seal(context, signal), signal)
+    if (sealed > 0 || isSequencerSealed) {
+      return sealedEnd(context, await seal(context, signal), signal)
+    }
     // The first round fixes the target: everything acked before the call is below it.
     target ??= Math.max(...responses.map(response => response.value.tail))
     if (isCommitted(context, responses, target)) return { tail: position(target), sealed: false }

@@ -65,6 +65,7 @@ export class NativeLoglet implements Loglet {
   private readonly inFlight = new Map<number, InFlight>()
   /** Lower bound on the global tail. */
   private committed = 0
+  private isSequencerSealed = false
   private nextRequest = 0
   private following: Promise<void> | undefined
   private watching: Promise<void> | undefined
@@ -110,6 +111,7 @@ export class NativeLoglet implements Loglet {
         },
         error => {
           this.inFlight.delete(request)
+          if (error instanceof LogletSealedError) this.isSequencerSealed = true
           reject(error as Error)
         },
       )
@@ -119,7 +121,7 @@ export class NativeLoglet implements Loglet {
   async checkTail(signal?: AbortSignal): Promise<TailState> {
     signal?.throwIfAborted()
     if (this.closed !== undefined) throw this.closedError('unknown')
-    const state = await this.rethrowClosed(findTail(this.context, signal))
+    const state = await this.rethrowClosed(findTail(this.context, signal, this.isSequencerSealed))
     if (state.sealed) {
       // Pending appends become unknown: no caller may see "sealed at T" while an ack can still arrive.
       const error = new LogletSealedError(`loglet ${this.context.id} was sealed`, 'unknown')

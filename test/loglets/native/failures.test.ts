@@ -49,6 +49,24 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it.each([0, 1])(
+    'finishes a seal that has stopped the sequencer but is on no quorum (client %i)',
+    async i => {
+      const { cluster, clients } = await threeNodes()
+      await client(clients, i).append(entry(1))
+      cluster.net.cut('n3')
+      await expect(client(clients, 2).seal()).rejects.toThrow(LogletUnavailableError)
+      cluster.net.heal('n3')
+      cluster.net.cut('n2')
+      await expect(client(clients, 0).append(entry(2))).rejects.toThrow(LogletSealedError)
+      cluster.net.heal('n2')
+      cluster.net.cut('n3')
+      await expect(client(clients, i).append(entry(3))).rejects.toThrow(LogletSealedError)
+      expect(await client(clients, i).checkTail()).toMatchObject({ sealed: true })
+      await cluster.close()
+    },
+  )
+
   it('is sealed and read although one server never responds', async () => {
     const { cluster, clients } = await threeNodes()
     for (let n = 0; n < 10; n++) await client(clients, 0).append(entry(n))
