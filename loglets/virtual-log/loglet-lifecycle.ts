@@ -95,6 +95,8 @@ export class LogletLifecycle {
       return { source, loglet }
     } catch (error) {
       this.release(id)
+      // This process's session has expired, so another one revoked the reservation and left a removal marker.
+      if (error instanceof LogletExistsError) return this.createReserved(prefix, spec)
       throw error
     }
   }

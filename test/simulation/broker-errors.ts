@@ -6,7 +6,7 @@ import type { Codes, LogLines } from './strict.ts'
 /** The broker has stopped, because the log was trimmed past its state or because of its disk. */
 const stopped = ['SHUTTING_DOWN', 'STATE_BEHIND']
 const read = [...unavailable, ...stopped]
-const background = [...chainChangeErrors, ...proposeErrors, ...stopped]
+const background = [...chainChangeErrors, ...proposeErrors, ...stopped, 'LOG_UNAVAILABLE']
 
 export const brokerErrors = {
   stopped,

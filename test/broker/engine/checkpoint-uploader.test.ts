@@ -1,6 +1,7 @@
 // Checkpoints on a storage backend: when they are stored, what they allow a trim, and what happens when they fail.
 
-import { expect, it } from 'vitest'
+import { expect, it, vi } from 'vitest'
+import { removedKey } from '../../../loglets/block/keys.ts'
 import { decodeChain, encodeChain, logletsOf } from '../../../loglets/chain.ts'
 import { ownLogletOf } from '../../../loglets/checkpoint-record.ts'
 import { lsn } from '../../../loglets/contract.ts'
@@ -272,4 +273,25 @@ it('rejects a chain with a malformed checkpoint', () =>
     expect(decodeChain(encodeChain(chain))).toEqual(chain)
     const malformed = encodeChain({ ...chain, checkpoints: [{ applied: 1 } as never] })
     expect(() => decodeChain(malformed)).toThrow(/invalid list of checkpoints/)
+  }))
+
+it('stores a checkpoint under a new id if another broker removes its reserved loglet first', () =>
+  SimBucket.run(async bucket => {
+    const node = await bucket.start()
+    await produce(node, 'a')
+    const store = bucket.storeOf()
+    const create = store.create.bind(store)
+    let removed: string | undefined
+    vi.spyOn(store, 'create').mockImplementation(async (key, bytes) => {
+      if (removed === undefined && key.startsWith('checkpoint-')) {
+        removed = key.slice(0, key.indexOf('/'))
+        await create(removedKey(removed), [])
+      }
+      return create(key, bytes)
+    })
+    await node.broker.storeCheckpoint()
+    const ids = node.log.checkpoints.kept.map(record => ownLogletOf(record).id)
+    expect(removed).toBeDefined()
+    expect(ids).toHaveLength(2)
+    expect(ids).not.toContain(removed)
   }))
