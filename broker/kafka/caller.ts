@@ -12,6 +12,7 @@ import type { GatewayContext } from '../service/context.ts'
 import { type LaneSlot, noLane } from '../service/lanes.ts'
 import { reportDenied } from '../service/request-pipeline.ts'
 import { FetchReader } from './fetch/fetch-reader.ts'
+import { FirstBatches } from './first-batches.ts'
 import type { MemberCounter } from './groups/member-connection.ts'
 
 export class KafkaCaller implements Caller {
@@ -29,6 +30,7 @@ export class KafkaCaller implements Caller {
   readonly memberCounter: MemberCounter = { memberships: 0 }
   /** Settles once the previous Produce request is proposed. The next one waits for it, to preserve order. */
   lastProduce: Promise<void> | undefined
+  readonly firstBatches = new FirstBatches()
   readonly fetchReader: FetchReader
   private readonly context: GatewayContext
   private readonly clock: Clock

@@ -95,6 +95,10 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
       allSliced(partitions, partition => prepare(ctx, request, name, partition, recordErrors)),
     )
     if (previous !== undefined) await previous
+    if (!caller.firstBatches.isEmpty) {
+      const commands = prepared.flat().flatMap(each => ('command' in each ? each.command : []))
+      await caller.firstBatches.waitBefore(commands)
+    }
     results = await mapSliced(prepared, partitions =>
       partitions.some(each => 'command' in each && each.hooks !== undefined)
         ? appendOwned(ctx, partitions)
@@ -240,7 +244,7 @@ async function appendOwned(
 }
 
 function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {
-  return ctx.context.broker.propose(batch.command).then(
+  return ctx.caller.firstBatches.propose(ctx.context.broker, batch.command).then(
     decision => decisionResult(ctx, batch, decision),
     error => appendFailure(ctx, batch, error),
   )

@@ -75,8 +75,7 @@ export async function runProducer(cluster: ServiceCluster, model: RecordModel): 
   do {
     await clock.latency(400)
     const partition = rng.pick(allPartitions)
-    // As in Kafka, a producer's first batch in a partition may have any sequence, so it must not be overtaken.
-    const length = lastOffsets.has(partition) ? 1 + rng.int(3) : 1
+    const length = 1 + rng.int(3)
     const pending = Array.from({ length }, () => sequencer.next(partition, { state: 'committed' }))
     while (pending.length > 0) {
       await client.connect()
