@@ -78,6 +78,17 @@ export class ServiceClient {
     return this.retry(op, fields, readErrors, [])
   }
 
+  /** Returns undefined after one of the rejections. */
+  tryRead<Op extends string>(
+    op: Op,
+    fields: Frame,
+    rejections: Codes,
+  ): Promise<Response<Op> | undefined> {
+    return this.cluster.strict.call(op, rejections, () =>
+      this.retry(op, fields, readErrors, rejections),
+    )
+  }
+
   /** `alsoRetried` lists further temporary errors. */
   write<Op extends string>(
     op: Op,

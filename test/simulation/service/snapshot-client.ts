@@ -48,7 +48,7 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
   const { snapshot, position: asOf, nextProducerId } = opened
   const pages: Response<'readSnapshot'>[] = []
   while (pages.length < opened.pages) {
-    const page = await client.tryWrite('readSnapshot', { snapshot, page: pages.length }, [
+    const page = await client.tryRead('readSnapshot', { snapshot, page: pages.length }, [
       'SNAPSHOT_EXPIRED',
     ])
     if (page === undefined) return undefined
@@ -72,7 +72,12 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
   const reader = new ServiceClient(cluster)
   for (const { topic, partition, start, end, items } of partitions) {
     for (let from = start; from < end; ) {
-      const response = await reader.read('fetch', { topic, partition, from, asOf, stored: true })
+      const fields = { topic, partition, from, asOf, stored: true }
+      const response = await reader.tryRead('fetch', fields, ['OFFSET_TRIMMED'])
+      if (response === undefined) {
+        await client.expectRejection('renewSnapshot', { snapshot }, 'SNAPSHOT_EXPIRED')
+        return undefined
+      }
       items.push(...response.items)
       from = response.next
     }
