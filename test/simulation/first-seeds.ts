@@ -67,7 +67,7 @@ export const otherSeeds: SeedTable = {
       'switch',
     ],
   },
-  bucket: { seeds: 8, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
+  bucket: { seeds: 11, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
   register: {
     seeds: 100,
     states: [
@@ -97,7 +97,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   'block-loglet': {
-    seeds: 35,
+    seeds: 60,
     states: [
       'append refused LOGLET_REFUSED',
       'append unknown LOGLET_LOST',
@@ -109,7 +109,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   zookeeper: {
-    seeds: 30,
+    seeds: 50,
     states: [
       'fault: no leader',
       'fault: quota',
@@ -183,7 +183,7 @@ export const otherSeeds: SeedTable = {
 /** Run by commands.long.test.ts. Together they must apply every command type. */
 export const commandSeeds: SeedTable = {
   brokers: {
-    seeds: 30,
+    seeds: 70,
     states: [
       'same state everywhere',
       'states compared',

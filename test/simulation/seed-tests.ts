@@ -6,7 +6,7 @@ import type { RunResult } from './log-scenario.ts'
 import { runSeeds } from './run.ts'
 
 /** The first seeds that run a second time. */
-const repeatedSeeds = 2
+const repeatedSeeds = 3
 
 /** @returns a function for the states that all scenarios reach. It runs only those that have not run yet. */
 export function testFirstSeeds(table: SeedTable): () => Promise<readonly string[]> {
