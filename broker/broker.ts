@@ -315,6 +315,7 @@ export class Broker {
       logOperations: this.logOperations,
       now: () => this.now,
       isJobLeader: () => this.isOldest,
+      sync: () => this.sync(),
       canClean: () => this.isOldest && lowestLevel(this.peers()) >= cleaningLevel,
     })
     const fenced = options.fence?.signal

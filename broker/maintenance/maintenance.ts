@@ -26,6 +26,8 @@ export interface MaintenanceDependencies extends JobContext {
   readonly jobs: BackgroundJobs
   readonly wall: WallClock
   readonly liveBatches: LiveBatches
+  /** Resolves once this broker has applied the log up to its tail. */
+  readonly sync: () => Promise<void>
   readonly trimmer: LogTrimmer
   readonly logOperations: LogOperations
   readonly backlogBytes: () => number

@@ -15,6 +15,8 @@ import { Relocation } from './relocation.ts'
 
 export interface CleanerOptions extends Omit<CompactionOptions, 'onPass'>, ErasureOptions {
   readonly liveBatches: LiveBatches
+  /** Resolves once this broker has applied the log up to its tail. */
+  readonly sync: () => Promise<void>
   /** Maximum interval between checks for data to trim or relocate. */
   readonly intervalMs: number
   readonly compactionIntervalMs: number

@@ -19,6 +19,8 @@ import { commandLimits, inCommands, MoveGroup, type MoverOptions, proposeMoves }
 
 export interface RelocationOptions extends MoverOptions {
   readonly liveBatches: LiveBatches
+  /** Resolves once this broker has applied the log up to its tail. */
+  readonly sync: () => Promise<void>
   /** Target log size, as a percentage of live bytes. */
   readonly targetPercent: number
   /** Whether the position is in tiered storage, where {@link SparseSegments} cleans individual segments instead. */
@@ -170,6 +172,8 @@ export class Relocation {
       locations.map(({ entry }) => entry),
       { willBeStored: true },
     )
+    // Another job leader may have relocated and trimmed them, while this broker lags.
+    if (batches.some(isMissing)) await this.options.sync()
     return locations.flatMap((location, i) => {
       const batch = batches[i] as (typeof batches)[number]
       if (!isMissing(batch)) {

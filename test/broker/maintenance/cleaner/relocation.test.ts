@@ -54,6 +54,7 @@ function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = 
     slackBytes: 65_536,
     isJobLeader: () => true,
     propose: async command => fed.propose(command),
+    sync: async () => {},
     whileDurable: work => work(),
     trimDeadPrefix: async () => {
       counts.trims++
@@ -65,6 +66,25 @@ function relocationOf(fed: ManualMachine, options: Partial<RelocationOptions> = 
   })
   return { relocation, counts }
 }
+
+it('reports a trimmed batch as lost only if it is still live after catching up', async () => {
+  const fed = new ManualMachine()
+  const topicId = fed.createTopic()
+  fed.produce(topicId, [{ value: 'a' }])
+  const move = moveOf(fed, topicId, fed.index(topicId)[0] as IndexEntry)
+  await fed.commit()
+  const log = Object.assign(Object.create(fed.log) as VirtualLog, {
+    readSlices: async () => [{ gap: 'trimmed' }],
+  })
+  const relocate = (sync: () => Promise<void>): Promise<void> =>
+    relocationOf(fed, { log, sync }).relocation.relocateRange(
+      0,
+      move.lsn + 1,
+      new AbortController().signal,
+    )
+  await expect(relocate(async () => {})).rejects.toMatchObject({ code: 'LOG_LOST' })
+  await relocate(async () => void fed.propose({ type: 'relocate', moves: [move] }))
+})
 
 describe('relocate', () => {
   it('changes only the location of a batch', () => {
