@@ -43,7 +43,11 @@ async function twoClients() {
   await log.append(entry)
   await log.append(entry)
   /** Pauses `call` at a method of the loglet, until `log` has adopted the chain that results from `change`. */
-  async function race<T>(method: keyof Loglet, call: () => Promise<T>, change: (other: VirtualLog) => Promise<unknown>): Promise<T> {
+  async function race<T>(
+    method: keyof Loglet,
+    call: () => Promise<T>,
+    change: (other: VirtualLog) => Promise<unknown>,
+  ): Promise<T> {
     let resume = (): void => {}
     pausing = { method, resumed: new Promise(resolve => (resume = resolve)) }
     const result = call()
@@ -106,7 +110,9 @@ describe.each([
 
   it('a read uses the new chain', async () => {
     const { log, race } = await twoClients()
-    expect(await race('readNext', () => log.readNext(lsn(0), lsn(1), 1), change)).toMatchObject([first])
+    expect(await race('readNext', () => log.readNext(lsn(0), lsn(1), 1), change)).toMatchObject([
+      first,
+    ])
   })
 })
 

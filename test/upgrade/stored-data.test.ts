@@ -89,9 +89,7 @@ describe.each(formats)('data of %s', format => {
       const path = join(fixtures, format, 'whole.snapshot')
       const { outcome } = await restoreSnapshot(connection, path, { security: true })
       expect(outcome).toBe('restored')
-      // A snapshot omits aborted records; their offsets stay empty.
-      const left = JSON.stringify(contents).replaceAll('[\\"aborted\\",', '[\\"compacted\\",')
-      expect(await contentsOf(url)).toEqual(JSON.parse(left))
+      expect(await contentsOf(url)).toEqual(contents)
       await expectKafkaState(url, expected)
       const { transactionalId, id, epoch } = producer
       const { producerId, producerEpoch } = await connection.call('initProducer', {

@@ -81,6 +81,7 @@ it('does not add a member whose connection closes, or whose broker shuts down, d
     caller.isClosing = true
   }
   const broker = {
+    clock: nodeClock,
     levels: { has: () => true },
     propose: () => Promise.reject(new Error('it was proposed')),
   }

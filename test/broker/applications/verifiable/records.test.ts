@@ -134,7 +134,7 @@ describe('a tree', () => {
     await restoreSnapshot(ledger.connection, path, { prefix: 'restored-' })
     const topic = 'restored-audit'
     expect(await (await ledger.tree(topic)).read(1)).toContainEqual({
-      gap: 'compacted',
+      gap: 'aborted',
       offset: 1,
       next: 2,
     })
