@@ -34,8 +34,7 @@ export async function* readRange(
 export async function readPage(source: RangeSource, range: ReadRange): Promise<ReadResult> {
   const { topicId, partition, from, to, bytesMax } = range
   try {
-    // Not awaited: only the range check, which throws synchronously, reports a trim.
-    return detachFromCache(source.read(topicId, partition, from, bytesMax, to, range))
+    return await detachFromCache(source.read(topicId, partition, from, bytesMax, to, range))
   } catch (error) {
     if (!(error instanceof LogloomError && error.code === 'OFFSET_TRIMMED')) throw error
     const { start, end } = error.details as Pick<ReadResult, 'start' | 'end'>
