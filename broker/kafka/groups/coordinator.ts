@@ -248,7 +248,6 @@ export class GroupCoordinator {
         group.generation === command.generation &&
         // A retry must not recreate a deleted group.
         this.context.broker.group(command.group) !== undefined,
-      expected: ['STALE_GENERATION'],
       propose: async () => {
         code = await this.propose(group, command)
       },
@@ -265,7 +264,9 @@ export class GroupCoordinator {
       if (this.loaded.get(name) === group) this.lastStored.set(name, broker.group(name)?.classic)
       return 0
     } catch (error) {
-      const code = groupCodeOf(error)
+      // A group that is behind the log must be reloaded. ILLEGAL_GENERATION is not a valid response to JoinGroup.
+      const isStale = groupCodeOf(error) === kafkaError.illegalGeneration
+      const code = isStale ? kafkaError.notCoordinator : groupCodeOf(error)
       const isOtherProtocol = code === kafkaError.inconsistentGroupProtocol
       if (!isOtherProtocol && code !== kafkaError.notCoordinator) throw error
       if (isOtherProtocol && this.unloadIfUpgraded(name) !== undefined) {

@@ -6,7 +6,12 @@ import type { StartBrokerOptions } from '../../../broker/index.ts'
 import { kafkaError } from '../../../broker/kafka/errors.ts'
 import type { Command } from '../../../broker/state/commands.ts'
 import { type ErrorCode, LogloomError } from '../../../wire/errors.ts'
-import { deleteGroups, leaveGroup, listGroups } from '../../../wire/kafka/messages/groups.ts'
+import {
+  deleteGroups,
+  leaveGroup,
+  listGroups,
+  syncGroup,
+} from '../../../wire/kafka/messages/groups.ts'
 import { offsetCommit } from '../../../wire/kafka/messages/offsets.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
 import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
@@ -227,6 +232,19 @@ it('loads a classic group again if its write was fenced by a new term with the s
   ])
   // The log still lists the member, so it needs a session that can time out.
   expect(await member.heartbeat()).toBe(0)
+})
+
+it('unloads a classic group whose generation is behind the log', async () => {
+  const { broker, propose, side } = await start()
+  const member = new ClassicMember(side)
+  await member.rebalance()
+  const empty = { protocolType: 'consumer', protocol: 'range', leader: '', members: [] }
+  await propose({ type: 'arrangeClassicGroup', group, term: broker.term, generation: 9, ...empty })
+  await member.join()
+  const synced = await side.prepare(syncGroup, { ...member.identity, assignments: [] }, 3)
+  expect(synced.errorCode).toBe(kafkaError.notCoordinator)
+  await new ClassicMember(side).rebalance()
+  expect(broker.group(group)?.generation).toBe(10)
 })
 
 it('drops the retry for an empty classic group that was stored in another term', async () => {
