@@ -47,6 +47,8 @@ export interface CheckpointExchangeOptions {
   readonly others: () => readonly NodeId[]
   /** Number of nodes, including this one, that need a checkpoint before the log may be trimmed. */
   readonly replicasNeeded: () => number
+  /** How long another node may take to write a checkpoint. Default: one minute. */
+  readonly makeTimeoutMs?: number
   readonly logger?: Pick<BrokerLogger, 'warn'>
 }
 
@@ -113,7 +115,7 @@ export class CheckpointExchange {
   async ahead(past: number): Promise<number | undefined> {
     const { net } = this.options
     return this.firstOf(async node => {
-      const options = { timeoutMs: makeTimeoutMs }
+      const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
       const response = await net.call(node, verbs.make, { past, wait: false }, options)
       return Number(response.applied) >= past ? Number(response.applied) : undefined
     })
@@ -125,7 +127,7 @@ export class CheckpointExchange {
    */
   async spread(past: number, replicasNeeded = this.options.replicasNeeded()): Promise<void> {
     const { net, others } = this.options
-    const options = { timeoutMs: makeTimeoutMs }
+    const options = { timeoutMs: this.options.makeTimeoutMs ?? makeTimeoutMs }
     const results = await Promise.allSettled(
       others().map(async node =>
         Number((await net.call(node, verbs.make, { past }, options)).applied),

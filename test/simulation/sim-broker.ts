@@ -43,6 +43,8 @@ export function exchangeCheckpoints(
     dir: checkpointsDir,
     others: () => nodes.flatMap(other => (other === node || !other.process.alive ? [] : other.id)),
     replicasNeeded: () => majority(nodes.length),
+    // A lost request delays a start for this long, so it must be below the bound for progress.
+    makeTimeoutMs: 10_000,
   })
 }
 
