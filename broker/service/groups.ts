@@ -136,8 +136,9 @@ export async function leaveGroup(
     caller.memberships.detach(key)
     return {}
   }
-  caller.memberships.leave(key)
-  await proposeOrThrow(context, { type: 'leaveGroup', group, memberId })
+  await caller.memberships.leave(key, () =>
+    proposeOrThrow(context, { type: 'leaveGroup', group, memberId }),
+  )
   return {}
 }
 

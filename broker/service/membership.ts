@@ -123,7 +123,7 @@ export class Membership {
   }
 
   /** Retried until it is in the log, because otherwise the member would never expire. */
-  private proposeDetach(): void {
+  proposeDetach(): void {
     const { group, memberId, attachment } = this.options
     const member = this.currentMember()
     // At shutdown, the end of this broker's session detaches its members.

@@ -9,6 +9,8 @@ import type { Access } from '../security/authorizer.ts'
 interface Membership {
   /** Detaches the member from this connection and starts its session timeout. */
   detach(): void
+  /** Detaches the member in the log, also after {@link end}. */
+  proposeDetach(): void
   /** Notifies the client of changes since the last notification. */
   pushChanges(): void
   /** Stops all notifications. */
@@ -79,11 +81,18 @@ export class Memberships {
     this.members.delete(key)
   }
 
-  /** Call when the member leaves the group, so that closing the connection no longer affects it. */
-  leave(key: string): void {
+  /** Ends the membership and calls `propose` to remove the member. If that fails, its session timeout starts. */
+  async leave(key: string, propose: () => Promise<unknown>): Promise<void> {
     this.leavePending(key)
-    this.members.get(key)?.end()
+    const membership = this.members.get(key)
+    membership?.end()
     this.members.delete(key)
+    try {
+      await propose()
+    } catch (error) {
+      membership?.proposeDetach()
+      throw error
+    }
   }
 
   reauthorize(access: Access): void {

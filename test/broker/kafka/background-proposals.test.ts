@@ -120,6 +120,20 @@ describe.each(['STORAGE_FULL', 'THROTTLED'] as const)('after %s', code => {
     expect(await memberTypes(side)).toEqual([0, 1])
   })
 
+  it('lets an SDK member time out whose leave was refused', async () => {
+    const { members, reject, topic, url } = await start()
+    await connected(url, async connection => {
+      const member = { group, memberId: 'm' }
+      await connection.call('joinGroup', { ...member, topics: [topic.name], sessionTimeoutMs: 400 })
+      void reject('leaveGroup', code, 1)
+      // The channel does not retry.
+      await expect(connection.link?.channel.request('leaveGroup', member)).rejects.toMatchObject({
+        code,
+      })
+    })
+    await until(() => members() === 0)
+  })
+
   it('attaches an SDK member to a new broker session, and detaches it after a disconnect', async () => {
     const { broker, reject, topic, url } = await start()
     const session = () => broker.group(group)?.members.get('m')?.session
@@ -241,7 +255,7 @@ it('unloads a classic group whose generation is behind the log', async () => {
   const empty = { protocolType: 'consumer', protocol: 'range', leader: '', members: [] }
   await propose({ type: 'arrangeClassicGroup', group, term: broker.term, generation: 9, ...empty })
   await member.join()
-  const synced = await side.prepare(syncGroup, { ...member.identity, assignments: [] }, 3)
+  const synced = await requestOnce(side, syncGroup, { ...member.identity, assignments: [] }, 3)
   expect(synced.errorCode).toBe(kafkaError.notCoordinator)
   await new ClassicMember(side).rebalance()
   expect(broker.group(group)?.generation).toBe(10)
