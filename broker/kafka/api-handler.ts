@@ -49,6 +49,8 @@ export interface ApiHandler<Q, R> {
   handle(ctx: RequestContext, request: Q): R | undefined | Promise<R | undefined>
   /** Builds the response for a request that failed as a whole. */
   errorResponse(request: Q, code: number): R
+  /** Called before {@link errorResponse}, also for a request that was shed and never handled. */
+  onFailure?(caller: RequestContext['caller'], request: Q, error: unknown): void
 }
 
 /** Reports authorization failures and internal errors, which would otherwise be visible only as a response code. */

@@ -4,10 +4,17 @@
 // the first batch and accepted a pipelined one, the client could resend the first only out of order. So the pipelined
 // batches wait for the first one, and share its error. A transactional producer would abort instead, and does not wait.
 
+import { viewOf } from '../../wire/bytes/view.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { at } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import { internalTopicNameLengthMax } from '../../wire/topic-name.ts'
 import type { Command, Decision } from '../state/commands.ts'
 
-type Produce = Command & { readonly type: 'produce' }
+interface Batch {
+  readonly topic: string
+  readonly command: Command & { readonly type: 'produce' }
+}
 
 interface FirstBatch {
   readonly decision: Promise<Decision>
@@ -17,6 +24,8 @@ interface FirstBatch {
 
 /** Beyond this, the oldest is forgotten. */
 const trackedMax = 10_000
+/** Kafka's clients retry these too. */
+const missingCodes: readonly string[] = ['UNKNOWN_TOPIC', 'UNKNOWN_PARTITION']
 
 export class FirstBatches {
   /** Those that are in flight or have failed, by lane. */
@@ -27,25 +36,46 @@ export class FirstBatches {
   }
 
   /** Resolves once the batches can be passed to {@link propose}. */
-  async waitBefore(commands: readonly Produce[]): Promise<void> {
+  async waitBefore(batches: readonly Batch[]): Promise<void> {
     await Promise.allSettled(
-      commands.flatMap(command => this.tracked.get(laneKey(command))?.decision ?? []),
+      batches.flatMap(batch => this.tracked.get(batchLane(batch))?.decision ?? []),
     )
   }
 
   propose(
     proposer: { propose(command: Command): Promise<Decision> },
-    command: Produce,
+    batch: Batch,
   ): Promise<Decision> {
+    const { command } = batch
     const { baseSequence, kafka, producerId } = command.header
     const isFirst = baseSequence === 0 && producerId !== 0 && kafka?.transactional !== true
-    if (isFirst) return this.track(laneKey(command), proposer.propose(command))
-    const first = this.isEmpty ? undefined : this.tracked.get(laneKey(command))
+    if (isFirst) return this.track(batchLane(batch), proposer.propose(command))
+    const first = this.isEmpty ? undefined : this.tracked.get(batchLane(batch))
     if (first === undefined) return proposer.propose(command)
     // The client may resend the first batch to another broker, so the error must not last.
-    if (--first.pipelined === 0) this.tracked.delete(laneKey(command))
+    if (--first.pipelined === 0) this.tracked.delete(batchLane(batch))
     // It has failed, unless both batches are in one request.
     return first.decision.then(() => proposer.propose(command))
+  }
+
+  /** Call for a batch that fails before it is proposed. `records` is as the client sent it, and may be malformed. */
+  refuse(topic: string, partition: number, records: Uint8Array | null, error: unknown): void {
+    const isResent =
+      error instanceof LogloomError && (error.retriable || missingCodes.includes(error.code))
+    if (!isResent || records === null || records.length < at.count) return
+    // The name has not been validated, and is kept.
+    if (topic.length > internalTopicNameLengthMax) return
+    const view = viewOf(records)
+    if (view.getInt32(at.baseSequence) !== 0) return
+    const producer = {
+      producerId: Number(view.getBigInt64(at.producerId)),
+      producerEpoch: view.getInt16(at.producerEpoch),
+    }
+    if (producer.producerId <= 0) return
+    // The caller reports the error.
+    void Promise.allSettled([
+      this.track(laneKey(producer, topic, partition), Promise.reject(error)),
+    ])
   }
 
   private track(lane: string, proposed: Promise<Decision>): Promise<Decision> {
@@ -60,6 +90,13 @@ export class FirstBatches {
   }
 }
 
-function laneKey({ header, partition, topicId }: Produce): string {
-  return `${header.producerId}/${header.producerEpoch}/${topicId}/${partition}`
+const batchLane = ({ command, topic }: Batch): string =>
+  laneKey(command.header, topic, command.partition)
+
+function laneKey(
+  { producerId, producerEpoch }: { readonly producerId: number; readonly producerEpoch: number },
+  topic: string,
+  partition: number,
+): string {
+  return `${producerId}/${producerEpoch}/${topic}/${partition}`
 }

@@ -331,11 +331,11 @@ export class RequestQueue {
     let response = reply?.['response']
     try {
       // A request rejected during shutdown has not been parsed yet, but needs a well-formed error response.
-      if (error !== undefined)
-        response = handler.errorResponse(
-          (parsed ?? parseRequest(request)) as never,
-          kafkaCodeOf(error),
-        )
+      if (error !== undefined) {
+        const failed = (parsed ?? parseRequest(request)) as never
+        handler.onFailure?.(this.caller, failed, error)
+        response = handler.errorResponse(failed, kafkaCodeOf(error))
+      }
     } catch (cause) {
       this.connection.closeOnViolation((cause as Error).message)
       return undefined

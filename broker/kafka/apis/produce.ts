@@ -5,6 +5,7 @@
 
 import { allSliced, mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
+import { wrapperBytes } from '../../../wire/kafka/kafka-batch.ts'
 import { produce as api } from '../../../wire/kafka/messages/records.ts'
 import { rejectionError } from '../../service/propose.ts'
 import {
@@ -75,6 +76,11 @@ export const produce = defineHandler({
     if (hasFailed) ctx.closeConnection()
     return undefined
   },
+  onFailure({ firstBatches }, { topics }, error) {
+    for (const { name, partitions } of topics) {
+      for (const { index, records } of partitions) firstBatches.refuse(name, index, records, error)
+    }
+  },
   errorResponse: ({ topics }, errorCode) => ({
     topics: mapPartitions(topics, ({ index }) => ({ index, errorCode, baseOffset: -1 })),
   }),
@@ -96,8 +102,7 @@ async function proposeInOrder(ctx: RequestContext, request: Request) {
     )
     if (previous !== undefined) await previous
     if (!caller.firstBatches.isEmpty) {
-      const commands = prepared.flat().flatMap(each => ('command' in each ? each.command : []))
-      await caller.firstBatches.waitBefore(commands)
+      await caller.firstBatches.waitBefore(prepared.flat().filter(each => 'command' in each))
     }
     results = await mapSliced(prepared, partitions =>
       partitions.some(each => 'command' in each && each.hooks !== undefined)
@@ -161,6 +166,7 @@ async function validateAfterCatchUp(
     await ctx.topics.findPartition(topic, partition.index)
     return await validate(ctx, topic, partition, recordErrors)
   } catch (error) {
+    ctx.caller.firstBatches.refuse(name, partition.index, partition.records, error)
     return failureResult(ctx, partition.index, error, -1)
   }
 }
@@ -210,7 +216,10 @@ function validate(
     })
     const valid = read instanceof Promise ? read.then(accept) : accept(read)
     if (!(valid instanceof Promise)) return valid
-    return valid.catch(error => failureResult(ctx, index, error, start))
+    return valid.catch(error => {
+      ctx.caller.firstBatches.refuse(topic.name, index, records, error)
+      return failureResult(ctx, index, error, start)
+    })
   } catch (error) {
     return failureResult(ctx, index, error, start)
   }
@@ -237,6 +246,8 @@ async function appendOwned(
         append(ctx, { ...each, command: hooks ? await prepareBatch(hooks, command) : command }),
       )
     } catch (error) {
+      const { batch, partition } = each.command
+      ctx.caller.firstBatches.refuse(each.topic, partition, batch.subarray(wrapperBytes), error)
       results.push(appendFailure(ctx, each, error))
     }
   }
@@ -244,7 +255,7 @@ async function appendOwned(
 }
 
 function append(ctx: RequestContext, batch: ValidBatch): Promise<PartitionResult> {
-  return ctx.caller.firstBatches.propose(ctx.context.broker, batch.command).then(
+  return ctx.caller.firstBatches.propose(ctx.context.broker, batch).then(
     decision => decisionResult(ctx, batch, decision),
     error => appendFailure(ctx, batch, error),
   )

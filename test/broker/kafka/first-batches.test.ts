@@ -1,6 +1,7 @@
 // A producer's first batch in a partition is not overtaken when the log refuses it.
 
 import { expect, it, onTestFinished, vi } from 'vitest'
+import { Admission } from '../../../broker/load/admission.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { produce } from '../../../wire/kafka/messages/records.ts'
 import { initProducerId } from '../../../wire/kafka/messages/transactions.ts'
@@ -9,9 +10,13 @@ import { makeTopic } from '../../kafka/compare/steps.ts'
 import { sideOf } from './side-of.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
-it.each(['the same', 'another'])(
-  'fails the pipelined batches too, and takes them in order on %s connection',
-  async where => {
+it.each([
+  ['the log', 'the same'],
+  ['the log', 'another'],
+  ['admission', 'the same'],
+])(
+  'fails the pipelined batches if %s refuses the first, and takes them in order on %s connection',
+  async (by, where) => {
     const server = await startKafkaBroker()
     const [side, other] = [sideOf(server), sideOf(server)]
     onTestFinished(async () => {
@@ -35,9 +40,12 @@ it.each(['the same', 'another'])(
           return response.topics[0]?.partitions[0]?.baseOffset
         }),
       )
-    vi.spyOn(server.broker.broker, 'propose').mockRejectedValueOnce(
-      new LogloomError('STORAGE_FULL', 'injected'),
-    )
+    const error = new LogloomError('STORAGE_FULL', 'injected')
+    const spy =
+      by === 'admission'
+        ? vi.spyOn(Admission.prototype, 'admit').mockReturnValueOnce(error)
+        : vi.spyOn(server.broker.broker, 'propose').mockRejectedValueOnce(error)
+    onTestFinished(() => spy.mockRestore())
     const sequences = [0, 1, 2, 3, 4]
     expect(await send(side, sequences)).toEqual([-1, -1, -1, -1, -1])
     expect(await send(where === 'another' ? other : side, sequences)).toEqual(sequences)
