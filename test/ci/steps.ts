@@ -4,6 +4,7 @@ import { execFileSync, spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readFileSync } from 'node:fs'
 import { delimiter, join, relative } from 'node:path'
+import { setTimeout as sleep } from 'node:timers/promises'
 import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { withDirectory } from '../acceptance/broker-process.ts'
 import { type Stage, toolsDirectory } from './stage.ts'
@@ -121,7 +122,11 @@ async function runCommand(command: Command): Promise<Counts> {
       output = (output + text).slice(-outputLengthMax)
     })
   }
-  const [code] = (await once(child, 'close')) as [number | null]
+  const closed = once(child, 'close')
+  const [code] = (await once(child, 'exit')) as [number | null]
+  // A process that it has left behind may keep the pipes open.
+  await Promise.race([closed, sleep(5000, undefined, { ref: false })])
+  for (const stream of [child.stdout, child.stderr]) stream.destroy()
   const name = command.join(' ')
   console.log(`-- ${name} (${Math.round((performance.now() - startMs) / 1000)} s)\n${output}`)
   if (code === 0) return { passed: 1, failed: [], skipped: [] }

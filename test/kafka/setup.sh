@@ -21,4 +21,5 @@ build_clients() {
   javac -cp 'lib/*' -d classes "$from"/clients/*.java "$from"/tools/*.java
   cp "$from"/clients/*.mjs .
 }
-once classes "$(cat "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)" build_clients
+once classes "$(javac --version; cat .lib.pins "$from"/clients/*.{java,mjs} "$from"/tools/*.java | cksum)" \
+  build_clients

@@ -87,12 +87,40 @@ export async function cliWith(bug: PlantedBug, directory: string): Promise<strin
   return join(directory, 'logloom.cjs')
 }
 
-/** Runs seeds until the bug is found or the budget is used up. */
+let unchanged: Promise<string> | undefined
+const controls = new Map<string, Verdict>()
+
+/** Runs seeds until the bug is found or the budget is used up. The failing seed must pass without the bug. */
 export async function hunt(bug: PlantedBug, seeds: number, seconds: number): Promise<Verdict> {
-  const file = await bundle(bug.name, bug)
+  const { scenario } = bug
+  const verdict = await simulate(await bundle(bug.name, bug), { scenario, from: 1, seeds, seconds })
+  if (verdict.outcome !== 'found') return verdict
+  unchanged ??= bundle('unchanged')
+  const key = `${scenario} ${verdict.seeds}`
+  const control =
+    controls.get(key) ??
+    (await simulate(await unchanged, { scenario, from: verdict.seeds, seeds: 1, seconds }))
+  controls.set(key, control)
+  if (control.outcome === 'survived') return verdict
+  return {
+    ...verdict,
+    outcome: 'broken',
+    message: `also fails without the bug: ${control.message}`,
+  }
+}
+
+async function simulate(
+  file: string,
+  {
+    scenario,
+    from,
+    seeds,
+    seconds,
+  }: { scenario: string; from: number; seeds: number; seconds: number },
+): Promise<Verdict> {
   const child = spawn(
     process.execPath,
-    [file, '--scenario', bug.scenario, '--from', '1', '--seeds', String(seeds)],
+    [file, '--scenario', scenario, '--from', String(from), '--seeds', String(seeds)],
     { stdio: ['ignore', 'pipe', 'pipe'] },
   )
   let output = ''

@@ -14,4 +14,5 @@ source "$from/../install-once.sh"
 for name in curator kafka; do install_jars $name "$from/$name/pom.xml"; done
 install_python "$from/requirements.txt"
 sources=("$from"/{curator,zkcli}/*.java)
-once classes "$(cat "${sources[@]}" | cksum)" javac -cp 'curator/*' -d classes "${sources[@]}"
+once classes "$(javac --version; cat .curator.pins "${sources[@]}" | cksum)" \
+  javac -cp 'curator/*' -d classes "${sources[@]}"
