@@ -286,8 +286,17 @@ export class ClusterRun<N extends LogNode> {
   private async heal(): Promise<void> {
     const { cluster } = this
     this.chaotic = false
+    if (this.world.rng.chance(0.3)) await this.abandonReconfiguration()
     cluster.heal()
     await expectProgress(this.strict, cluster, this.progress())
+  }
+
+  /** Seals the last loglet and installs no successor, like a process that crashes between the two steps. */
+  private async abandonReconfiguration(): Promise<void> {
+    const loglet = this.world.rng.pick(this.cluster.nodes).log?.['view'].last.loglet
+    if (loglet === undefined) return
+    this.model.reached('fault: abandoned reconfiguration')
+    await this.strict.call('seal', chainChangeErrors, () => loglet.seal())
   }
 
   private async progress(): Promise<void> {

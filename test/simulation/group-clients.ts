@@ -83,6 +83,8 @@ export class GroupClients {
   private readonly committed = new WeakMap<Broker, Map<string, number>>()
   /** The ends of all partitions of the topic, by the position at which a broker had them. */
   private readonly past = new Map<number, readonly number[]>()
+  /** The highest partition count that was acknowledged. */
+  private ackedPartitions = partitionsAtFirst
   private producing = true
   /** No more records will be produced. */
   private complete = false
@@ -252,8 +254,10 @@ export class GroupClients {
         const header = readBatchHeader(batch)
         const { topicId } = this
         const command = { type: 'produce', topicId, partition, batch, header, partitions } as const
+        const isStale = partitions < this.ackedPartitions
         const decision = await this.as(firstClient).decided(command, ['STALE_PARTITIONS'])
         if (decision.ok) {
+          if (isStale) throw new InvariantError(`${value} was acked with a stale partition count`)
           sequences[partition] = baseSequence + 1
           this.acked.set(`${partition}/${decision.offsets?.[0]?.offset}`, value)
           break
@@ -279,6 +283,7 @@ export class GroupClients {
       const command = { type: 'addPartitions', topicId, partitions, config: {} } as const
       // An attempt with an unknown outcome may have succeeded.
       await this.as(firstClient + 1).decided(command, ['INVALID_PARTITIONS'])
+      this.ackedPartitions = partitions
       reached('partitions added')
     }
   }

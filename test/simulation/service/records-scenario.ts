@@ -28,6 +28,11 @@ export function recordsScenario(seed: number): Promise<RunResult> {
           () => logOperator(cluster),
           ...readers.map(reader => () => reader(cluster, model)),
         ],
+        faults: async () => {
+          await cluster.injectFaults()
+          // A random fault rarely keeps the disks full until a produce request is rejected.
+          await cluster.fillDisks(1000)
+        },
         verify: async () => {
           await model.verify()
           await subscriber(cluster, model)

@@ -167,7 +167,8 @@ export class ServiceCluster {
     }
   }
 
-  private async injectFaults(): Promise<void> {
+  /** The default faults: a few random ones, one after another. */
+  async injectFaults(): Promise<void> {
     for (let rounds = 2 + this.rng.int(4); rounds > 0; rounds--) {
       await this.clock.sleep(50 + this.rng.next() * 400)
       await this.injectFault()
