@@ -14,6 +14,8 @@ export interface PlantedBug {
   readonly replace: string
   /** The scenario that must detect it: a key of `scenarios`. */
   readonly scenario: string
+  /** A test file that must detect it instead, because the scenario reaches the necessary state too rarely. */
+  readonly test?: string
 }
 
 export const plantedBugs: readonly PlantedBug[] = [
@@ -117,6 +119,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     const trimPoint`,
     replace: `const trimPoint`,
     scenario: 'log',
+    test: 'test/loglets/file/rolls.test.ts',
   },
   {
     name: 'striped: the tail is the furthest stripe, not the nearest hole',
@@ -304,6 +307,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `return Math.min(this.appliedLsn, heldFrom, this.topics.locations.completeBelow)`,
     replace: `return Math.min(this.appliedLsn, heldFrom)`,
     scenario: 'brokers',
+    test: 'test/broker/maintenance/cleaner/relocation.test.ts',
   },
   {
     name: 'state: conditions are checked after the append',
@@ -411,6 +415,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `sealed && !hasSeal ? [seal, ...suffix] : suffix`,
     replace: `suffix`,
     scenario: 'cluster',
+    test: 'test/loglets/native/replica.test.ts',
   },
   {
     name: 'native: a provisional tail is reported as committed',
@@ -420,6 +425,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `this.commit(state.tail)
     if (state.sealed) this.learnSeal(state.tail)`,
     scenario: 'cluster',
+    test: 'test/loglets/native/failures.test.ts',
   },
   {
     name: 'native: a duplicated request is appended twice',
@@ -516,6 +522,7 @@ export const plantedBugs: readonly PlantedBug[] = [
       member.commitSequence = sequence`,
     replace: `      member.commitSequence = sequence`,
     scenario: 'brokers',
+    test: 'test/broker/gateway/groups.test.ts',
   },
   {
     name: 'groups: outputs take effect without their offsets',
@@ -553,6 +560,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `    return this.records.get(offset)?.holder === memberId`,
     replace: `    return memberId !== '' && this.records.get(offset)?.holder !== undefined`,
     scenario: 'brokers',
+    test: 'test/broker/state/share-model.test.ts',
   },
   {
     name: 'queues: a record whose lock expired is forgotten',

@@ -3,6 +3,10 @@
 
 import { plantedBugs } from './bugs.ts'
 import { hunt } from './plant.ts'
+import { runTest } from './run-test.ts'
+
+/** Only detects hangs. */
+const timeoutS = 600
 
 function option(name: string): string | undefined {
   const at = process.argv.indexOf(`--${name}`)
@@ -12,10 +16,19 @@ function option(name: string): string | undefined {
 const seeds = Number(option('seeds') ?? 1000)
 const only = option('only') ?? ''
 let missed = 0
-for (const bug of plantedBugs.filter(b => b.name.includes(only))) {
-  const verdict = await hunt(bug, seeds, 120)
-  if (verdict.outcome !== 'found') missed++
-  const count = verdict.outcome === 'found' ? `seed ${verdict.seeds}` : verdict.outcome
-  console.log(`${count.padEnd(10)} ${bug.scenario.padEnd(6)} ${bug.name}  ${verdict.message}`)
+const queue = plantedBugs.filter(bug => bug.name.includes(only))
+if (queue.length === 0) throw new Error(`no planted bug has "${only}" in its name`)
+
+async function work(): Promise<void> {
+  for (let bug = queue.shift(); bug !== undefined; bug = queue.shift()) {
+    const { test, scenario, name } = bug
+    const verdict = await (test === undefined ? hunt(bug, seeds, timeoutS) : runTest(bug, test))
+    if (verdict.outcome !== 'found') missed++
+    const foundBy = test === undefined ? `seed ${verdict.seeds}` : 'test'
+    const result = verdict.outcome === 'found' ? foundBy : verdict.outcome
+    console.log(`${result.padEnd(10)} ${test ?? scenario} ${name}  ${verdict.message}`)
+  }
 }
+
+await Promise.all([work(), work()])
 process.exit(missed === 0 ? 0 : 1)

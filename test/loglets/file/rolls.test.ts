@@ -3,6 +3,8 @@
 import { describe, expect, it } from 'vitest'
 import type { Loglet, Position } from '../../../loglets/contract.ts'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
+import { encodeFileHeader } from '../../../loglets/file/format.ts'
+import { segmentName } from '../../../loglets/file/segment-create.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../../loglets/ports/ports.ts'
 import { holdingWrites } from '../../simulation/held-writes.ts'
@@ -104,6 +106,20 @@ describe('a roll', () => {
     }).open(id, params)
     expect(await count(again)).toBe(8)
     await again.append([entry(8)])
+    await again.close()
+  })
+
+  it('whose process died before it synced the directory keeps later appends in a power failure', async () => {
+    const { slow, loglet, provider } = await setUp()
+    await loglet.append([entry(0)])
+    await loglet.close()
+    const file = await slow.inner.open(`loglets/${id}/${segmentName(1)}`, { create: true })
+    await file.write([encodeFileHeader(id, 1)], 0)
+    await file.datasync()
+    await (await provider.open(id, params)).append([entry(1)])
+    slow.inner.crash(() => 'none')
+    const again = await provider.open(id, params)
+    expect(await count(again)).toBe(2)
     await again.close()
   })
 

@@ -188,6 +188,27 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('does not tell the servers that a sealed tail is committed, because the chain may end before it', async () => {
+    const { cluster, clients } = await threeNodes()
+    await client(clients, 0).append(entry(0))
+    const { net } = cluster.at(0)
+    const stateOfFirst = () =>
+      net.call('n1', verbs.tail, { id, store: 'disk' }, { timeoutMs: 1000 })
+    cluster.net.cut('n1')
+    const unacked = expect(client(clients, 0).append(entry(1))).rejects.toThrow(LogletSealedError)
+    await expect.poll(stateOfFirst).toMatchObject({ tail: 2 })
+    await client(clients, 2).seal()
+    expect(await client(clients, 2).checkTail()).toEqual({ tail: 1, sealed: true })
+    cluster.net.cut('n3')
+    cluster.net.heal('n1')
+    await unacked
+    // The second call carries what the client learned from the first.
+    for (let call = 0; call < 2; call++)
+      expect(await client(clients, 1).checkTail()).toEqual({ tail: 2, sealed: true })
+    expect((await stateOfFirst()).knownTail).toBe(1)
+    await cluster.close()
+  })
+
   it('stops its sequencer once its node learns that another node sealed it', async () => {
     const { cluster, clients } = await threeNodes()
     await client(clients, 0).append(entry(0))

@@ -33,3 +33,23 @@ it('returns the right bytes for each slice while entries are being stored', asyn
   ])
   await replica.close()
 })
+
+it('stays sealed through two restarts after a repair', async () => {
+  const id = '000000-abcdef'
+  const params = { kind: 'file', options: {} }
+  const disk = new SimDisk()
+  await disk.mkdir('loglets')
+  const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock })
+  let replica = await Replica.open(await files.create(id, params), 'inc')
+  const request = { incarnation: 'inc', entries: [[Uint8Array.of(1)]] }
+  await replica.store({ ...request, at: 0, repair: false })
+  await replica.seal()
+  await replica.store({ ...request, at: 1, repair: true })
+  // The first recovery moves the repaired entry to a new file, and the second one reads only that file.
+  for (let restart = 0; restart < 2; restart++) {
+    disk.crash(() => 'none')
+    replica = await Replica.open(await files.openCopy(id, params), 'inc')
+    expect(replica.state).toMatchObject({ tail: 2, sealed: true })
+  }
+  await replica.close()
+})

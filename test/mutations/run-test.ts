@@ -1,0 +1,35 @@
+// Runs a test file with a planted bug.
+
+import { execFile } from 'node:child_process'
+import { join } from 'node:path'
+import type { JsonTestResults } from 'vitest/reporters'
+import type { PlantedBug } from './bugs.ts'
+import { root, type Verdict } from './plant.ts'
+
+/** The bug is found if a test in `file` fails with it, and all of them pass without it. */
+export async function runTest(bug: PlantedBug, file: string): Promise<Verdict> {
+  if (!(await runVitest(file)).success)
+    return { outcome: 'broken', seeds: 0, message: 'also fails without the bug' }
+  const { success, testResults } = await runVitest(file, bug)
+  const failed = testResults
+    .flatMap(({ assertionResults }) => assertionResults)
+    .find(({ status }) => status === 'failed')
+  if (failed !== undefined) return { outcome: 'found', seeds: 0, message: failed.fullName }
+  const message = testResults[0]?.message ?? ''
+  return { outcome: success ? 'survived' : 'broken', seeds: 0, message }
+}
+
+async function runVitest(file: string, bug?: PlantedBug): Promise<JsonTestResults> {
+  const config = bug === undefined ? 'vitest.config.ts' : 'vitest.mutation.config.ts'
+  const vitest = join(root, 'node_modules/vitest/vitest.mjs')
+  const args = [vitest, 'run', '--config', config, '--reporter=json', '--silent', '--bail=1', file]
+  const env = { ...process.env, LOGLOOM_TEST_BUG: bug?.name }
+  const report = await new Promise<string>((resolve, reject) => {
+    // A failing test also sets the exit code, so only a missing report is an error.
+    execFile(process.execPath, args, { cwd: root, env }, (error, stdout) => {
+      if (stdout === '') reject(new Error(`vitest wrote no report for ${file}`, { cause: error }))
+      else resolve(stdout)
+    })
+  })
+  return JSON.parse(report) as JsonTestResults
+}
