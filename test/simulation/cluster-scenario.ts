@@ -296,7 +296,8 @@ export class ClusterRun<N extends LogNode> {
     const loglet = this.world.rng.pick(this.cluster.nodes).log?.['view'].last.loglet
     if (loglet === undefined) return
     this.model.reached('fault: abandoned reconfiguration')
-    await this.strict.call('seal', chainChangeErrors, () => loglet.seal())
+    // The log may close the loglet meanwhile, if a newer chain has replaced it.
+    await this.strict.call('seal', [...chainChangeErrors, 'LOGLET_CLOSED'], () => loglet.seal())
   }
 
   private async progress(): Promise<void> {
