@@ -3,6 +3,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Api } from '../../wire/kafka/codec/api.ts'
+import { isTransient } from '../engine/unavailable.ts'
 import type { Api as Counted } from '../load/stats.ts'
 import type { Call } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -55,7 +56,7 @@ export interface ApiHandler<Q, R> {
 
 /** Reports authorization failures and internal errors, which would otherwise be visible only as a response code. */
 export function reportError({ caller, context }: RequestContext, op: string, error: unknown): void {
-  if (error instanceof ApiError) return
+  if (error instanceof ApiError || isTransient(error)) return
   if (!(error instanceof LogloomError)) context.onInternalError(error, `kafka ${op}`)
   else if (error.code === 'AUTHORIZATION_FAILED') caller.reportDenied(op, error)
 }

@@ -1,6 +1,7 @@
 // The Kafka error codes that this broker uses, and the mapping from Logloom's.
 
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
+import { asUnavailable, isTransient } from '../engine/unavailable.ts'
 
 export const kafkaError = {
   unknownServerError: -1,
@@ -150,6 +151,7 @@ const authorizationErrors: Readonly<Record<string, number>> = {
 
 export function kafkaCodeOf(error: unknown): number {
   if (error instanceof ApiError) return error.code
+  if (isTransient(error)) return kafkaCodeOf(asUnavailable(error))
   if (!(error instanceof LogloomError)) return kafkaError.unknownServerError
   if (error.code === 'AUTHORIZATION_FAILED')
     return (

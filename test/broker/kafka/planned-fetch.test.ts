@@ -2,15 +2,17 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { kafkaCodeOf } from '../../../broker/kafka/errors.ts'
+import { kafkaCodeOf, kafkaError } from '../../../broker/kafka/errors.ts'
 import { FetchReader } from '../../../broker/kafka/fetch/fetch-reader.ts'
 import { ReadAheadBudget } from '../../../broker/load/read-ahead-budget.ts'
+import { LogletUnavailableError } from '../../../loglets/contract.ts'
 import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { fetch as fetchApi, listOffsets } from '../../../wire/kafka/messages/records.ts'
 import { batchOf } from '../../kafka/compare/batches.ts'
 import { begin, end, makeTopic, transactional, write } from '../../kafka/compare/steps.ts'
 import { fetchFrom, fromStart, SessionClient } from './raw-fetch.ts'
-import { sideOf } from './side-of.ts'
+import { requestOnce, sideOf } from './side-of.ts'
 import { startKafkaBroker } from './start-kafka-broker.ts'
 
 const one = { count: 1 }
@@ -218,6 +220,21 @@ describe('a fetch from slow storage', () => {
       0: { errorCode: 0, offsets: [] },
       1: { offsets: [60] },
     })
+  })
+
+  it('reports an unavailable log with a retriable code, also in a search by time', async () => {
+    const { append, client, topic } = await setUp(1)
+    await append([0])
+    const failure = new LogletUnavailableError('no quorum')
+    vi.spyOn(VirtualLog.prototype, 'readSlices').mockRejectedValue(failure)
+    const expected = { errorCode: kafkaError.notLeaderOrFollower }
+    const partition = { index: 0, fetchOffset: 0, maxBytes: 1 << 20, timestamp: 1 }
+    const topics = [{ name: topic.name, partitions: [partition] }]
+    const limits = { ...longWait, minBytes: 1, maxBytes: 1 << 20, sessionEpoch: -1 }
+    const fetched = await requestOnce(client, fetchApi, { ...limits, topics }, 12)
+    expect(fetched.topics[0]?.partitions[0]).toMatchObject(expected)
+    const found = await requestOnce(client, listOffsets, { replicaId: -1, topics }, 7)
+    expect(found.topics[0]?.partitions[0]).toMatchObject(expected)
   })
 
   it('reports a failed read, and then reads again', async () => {
