@@ -117,6 +117,19 @@ export class ChainView {
     return this.chain
   }
 
+  /**
+   * Rereads the chain after a call on a loglet has failed with `error`: another process may have deleted the loglet.
+   * @throws the MetaStore's error only if `error` is a loss, which is not final until the chain has been reread
+   */
+  async refreshAfter(error: unknown): Promise<void> {
+    if (this.closing.signal.aborted) return
+    try {
+      await this.refresh()
+    } catch (refreshError) {
+      if (error instanceof LogletLostError) throw refreshError
+    }
+  }
+
   /** Adopts a chain unless it is older: opens new segments, closes removed ones, and wakes all waiters. */
   adopt(chain: Chain): Promise<void> {
     return this.adoption.run(() => this.adoptNow(chain))

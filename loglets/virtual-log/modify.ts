@@ -90,10 +90,15 @@ export async function modifySegment(
     copied = await copySegment(reader, created.loglet, copyOptions)
   } catch (error) {
     await reopened?.close()
-    await lifecycle.discard(created.source)
-    // The old loglet was closed because another copy replaced it, or because it was trimmed.
-    if (segmentByIndex(view.chain, index)?.id !== old.id && !linked.signal.aborted) return false
-    throw error
+    try {
+      if (linked.signal.aborted) throw error
+      await view.refreshAfter(error)
+      // The old loglet is deleted once it is replaced or trimmed, and the copy once its reservation is revoked.
+      if (view.hasLeft(reader) || lifecycle.isRevoked(view.chain, created.source.id)) return false
+      throw error
+    } finally {
+      await lifecycle.discard(created.source)
+    }
   } finally {
     linked.release()
   }

@@ -22,6 +22,7 @@ export async function trimPointOf(view: ChainView): Promise<Lsn> {
     try {
       return await readTrimPoint(view, readers)
     } catch (error) {
+      await view.refreshAfter(error)
       if (!readers.some(reader => view.hasLeft(reader))) throw error
     }
   }
@@ -105,8 +106,12 @@ export async function trimSegment(view: ChainView, index: number, target: Lsn): 
     // A segment that this process does not own is only dropped from its own chain.
     if (!(await view.ownership.allows(segment.spec))) return end
     try {
-      return reader.toLsn(await loglet.prefixTrim(reader.toPosition(end)))
+      const reached = reader.toLsn(await loglet.prefixTrim(reader.toPosition(end)))
+      // A deleted remote loglet accepts any trim, so only the latest chain shows whether a copy has replaced it.
+      if (loglet instanceof SealedLoglet) await view.refresh()
+      if (!view.hasLeft(reader)) return reached
     } catch (error) {
+      await view.refreshAfter(error)
       if (!view.hasLeft(reader)) throw error
     }
   }
