@@ -8,6 +8,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type { PartitionOffset } from '../state/commands.ts'
+import type { GatewayContext } from './context.ts'
 
 type Accepted = ProposalResult & { readonly ok: true }
 
@@ -58,6 +59,18 @@ export function offsetsOf(
     })
   if (isMismatch) throw sequenceReused()
   return offsets
+}
+
+/** Whether a retry was prepared for a topic that had been deleted, and the original went to a newer one. */
+export function hasStaleTopic(
+  { broker }: GatewayContext,
+  { offsets = [] }: Accepted,
+  batches: readonly Pick<PartitionOffset, 'topicId'>[],
+): boolean {
+  return batches.some(
+    ({ topicId }, i) =>
+      topicId < (offsets[i]?.topicId ?? 0) && broker.topicById(topicId) === undefined,
+  )
 }
 
 function sequenceReused(): LogloomError {

@@ -19,7 +19,7 @@ import { cleanupPolicy } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import type { Caller } from './caller.ts'
 import type { GatewayContext } from './context.ts'
-import { offsetsOf } from './duplicates.ts'
+import { hasStaleTopic, offsetsOf } from './duplicates.ts'
 import { commitOf } from './groups.ts'
 import { type LaneSlot, noLane } from './lanes.ts'
 import { checkKeys, checkPartitions, keyMissing, sealedAndRetried } from './produce.ts'
@@ -117,10 +117,10 @@ async function publishInSlot(
   slot: LaneSlot,
   add: Add,
 ): Promise<Published> {
-  const { batches, records = [], commit, ack, producer } = request
+  const { batches, commit, ack, producer } = request
   const isRecords = batches === undefined
   let prepared = await (isRecords
-    ? prepareRecords(context, records, caller)
+    ? prepareRecords(context, request, caller)
     : prepareBatches(context, batches))
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
@@ -152,10 +152,19 @@ async function publishInSlot(
   // batches has to do that itself.
   if (isRecords)
     while (!outcome.ok && outcome.code === 'STALE_PARTITIONS') {
-      prepared = await withOwnedPrepared(context, await prepareRecords(context, records, caller))
+      prepared = await withOwnedPrepared(context, await prepareRecords(context, request, caller))
       outcome = await propose(prepared)
     }
   const decision = acceptedOrThrow(outcome)
+  if (decision.duplicate === true) {
+    // This broker has caught up by now, so a second attempt finds the recreated topic. It is a duplicate too.
+    if (hasStaleTopic(context, decision, prepared.batches.concat(added)))
+      return publishInSlot(context, request, caller, noLane, add)
+    const isGrown = ({ topic }: Target): boolean =>
+      topic.epochs.some(({ lsn }) => lsn >= decision.lsn)
+    if (isRecords && prepared.targets.some(isGrown))
+      prepared = await prepareRecords(context, request, caller, decision.lsn)
+  }
   const written = prepared.batches.concat(added)
   const offsets = offsetsOf(decision, written, isRecords)
   // A duplicate has written nothing new.
@@ -185,10 +194,12 @@ async function withOwnedPrepared(
   return batches === prepared.batches ? prepared : { ...prepared, batches }
 }
 
+/** With `appliedAt`, records are partitioned as they were for the attempt that took effect at that position. */
 async function prepareRecords(
   context: GatewayContext,
-  records: readonly PublishedRecord[],
+  { records = [], producer }: PublishRequest,
   creator: Creator,
+  appliedAt = Number.POSITIVE_INFINITY,
 ): Promise<PreparedPublish> {
   const limit = context.settings.recordsPerPublishMax
   if (records.length === 0)
@@ -208,8 +219,8 @@ async function prepareRecords(
     if (partition !== undefined)
       await context.topics.findPartition(topics.get(name) as TopicState, partition)
   }
-  const round = rotations.get(context) ?? 0
-  rotations.set(context, round + 1)
+  // A retry must form the same batches on any broker, because its cached response has one offset per batch.
+  const round = producer === undefined ? nextRound(context) : producer.id + producer.sequence
   const now = Math.floor(context.broker.clock.wall())
   const pending: PendingBatch[] = []
   const pendingIndex = new Map<string, number>()
@@ -221,7 +232,8 @@ async function prepareRecords(
     if (!hasKey && cleanupPolicy(topic).compact) throw keyMissing(topic.name, i)
     if (record.timestamp !== undefined)
       requireTimestamp(topic, i, record.timestamp, timestampRange(topic, now))
-    const partition = choosePartition(topic, record, round)
+    const epoch = topic.epochs.findLast(({ lsn }) => lsn < appliedAt)
+    const partition = choosePartition(epoch?.partitions ?? topic.partitions.length, record, round)
     context.topics.partition(topic, partition)
     if (hasKey && record.partition === undefined) maps.set(topic.id, topic.partitions.length)
     return { record, topic, partition }
@@ -296,13 +308,18 @@ async function expectations(
   return expect
 }
 
+function nextRound(context: GatewayContext): number {
+  const round = rotations.get(context) ?? 0
+  rotations.set(context, round + 1)
+  return round
+}
+
 function choosePartition(
-  topic: TopicState,
+  partitions: number,
   { partition, key = null }: PublishedRecord,
   round: number,
 ): number {
   if (partition !== undefined) return partition
-  const { length } = topic.partitions
-  if (key === null) return round % length
-  return partitionForKey(typeof key === 'string' ? utf8.encode(key) : key, length)
+  if (key === null) return round % partitions
+  return partitionForKey(typeof key === 'string' ? utf8.encode(key) : key, partitions)
 }

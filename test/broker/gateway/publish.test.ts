@@ -431,6 +431,19 @@ describe('a command lane', () => {
     expect(again['offsets']).toEqual(first['offsets'])
   })
 
+  it('returns the original offsets for keyed and keyless records, also after partitions were added', async () => {
+    const { producerId, producerEpoch } = await client.call('initProducer')
+    const grown = `${topic}-grown`
+    await client.call('createTopic', { topic: grown, partitions: 2 })
+    const records = [null, 'a', 'b', 'c', 'd', 'e'].map(key => ({ topic: grown, key, value: 'v' }))
+    const producer = { id: producerId, epoch: producerEpoch, sequence: 0 }
+    const send = async () => positionsOf(await client.call('publish', { records, producer }))
+    const first = await send()
+    expect(await send()).toEqual(first)
+    await client.call('alterTopic', { topic: grown, partitions: 5 })
+    expect(await send()).toEqual(first)
+  })
+
   it('returns the original partitions for retried records, not those that would be chosen now', async () => {
     const { producerId, producerEpoch } = await client.call('initProducer')
     const spread = `${topic}-spread`

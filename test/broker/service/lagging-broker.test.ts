@@ -50,6 +50,20 @@ describe('a lagging broker', () => {
     expect(await respond([create], [remove, create], [op, fields])).toMatchObject(expected)
   })
 
+  it('returns the first response to a retried publish to the recreated topic', async () => {
+    const producer = { id: 1, epoch: 0, sequence: 0 }
+    const publish: Request = [
+      'publish',
+      { records: [{ topic, partition: 0, value: 'v' }], producer },
+    ]
+    const response = await respond(
+      [create, ['initProducer', {}]],
+      [remove, create, publish],
+      publish,
+    )
+    expect(response).toMatchObject({ offsets: [{ topic, partition: 0, offset: 0 }] })
+  })
+
   it.each([true, false])(
     'restores batches after a drop (already sent before it: %s)',
     async wasSent => {
