@@ -59,6 +59,8 @@ export class CheckpointUploader {
   /** The last upload failed. The job retries it, and reports the error. */
   private isRetrying = false
   private isTrimPointKnown = false
+  /** Uploads since the last collection. The job leader may not have heard that they replaced a checkpoint. */
+  private uncollectedUploads = 0
   /** The sessions' term when the chain was last read for the reservations of failed brokers. */
   private collectedTerm = -1
   /** The chain's version at the last scrub. */
@@ -281,6 +283,8 @@ export class CheckpointUploader {
     } catch (error) {
       this.isRetrying = true
       throw error
+    } finally {
+      this.uncollectedUploads++
     }
   }
 
@@ -308,7 +312,9 @@ export class CheckpointUploader {
       this.collectedTerm = term
     }
     const isOwner = notes?.some(({ owner }) => owner !== undefined && owner === sessionId())
-    if (this.isLeader || isOwner === true) await this.collect()
+    const uploads = this.uncollectedUploads
+    if (this.isLeader || isOwner === true || uploads > 0) await this.collect()
+    this.uncollectedUploads -= uploads
   }
 
   private collect(): Promise<void> {

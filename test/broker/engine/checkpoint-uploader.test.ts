@@ -295,3 +295,18 @@ it('stores a checkpoint under a new id if another broker removes its reserved lo
     expect(ids).toHaveLength(2)
     expect(ids).not.toContain(removed)
   }))
+
+it('deletes the checkpoints that it has replaced, although the job leader is not notified', () =>
+  SimBucket.run(async bucket => {
+    await bucket.start()
+    const follower = await bucket.start({ nodeId: 'n2' })
+    const ids = new Set<string>()
+    for (const value of ['a', 'b', 'c']) {
+      await produce(follower, value)
+      await follower.broker.storeCheckpoint()
+      for (const record of follower.log.checkpoints.kept) ids.add(ownLogletOf(record).id)
+    }
+    for (const { id } of logletsOf(follower.log.chain)) ids.delete(id)
+    expect(ids.size).toBeGreaterThan(0)
+    await bucket.until(() => !logletsIn(bucket.storeOf()).some(id => ids.has(id)))
+  }))
