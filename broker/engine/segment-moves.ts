@@ -58,6 +58,8 @@ export class SegmentMoves {
       await this.checkSpec(spec)
       if (log.isVolatile(spec))
         throw new LogletSpecError(`${spec} is volatile: sealed segments cannot be moved there`)
+      // Another broker may just have sealed or moved the segment.
+      await log.refresh()
       const { spec: from, isMerged } = this.sealed(index)
       if (from === spec && !force) return { index, moved: false, from, to: spec }
       const { installed } = await log.modify(index, spec)

@@ -64,6 +64,8 @@ export class Follower {
       } catch (error) {
         view.closing.signal.throwIfAborted()
         if (isPermanent(error)) throw error
+        // A newer chain may have closed the loglet.
+        if (lastSegment(view.chain).index > beyondIndex) return view.chain
         if (!reported) view.options.onEvent({ type: 'stuck', segment: last, error: error as Error })
         reported = true
       }

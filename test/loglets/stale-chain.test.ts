@@ -1,6 +1,7 @@
-// Calls on a loglet that another process has deleted, made before this one has seen the new chain.
+// Calls on a loglet that another process has sealed or deleted, made before this one has seen the new chain.
 
 import { expect, it, onTestFinished } from 'vitest'
+import { SegmentMoves } from '../../broker/engine/segment-moves.ts'
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import { lsn } from '../../loglets/contract.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
@@ -47,4 +48,12 @@ it.each([
   const pace = async (): Promise<void> => void (await (interfering ??= interfere(other)))
   expect(await log.modify(0, spec, { pace })).toEqual({ installed: false })
   expect(await log.readNext(lsn(0), lsn(1), 1)).toMatchObject([{ kind: 'entry' }])
+})
+
+it('a move accepts a segment that is open in its outdated chain', async () => {
+  const { log, other } = await twoProcesses()
+  await other.append([Uint8Array.of(2)])
+  await other.reconfigure(1, spec, 'operator')
+  const moves = new SegmentMoves(log, async () => {})
+  expect(await moves.move(1, spec, { force: true })).toMatchObject({ moved: true })
 })
