@@ -34,8 +34,8 @@ const windowBatchesMax = 8192
 const scanMsMax = 2000
 const matchesMax = 20_000
 const matchBytesMax = 8 << 20
-/** Decompressed records are in no other budget, so all callers together get four steps at a time. */
-const stepMemory = new WeightedSemaphore(4 * matchBytesMax)
+/** Decompressed records are in no other budget, so a broker's callers together get four steps at a time. */
+const stepMemory = new WeakMap<GatewayContext, WeightedSemaphore>()
 /** Counted for each record and header of a page, which bounds the number of elements in the frame. */
 const elementBytes = 16
 
@@ -67,7 +67,9 @@ export async function searchRecords(
       for (const match of matches.slice(page.length)) match.scan.rewind(match)
       return page
     }
-    const records = scans.length === 0 ? [] : await stepMemory.run(matchBytesMax, step)
+    const memory = stepMemory.get(context) ?? new WeightedSemaphore(4 * matchBytesMax)
+    stepMemory.set(context, memory)
+    const records = scans.length === 0 ? [] : await memory.run(matchBytesMax, step)
     caller.access?.require('topic', topic.name, 'read')
     if (context.broker.topicById(topic.id) === undefined)
       throw new LogloomError('UNKNOWN_TOPIC', `topic ${topic.name} was deleted`, {
