@@ -37,11 +37,12 @@ export class Handshake {
     this.context = context
     this.connection = connection
     const { helloTimeoutMs } = context.settings
-    this.cancelTimeout = context.timers.after(helloTimeoutMs, () =>
-      connection.reject(
-        new LogloomError('HELLO_REQUIRED', `no hello within ${helloTimeoutMs} ms (helloTimeoutMs)`),
-      ),
-    )
+    this.cancelTimeout = context.timers.after(helloTimeoutMs, () => {
+      const problem = this.waiting === undefined ? 'no hello' : 'authentication did not finish'
+      const message = `${problem} within ${helloTimeoutMs} ms (helloTimeoutMs)`
+      const options = this.waiting === undefined ? {} : { hint: 'connect again' }
+      connection.reject(new LogloomError('HELLO_REQUIRED', message, {}, options))
+    })
   }
 
   handleMessage(bytes: Uint8Array): void {

@@ -5,7 +5,7 @@ import { hash } from 'node:crypto'
 import { packPage, securityRow } from '../../../broker/snapshot/rows.ts'
 import { formatApiKey } from '../../../wire/api-key.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
-import { readErrors, repeat, ServiceClient } from './service-client.ts'
+import { helloErrors, readErrors, repeat, ServiceClient } from './service-client.ts'
 import type { ServiceCluster } from './service-cluster.ts'
 import type { SimConnection } from './sim-connection.ts'
 
@@ -42,10 +42,8 @@ export async function accessAdmin(cluster: ServiceCluster): Promise<void> {
     while (connection.isOpen) await clock.sleep(20)
     if (connection.closeCode === connectionLost) return
     checkEqual('the close code after a revocation', connection.closeCode, credentialExpired)
-    const reopened = await strict.call(
-      'hello',
-      ['AUTHENTICATION_FAILED', 'CONNECTION_CLOSED'],
-      () => user.open(connection.node),
+    const reopened = await strict.call('hello', ['AUTHENTICATION_FAILED', ...helloErrors], () =>
+      user.open(connection.node),
     )
     check(reopened === undefined, 'a revoked key was accepted')
   })

@@ -17,6 +17,8 @@ type Codes = readonly ErrorCode[]
 
 export const readErrors: Codes = ['CONNECTION_CLOSED', 'LOG_UNAVAILABLE']
 export const writeErrors: Codes = [...readErrors, 'STORAGE_FULL', 'THROTTLED']
+/** The handshake times out if the broker cannot read the latest API keys in time. The SDK then reconnects. */
+export const helloErrors: Codes = ['CONNECTION_CLOSED', 'HELLO_REQUIRED']
 const backoff = { baseMs: 10, maxMs: 300 }
 
 export interface ClientOptions {
@@ -57,9 +59,7 @@ export class ServiceClient {
     if (this.options.isSticky !== true && cluster.rng.chance(0.3)) this.current?.close()
     while (this.current?.isOpen !== true) {
       const node = await cluster.pick()
-      this.current = await cluster.strict.call('hello', ['CONNECTION_CLOSED'], () =>
-        this.open(node),
-      )
+      this.current = await cluster.strict.call('hello', helloErrors, () => this.open(node))
     }
     return this.current
   }
