@@ -10,7 +10,6 @@ import { allKeys, changeLogHeadKey, metaKey } from '../../broker/state/store/key
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import type { Chain } from '../../loglets/chain.ts'
 import { headLength } from '../../loglets/entry-head.ts'
-import type { Disk } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { BrokerClients } from './broker-clients.ts'
 import { brokerErrors, brokerLogLines } from './broker-errors.ts'
@@ -259,7 +258,7 @@ export class BrokersRun {
 
   /** Starts a broker on the node's log, and a simulated operator. */
   private async serve(started: Started): Promise<void> {
-    const { node, process, log, disk, fail } = started
+    const { node, process, log, fail } = started
     const { rng } = this.world
     const home = this.home(node)
     const { store } = home
@@ -283,7 +282,7 @@ export class BrokersRun {
     if (rng.chance(isOnBackend ? 0.8 : 0.3)) go(this.trimmer(process, home.broker))
     if (isOnBackend) go(this.segmentMover(process, home.broker))
     if (this.checker !== undefined)
-      go(this.checkpointer(this.checker, process, home, checkpoints, disk))
+      go(this.checkpointer(this.checker, process, home, checkpoints, node.disk))
     const { keyed, tables } = this
     if (keyed !== undefined) go(this.mover(() => keyed.topicId, process, home.broker))
     if (tables === undefined) return
@@ -373,7 +372,7 @@ export class BrokersRun {
     process: Process,
     { broker, store }: BrokerInstance,
     checkpoints: CheckpointExchange,
-    disk: Disk,
+    disk: SimNode['disk'],
   ): Promise<void> {
     for (;;) {
       await process.sleep(this.world.rng.next() * 100)

@@ -4,9 +4,9 @@ import { restoreCheckpoint } from '../../broker/state/checkpoint.ts'
 import { firstKey, pageAt } from '../../broker/state/checkpoints/scan.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
 import type { StateStore } from '../../broker/state/store/store.ts'
-import type { Disk } from '../../loglets/ports/ports.ts'
 import { crc32 } from '../../wire/bytes/crc32.ts'
 import { InvariantError } from './log-model.ts'
+import type { SimDisk } from './sim-disk.ts'
 
 export class CheckpointChecker {
   private readonly committed = new Set<number>()
@@ -15,10 +15,11 @@ export class CheckpointChecker {
     this.committed.add(checksumOf(store))
   }
 
-  /** @returns whether there is a checkpoint @throws InvariantError; an Error if its files are removed meanwhile */
-  async check(disk: Disk, dir: string): Promise<boolean> {
+  /** @returns whether there is a checkpoint @throws InvariantError */
+  async check(disk: SimDisk, dir: string): Promise<boolean> {
     const restored = new MemoryStore()
-    const applied = await restoreCheckpoint(disk, dir, restored)
+    // The running broker removes obsolete files, so this reads a copy.
+    const applied = await restoreCheckpoint(disk.fork(), dir, restored)
     if (applied !== undefined && !this.committed.has(checksumOf(restored)))
       throw new InvariantError(`the checkpoint at ${applied} is a state that no broker had`)
     return applied !== undefined
