@@ -70,6 +70,8 @@ export interface Chain {
   readonly location?: string
   /** The Kafka cluster id that the log had before it moved to a bucket. */
   readonly kafkaClusterId?: string
+  /** The nodes that are being decommissioned. They serve their replicas, but get no new ones. */
+  readonly draining?: readonly string[]
 }
 
 /** The fields that identify a loglet's store. */

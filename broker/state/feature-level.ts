@@ -61,6 +61,8 @@ export const sqlLevel = 19
 export const zookeeperLevel = 20
 /** Verifiable topics. */
 export const verifiableLevel = zookeeperLevel
+/** Decommissioning and replica repair: UPGRADING.md lists what it adds. */
+export const operationsLevel = 21
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
