@@ -13,7 +13,6 @@ import { NativeLogletProvider } from '../../loglets/native/native-provider.ts'
 import type { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import { Sequencers } from '../../loglets/native/sequencers.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
-import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -36,11 +35,11 @@ import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
 import { addNode, type Membership, reconcileMembers, removeNode } from './membership.ts'
 import type { MetaStoreKind } from './metastore-kind.ts'
+import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs, type ReplicaDirsOptions } from './node-replicas.ts'
 import { monitorPlacement, possibleServers } from './placement-monitor.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
-import { PeerNet } from './rpc/peer-net.ts'
 import {
   dependsOn,
   describeMissingQuorum,
@@ -81,7 +80,8 @@ const notifyTimeoutMs = 1000
 export class ClusterNode {
   /** Identifies this run of the node. */
   readonly incarnation: string
-  readonly net: PeerNet
+  readonly ports: NodePorts
+  readonly net: PeerNetwork
   readonly metaStore: ClusterMetaStore
   readonly provider: NativeLogletProvider
   readonly roster: Roster
@@ -117,7 +117,7 @@ export class ClusterNode {
 
   private constructor(
     options: ClusterNodeOptions,
-    net: PeerNet,
+    net: PeerNetwork,
     peers: PeerList,
     incarnation: string,
     checkDirectory: () => void,
@@ -130,7 +130,8 @@ export class ClusterNode {
     const { adminToken, config, disk, directory, version, onFatal } = options
     const { store } = directory
     this.peers = peers
-    const clock = nodeClock
+    this.ports = options.ports
+    const { clock, random } = options.ports
     this.net = net
     this.config = config
     this.logger = options.logger
@@ -141,7 +142,7 @@ export class ClusterNode {
       net,
       disk,
       clock,
-      random: nodeRandom,
+      random,
       store,
       incarnation,
       initialMembers: config.isDiscovered ? [] : [...config.peers.keys()].sort(),
@@ -210,7 +211,7 @@ export class ClusterNode {
     this.provider = new NativeLogletProvider({
       net,
       clock,
-      random: nodeRandom,
+      random,
       sequencers: this.sequencers,
       members: () => this.roster.hosts(),
       serversTotal: () => this.roster.logServersTotal(),
@@ -244,9 +245,9 @@ export class ClusterNode {
 
   /** Binds the peer listener, without contacting other nodes yet. @throws INVALID_CONFIG, PORT_IN_USE */
   static async start(options: ClusterNodeOptions): Promise<ClusterNode> {
-    const { config, version, logger, disk } = options
+    const { config, version, logger, disk, ports } = options
     for (const warning of config.warnings) logger.warn({}, warning)
-    const incarnation = nodeRandom.hex(8)
+    const incarnation = ports.random.hex(8)
     const dirs = await openReplicaDirs(options)
     const { self, clusterId, clusterSecret, listen } = config
     // The addresses in the current settings take precedence; nodes that were added at runtime are only in the file.
@@ -256,7 +257,7 @@ export class ClusterNode {
     const certificate = openPeerCertificate(config, logger)
     let node: ClusterNode | undefined
     let foreign: LogloomError | undefined
-    const listening = PeerNet.listen({
+    const listening = ports.listen({
       self,
       birth: () => node?.metaStore.birth ?? storedBirth,
       // With discovery, only the metastore decides who is a member.
@@ -276,7 +277,7 @@ export class ClusterNode {
       ...listen,
       peers,
       logger,
-      clock: nodeClock,
+      clock: ports.clock,
       version,
       ...(certificate === undefined ? {} : { certificate }),
     })
@@ -386,12 +387,12 @@ export class ClusterNode {
   ): Promise<void> {
     const { discovery, logger } = this
     if (discovery !== undefined) {
-      await joinStorage({ discovery, registry, clock: nodeClock, logger })
+      await joinStorage({ discovery, registry, clock: this.ports.clock, logger })
       void this.roster.broadcast()
       return
     }
     await this.pendingImport?.handOver(openStandalone)
-    await awaitLog(this.membership(), nodeClock)
+    await awaitLog(this.membership(), this.ports.clock)
   }
 
   /**
@@ -580,7 +581,7 @@ export class ClusterNode {
     this.place = place
     await this.pendingImport?.fence(log)
     const { self, logger } = this
-    const options = { ...this.membershipView(), log, place, clock: nodeClock, self, logger }
+    const options = { ...this.membershipView(), log, place, clock: this.ports.clock, self, logger }
     this.watching = monitorPlacement(options, this.stopping.signal)
   }
 

@@ -7,14 +7,14 @@ import { LogDirsProvider } from '../../loglets/file/log-dirs-provider.ts'
 import { LogServer } from '../../loglets/native/log-server.ts'
 import { ReplicaDirs } from '../../loglets/native/replica-dirs.ts'
 import type { Net } from '../../loglets/ports/net.ts'
-import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { openSegmentFiles } from '../host/file-limit.ts'
 import type { BrokerLogger } from '../host/logger.ts'
-import { currentBootId } from '../host/process-liveness.ts'
+import type { NodePorts } from './node-ports.ts'
 
 export interface ReplicaDirsOptions {
+  readonly ports: NodePorts
   readonly disk: Disk
   /** Where the log server keeps its replicas. */
   readonly logDirs: LogDirs
@@ -23,6 +23,7 @@ export interface ReplicaDirsOptions {
 }
 
 export interface NodeLogServerOptions {
+  readonly ports: NodePorts
   readonly net: Net
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store'>
@@ -32,14 +33,14 @@ export interface NodeLogServerOptions {
 
 /** Also creates the node's folders in the data directory. */
 export async function openReplicaDirs(options: ReplicaDirsOptions): Promise<ReplicaDirs> {
-  const { disk, logDirs, onFatal, onSync } = options
+  const { disk, logDirs, onFatal, onSync, ports } = options
   for (const dir of [logletsRoot, 'metastore']) await disk.mkdir(dir)
   await disk.syncDir('.')
   return ReplicaDirs.open(
     new LogDirsProvider({
       dirs: logDirs,
-      clock: nodeClock,
-      boot: currentBootId(),
+      clock: ports.clock,
+      boot: ports.bootId(),
       openFiles: openSegmentFiles(),
       onFatal,
       observe: (report, dir) => onSync?.(report, dir),
@@ -49,12 +50,12 @@ export async function openReplicaDirs(options: ReplicaDirsOptions): Promise<Repl
 
 /** A log server that logs its disk problems. */
 export function createLogServer(options: NodeLogServerOptions): LogServer {
-  const { net, disk, directory, dirs, logger } = options
+  const { net, disk, directory, dirs, logger, ports } = options
   const node = net.self
   return new LogServer({
     net,
     disk,
-    clock: nodeClock,
+    clock: ports.clock,
     store: directory.store,
     root: logletsRoot,
     files: dirs.dataFiles,

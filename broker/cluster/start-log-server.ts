@@ -18,6 +18,7 @@ import {
   openDetachedMetaStore,
   rejectCopyWithMetaStore,
 } from './metastore-kind.ts'
+import { machinePorts } from './node-ports.ts'
 import { openLogDirs } from './open-log-dirs.ts'
 
 export interface RunningLogServer {
@@ -66,6 +67,7 @@ export async function startLogServer({
     const logDirs = await openLogDirs(settings, directory, { logger, onFatal })
     opened = logDirs
     const node = await ClusterNode.start({
+      ports: machinePorts,
       config,
       metaStoreKind: metaStoreKindOf(config.metastore, engines),
       openStorage: storage => openDetachedMetaStore(storage, engines),

@@ -18,6 +18,7 @@ import {
   openDetachedMetaStore,
   rejectCopyWithMetaStore,
 } from '../cluster/metastore-kind.ts'
+import { machinePorts } from '../cluster/node-ports.ts'
 import { openLogDirs } from '../cluster/open-log-dirs.ts'
 import { findStandaloneLog } from '../cluster/standalone-log.ts'
 import { claimAsCache } from '../cluster/storage-directory.ts'
@@ -112,6 +113,7 @@ export async function openCore(
   const cluster =
     config &&
     (await joinCluster(config, directory, logDirs, backends, {
+      ports: machinePorts,
       adminToken: sharedToken,
       version: packageVersion(),
       isMoving,

@@ -11,7 +11,7 @@ import { MemoryLogletProvider } from '../../loglets/memory/memory-provider.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
 import type { MetaStore } from '../../loglets/metastore/metastore.ts'
-import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
@@ -21,6 +21,7 @@ import { LogloomError } from '../../wire/errors.ts'
 import { checkBackendOnAllBrokers, serveBackendChecks } from '../cluster/backend-check.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
+import { machinePorts } from '../cluster/node-ports.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import type { ReadOnlyMode } from '../engine/read-only.ts'
@@ -229,9 +230,10 @@ function commonOptions({
   directory,
   cluster,
 }: OpenLogOptions): Omit<VirtualLogOptions, 'metaStore' | 'registry'> {
+  const { clock, random } = cluster?.ports ?? machinePorts
   return {
-    clock: nodeClock,
-    random: nodeRandom,
+    clock,
+    random,
     initialSpec: settings.loglet,
     location: settings.storage === '' ? undefined : locationOf(settings.storage),
     archiveSpec: settings.tierTo === '' ? undefined : settings.tierTo,
@@ -246,10 +248,10 @@ function openWithRetry(
   waitMessage: string,
   canWait: (error: unknown) => boolean,
 ): Promise<VirtualLog> {
-  const logThrottle = new LogThrottle(nodeClock)
+  const logThrottle = new LogThrottle(options.clock)
   return retry(() => VirtualLog.open(options), {
     backoff: { baseMs: openRetryMs, maxMs: openRetryMs },
-    sleep: ms => nodeClock.sleep(ms),
+    sleep: ms => options.clock.sleep(ms),
     shouldRetry: error => {
       const unavailable = asUnavailable(error)
       const { cause } = error as Error
