@@ -32,7 +32,7 @@ import { Healer, isUnavailable } from './engine/healer.ts'
 import {
   corruptionFindings,
   logFindings,
-  storageFindings,
+  storeFindings,
   transactionFindings,
 } from './engine/health-findings.ts'
 import { createHeartbeat } from './engine/heartbeats.ts'
@@ -61,6 +61,8 @@ import { nearTailMs, TailCache } from './engine/read/tail-cache.ts'
 import type { TimedOffset } from './engine/read/time-search.ts'
 import { RemoteGaps } from './engine/remote-gaps.ts'
 import type { MovedSegment, MoveOptions } from './engine/segment-moves.ts'
+import { addsRecords } from './engine/space/space-gate.ts'
+import { SpaceMonitor } from './engine/space/space-monitor.ts'
 import { waitForLogTime } from './engine/stale-log-time.ts'
 import { followTail } from './engine/tail-follower.ts'
 import { TailTimeout } from './engine/tail-timeout.ts'
@@ -143,6 +145,7 @@ export class Broker {
   private readonly uploader: CheckpointUploader
   private readonly trimmer: LogTrimmer
   private readonly maintenance: Maintenance
+  private readonly space: SpaceMonitor
   private readonly wall: WallClock
   private readonly healer: Healer
   private readonly tailTimeout: TailTimeout
@@ -264,11 +267,22 @@ export class Broker {
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
       onFatal,
-      onFull: ({ message }) => {
+      onFull: cause => {
+        const { message } = cause
+        this.space.onRefused()
+        // Queued records would take the headroom that is about to be released.
+        if (this.isFull) this.proposer.rejectQueued(addsRecords, cause)
         if (storageFullThrottle.isDue)
           options.logger?.warn({ code: 'STORAGE_FULL' }, `writes are rejected: ${message}`)
       },
       onUnavailable: (index, cause) => this.healer.heal(index, cause.message),
+    })
+    this.space = new SpaceMonitor({
+      ...options,
+      machine,
+      proposer: this.proposer,
+      logBytes: () => this.logBytes,
+      reclaim: () => this.maintenance.scheduleCheck(),
     })
     this.liveBatches = new LiveBatches(machine, clock)
     const core = {
@@ -311,6 +325,7 @@ export class Broker {
       ...core,
       jobs: this.jobs,
       wall: this.wall,
+      space: this.space,
       trimmer: this.trimmer,
       logOperations: this.logOperations,
       now: () => this.now,
@@ -433,7 +448,9 @@ export class Broker {
   propose(command: Command): Promise<ProposalResult> {
     const { readOnly } = this.options
     if (readOnly?.allows(command) === false) return Promise.reject(readOnly.writeError())
-    if (this.persister.stalled)
+    // Without heartbeats, another broker becomes the job leader. Other changes can wait in memory, up to a limit.
+    const needsStore = addsRecords(command) || command.type === 'stamp'
+    if (this.persister.stalled && (needsStore || this.persister.isBehind))
       return Promise.reject(
         new LogloomError(
           'STORAGE_FULL',
@@ -451,6 +468,8 @@ export class Broker {
       )
     this.logOperations.onProposal()
     try {
+      const noSpace = this.space.gate.admit(command)
+      if (noSpace !== undefined) return Promise.reject(noSpace)
       return this.proposer.propose(this.levels.admit(this.machine.applications.markInline(command)))
     } catch (error) {
       return Promise.reject(error)
@@ -826,11 +845,22 @@ export class Broker {
     return { hash: this.machine.digest(), applied: this.machine.applied, version: stateVersion }
   }
 
-  health(): BrokerHealth {
-    const findings: readonly Finding[] = [
+  /** Whether producers are rejected because the log's storage is at its watermark. */
+  get isFull(): boolean {
+    return this.space.gate.isFull
+  }
+
+  /** Whether clients should be sent here. Unlike `health`, it ignores a full log. */
+  get isReady(): boolean {
+    return this.findings().every(({ level, isServing }) => level !== 'unavailable' || isServing)
+  }
+
+  private findings(): readonly Finding[] {
+    return [
       ...(this.failure === undefined ? [] : [unavailable(`stopped: ${this.failure.message}`)]),
       ...(this.closing === undefined ? [] : [unavailable('the broker is shutting down')]),
-      ...storageFindings(this.options, this.persister, this.proposer),
+      ...storeFindings(this.persister),
+      ...this.space.findings(),
       ...this.maintenance.clockFindings(),
       ...(this.healer.problem === undefined ? [] : [unavailable(this.healer.problem)]),
       ...(this.options.readOnly?.findings() ??
@@ -842,8 +872,11 @@ export class Broker {
       ...this.jobs.findings(),
       ...this.levels.findings(),
     ]
+  }
+
+  health(): BrokerHealth {
     return {
-      ...summarizeHealth(findings),
+      ...summarizeHealth(this.findings()),
       tail: this.applier.tail,
       applied: this.machine.applied,
       loglet: this.options.log.chain.segments.at(-1)?.spec ?? 'file',
@@ -896,7 +929,7 @@ export class Broker {
     }
     this.loops.push(
       ...this.maintenance.start(signal),
-      ...(isWritable ? this.uploader.start(jobs) : []),
+      ...(isWritable ? [...this.uploader.start(jobs), this.space.run(jobs, signal)] : []),
       jobs.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
     )
     if (!settings.shared) return

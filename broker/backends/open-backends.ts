@@ -9,13 +9,14 @@ import type { S3Stats } from '../../loglets/s3/s3-stats.ts'
 import type { Settings } from '../config/settings.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import type { Finding } from '../host/health.ts'
+import { aboveWatermark } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { integrityLevel, remoteStateLevel } from '../state/feature-level.ts'
 import type { WriteFence, WritePolicy } from './backend.ts'
 import { checkCredentials } from './credentials.ts'
 import { etcdBackend } from './etcd.ts'
 import { kafkaBackend } from './kafka.ts'
-import { s3Backend } from './s3.ts'
+import { type S3Backend, s3Backend } from './s3.ts'
 import { zookeeperBackend } from './zookeeper.ts'
 
 export interface BackendUnresponsiveTime {
@@ -23,7 +24,7 @@ export interface BackendUnresponsiveTime {
   readonly ms: number
 }
 
-export interface OpenBackends {
+export interface OpenBackends extends Pick<S3Backend, 'quotaStore'> {
   readonly registers: readonly MetaStoreProvider[]
   /** Called once. With `sequencing`, one broker writes on behalf of the cluster if the backend benefits from that. */
   createLogletProviders(sequencing: Sequencing | undefined): readonly LogletProvider[]
@@ -51,7 +52,7 @@ export interface OpenBackendsOptions {
 export function openBackends(options: OpenBackendsOptions): OpenBackends {
   const { settings, logger, directory, custom } = options
   checkCredentials(settings)
-  const disk = directory === undefined ? undefined : nodeDisk(directory.path)
+  const disk = directory === undefined ? undefined : aboveWatermark(nodeDisk(directory.path))
   let writeFence: WriteFence | undefined
   const policy: WritePolicy = {
     fence: () => writeFence,
@@ -87,6 +88,7 @@ export function openBackends(options: OpenBackendsOptions): OpenBackends {
         ms: Math.max(0, ...backend.monitors().map(({ unresponsiveMs }) => unresponsiveMs)),
       })),
     s3Stats: s3.stats,
+    quotaStore: s3.quotaStore,
     close: async () => {
       await Promise.all(builtIn.map(backend => backend.close()))
     },

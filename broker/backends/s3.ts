@@ -2,9 +2,11 @@
 
 import { createHash } from 'node:crypto'
 import type { OpenStore } from '../../loglets/block/block-provider.ts'
+import type { BlockStore } from '../../loglets/block/block-store.ts'
 import { CachedFiles } from '../../loglets/block/cached-files.ts'
 import { openDiskCache } from '../../loglets/block/disk-cache.ts'
 import { isBlockKey } from '../../loglets/block/keys.ts'
+import { backendOf, leafSpecOf, locationOf } from '../../loglets/durability.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { parseS3Address, withoutWriteOptions } from '../../loglets/s3/s3-address.ts'
@@ -27,7 +29,13 @@ export interface S3BackendOptions {
 
 const cacheDir = 'cache'
 
-export function s3Backend(options: S3BackendOptions): Backend & { readonly stats: S3Stats } {
+export interface S3Backend extends Backend {
+  readonly stats: S3Stats
+  /** The store of a spec, if it is a writable bucket that can have a quota. Buckets on AWS have none. */
+  readonly quotaStore: (spec: string) => BlockStore | undefined
+}
+
+export function s3Backend(options: S3BackendOptions): S3Backend {
   const aws = new AwsEnvironment(options.logger, nodeClock)
   const stats = new S3Stats()
   const s3OptionsOf = (address: string): S3Options => ({
@@ -36,6 +44,7 @@ export function s3Backend(options: S3BackendOptions): Backend & { readonly stats
     random: nodeRandom,
     stats,
   })
+  const quotaStores = new Map<string, ProbeableStore>()
   const metastores: S3MetaStore[] = []
   return {
     ...objectStoreBackend({
@@ -52,6 +61,14 @@ export function s3Backend(options: S3BackendOptions): Backend & { readonly stats
       writesHeads: options.policy.writesHeads,
     }),
     stats,
+    quotaStore: spec => {
+      if (backendOf(spec) !== 's3' || options.policy.isReadOnly()) return undefined
+      const address = leafSpecOf(spec).slice('s3://'.length)
+      if (!/[?&]endpoint=/.test(address)) return undefined
+      const store = quotaStores.get(locationOf(spec)) ?? openS3Store(s3OptionsOf(address))
+      quotaStores.set(locationOf(spec), store)
+      return store
+    },
     metastore: {
       kind: 's3',
       validate: parseS3Address,
@@ -62,7 +79,7 @@ export function s3Backend(options: S3BackendOptions): Backend & { readonly stats
       },
     },
     close: async () => {
-      await Promise.all(metastores.map(metastore => metastore.close()))
+      await Promise.all([...metastores, ...quotaStores.values()].map(store => store.close()))
     },
   }
 }

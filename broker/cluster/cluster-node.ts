@@ -22,6 +22,7 @@ import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts
 import type { DataDirectory } from '../host/data-directory.ts'
 import { type Finding, noted } from '../host/health.ts'
 import { describeLogDirs } from '../host/log-dir-status.ts'
+import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
 import { baseLevel, featureLevel, type NodeLevel, scaleOutLevel } from '../state/feature-level.ts'
@@ -29,6 +30,7 @@ import { awaitLog } from './await-log.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
+import { clusterSpace } from './cluster-space.ts'
 import { Discovery, type DiscoveryOptions } from './discovery.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
@@ -85,6 +87,7 @@ export class ClusterNode {
   readonly metaStore: ClusterMetaStore
   readonly provider: NativeLogletProvider
   readonly roster: Roster
+  readonly space: SpaceSource
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
@@ -134,6 +137,7 @@ export class ClusterNode {
     const { clock, random } = options.ports
     this.net = net
     this.config = config
+    this.space = clusterSpace(() => this.members(), options.logDirs)
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog ? createLogServer({ ...options, net, dirs }) : undefined

@@ -1,8 +1,10 @@
 // Options of the broker core: dependencies, limits, observers and health findings.
 
+import type { BlockStore } from '../../loglets/block/block-store.ts'
 import type { Clock, Disk, Random } from '../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { Finding } from '../host/health.ts'
+import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { StateApplication } from '../state/application.ts'
 import type { CheckpointSizes } from '../state/checkpoints/incremental.ts'
@@ -138,8 +140,10 @@ export interface BrokerOptions {
   readonly observe?: BrokerObserver
   /** Additional findings for `health`, for example about the disk and the cluster. */
   readonly findings?: () => readonly Finding[]
-  /** Free space on the log's disk; undefined if unknown. */
-  readonly freeBytes?: () => number | undefined
+  /** The space on the log's disks. Without it, writes are rejected only once the storage refuses them. */
+  readonly space?: SpaceSource | undefined
+  /** The object store of a spec, if it can have a quota. It must return the same object for the same location. */
+  readonly quotaStore?: (spec: string) => BlockStore | undefined
   /** Checks that all brokers can use a spec's backend. @throws LOG_UNAVAILABLE with their names; LogletSpecError */
   readonly prove?: (spec: string) => Promise<void>
   readonly onFatal: (error: Error) => void

@@ -3,42 +3,20 @@
 import { describeDurability, unsyncedMsOf } from '../../loglets/durability.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
+import { degraded, type Finding, noted, storageFull } from '../host/health.ts'
 import type { StateMachine } from '../state/state-machine.ts'
-import type { BrokerOptions } from './broker-options.ts'
 import { ownershipFindings } from './not-owner.ts'
 import type { Persister } from './persister.ts'
-import type { Proposer } from './proposer.ts'
 
 const corruptRangesShown = 10
-/** Full storage is reported for at least this long, and then until the failed append plus `spareBytes` would fit. */
-const storageFullMsMin = 5000
-const spareBytes = 1 << 20
 /** The usual default transaction timeout of clients. */
 const defaultTimeoutMs = 60_000
 
-/** Reports full storage if the last append was refused for lack of space, and the disk has not recovered since. */
-export function storageFindings(
-  { clock, freeBytes, log }: BrokerOptions,
-  { stalled }: Persister,
-  { full }: Proposer,
-): readonly Finding[] {
-  if (stalled)
-    return [
-      unavailable(
-        'free up space in the data directory: the state cannot be stored, and writes are rejected',
-      ),
-    ]
-  if (full === undefined) return []
-  // Free disk space is irrelevant to an in-memory loglet.
-  const inMemory = log.volatileSegments().some(({ end }) => end === undefined)
-  const free = inMemory ? undefined : freeBytes?.()
-  const hasSpace = free !== undefined && free >= full.bytes + spareBytes
-  if (hasSpace && clock.now() - full.at >= storageFullMsMin) return []
+/** Reports a state store without space. */
+export function storeFindings({ stalled }: Persister): readonly Finding[] {
   const text =
-    "free up space on the log's disks, or run `logloom log switch` if the loglet itself is at its limit: " +
-    `the storage is full (STORAGE_FULL), the last append of ${full.bytes} bytes was refused`
-  return [unavailable(free === undefined ? text : `${text}, ${free} bytes are free`)]
+    'free up space in the data directory: the state cannot be stored, and writes are rejected'
+  return stalled ? [storageFull(text)] : []
 }
 
 /** Reports foreign ownership, weak durability, and volatile or lost segments. */

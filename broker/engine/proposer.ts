@@ -243,6 +243,16 @@ export class Proposer {
     if (this.session === undefined && this.ended === undefined) await this.open()
   }
 
+  /** Rejects the matching proposals that have not been sent yet. */
+  rejectQueued(matches: (command: Command) => boolean, cause: Error): void {
+    const rejected = this.queue.filter(({ command }) => matches(command))
+    this.queue = this.queue.filter(({ command }) => !matches(command))
+    for (const { bytes, reject } of rejected) {
+      this.queueBytes -= bytes
+      reject(toProtocolError(cause))
+    }
+  }
+
   /** Resolves when no proposal is pending. */
   async drain(): Promise<void> {
     while (this.queue.length > 0 || this.entries.size > 0 || this.results.hasPending)

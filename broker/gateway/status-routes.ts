@@ -1,4 +1,4 @@
-// The HTTP routes outside the API (protocol.md 1.3): /health, /metrics, the console and the status page.
+// The HTTP routes outside the API (protocol.md 1.3): /health, /ready, /metrics, the console and the status page.
 
 import { type IncomingMessage, type ServerResponse } from 'node:http'
 import type { LogloomError } from '../../wire/errors.ts'
@@ -38,7 +38,10 @@ export class StatusRoutes {
         allow: 'GET, HEAD',
       })
     else if (path === '/health') await this.sendHealth(request, response)
-    else if (path === '/metrics') await this.sendMetrics(request, response, query)
+    else if (path === '/ready') {
+      const ready = this.context.broker.isReady && !this.requests.isDraining
+      respond(response, ready ? 200 : 503, 'application/json', JSON.stringify({ ready }))
+    } else if (path === '/metrics') await this.sendMetrics(request, response, query)
     else if (isEventPath(path)) {
       const message = `this is a WebSocket endpoint: upgrade with the subprotocol ${eventSubprotocol}`
       const headers = { upgrade: 'websocket', connection: 'upgrade' }

@@ -13,6 +13,7 @@ import type { BrokerLogger } from './logger.ts'
 const consequences = {
   retention: 'expired records are not deleted',
   cleaning: 'disk space is not reclaimed and topics are not compacted',
+  'space-check': 'a full bucket may have no headroom for deletions',
   'checkpoint-scrub': 'a corrupt checkpoint is not replaced',
   'checkpoint-upload': 'the log cannot be trimmed, and a new broker replays more of it',
   'checkpoint-cleanup': 'replaced checkpoints and segments stay on the storage backend',

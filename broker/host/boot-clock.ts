@@ -8,7 +8,7 @@ import { replaceFile } from '../../loglets/metastore/atomic-file.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { bootIdOf, processStartId } from './process-liveness.ts'
 
-const fileName = 'clock.json'
+export const bootClockFile = 'clock.json'
 
 interface BootRecord {
   readonly boot: string
@@ -50,7 +50,7 @@ export class BootClock {
       bootedAt: time - now,
       doubtedUntil: now + untrustedMs,
     }
-    await replaceFile(this.disk, '.', fileName, [
+    await replaceFile(this.disk, '.', bootClockFile, [
       new TextEncoder().encode(`${JSON.stringify(record)}\n`),
     ])
   }
@@ -64,7 +64,7 @@ export function lastStartOf(directory: string): number | undefined {
 
 function readBootRecord(directory: string): BootRecord | undefined {
   try {
-    const text = readFileSync(join(directory, fileName), 'utf8')
+    const text = readFileSync(join(directory, bootClockFile), 'utf8')
     const { boot, bootedAt, doubtedUntil } = JSON.parse(text) as BootRecord
     return Number.isFinite(bootedAt + doubtedUntil) ? { boot, bootedAt, doubtedUntil } : undefined
   } catch {

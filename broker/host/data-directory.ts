@@ -15,8 +15,8 @@ import {
   parseClusterFile,
   readOnlyOwner,
 } from './cluster-file.ts'
-import { lockDirectory } from './directory-lock.ts'
 import { DirectoryOrigin } from './directory-origin.ts'
+import { lockFullDirectory } from './emergency-space.ts'
 import { makeDirectory, unwritable } from './make-directory.ts'
 import { featureLevel, firstFeatureLevel } from './release-level.ts'
 import { readOptional, writeDurably } from './small-files.ts'
@@ -66,7 +66,7 @@ export async function openDataDirectory(
   const path = makeDirectory(directory)
   let release: () => void
   try {
-    release = await lockDirectory(path, () =>
+    release = await lockFullDirectory(path, () =>
       onLost(
         new LogloomError('DATA_DIR_LOCKED', `${path} was taken over by another process`, { path }),
       ),

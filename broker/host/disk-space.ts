@@ -1,15 +1,13 @@
 // The free space on the disk of a data directory, for `health` and the metrics.
 
 import { statfsSync } from 'node:fs'
+import { watermarkBytes } from '../../loglets/file/watermarks.ts'
 import { degraded, type Finding } from './health.ts'
 
 export interface DiskSpace {
   readonly free: number
   readonly total: number
 }
-
-/** Below this, `health` reports a nearly full disk: another log file (64 MiB) would not fit. */
-export const diskFreeBytesLow = 64 << 20
 
 /** Bytes that this user may still write, and the total; undefined if the system does not report them. */
 export function diskSpace(path: string): DiskSpace | undefined {
@@ -21,12 +19,14 @@ export function diskSpace(path: string): DiskSpace | undefined {
   }
 }
 
-export function diskFindings(path: string, space = diskSpace(path)): readonly Finding[] {
-  if (space === undefined || space.free >= diskFreeBytesLow) return []
+/** Warns of a disk that is close to its watermark. */
+export function diskFindings(path: string, space: DiskSpace | undefined): readonly Finding[] {
+  const watermark = watermarkBytes(space?.total ?? 0)
+  if (space === undefined || space.free >= 1.25 * watermark) return []
   return [
     degraded(
       `free up space on the data disk: ${path} is nearly full, ` +
-        `with ${space.free} bytes left, less than ${diskFreeBytesLow} (diskFreeBytesLow)`,
+        `with ${space.free} bytes left, and its watermark is ${watermark}`,
     ),
   ]
 }

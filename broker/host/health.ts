@@ -13,6 +13,8 @@ export interface Finding {
   readonly text: string
   /** Marks a root cause, which hides all other findings. */
   readonly alone?: true
+  /** Only writes fail, so consumers and operators must still be sent to this broker. */
+  readonly isServing?: true
 }
 
 export interface BrokerHealth {
@@ -26,6 +28,7 @@ export interface BrokerHealth {
 export const noted = (text: string): Finding => ({ level: 'note', text })
 export const degraded = (text: string): Finding => ({ level: 'degraded', text })
 export const unavailable = (text: string): Finding => ({ level: 'unavailable', text })
+export const storageFull = (text: string): Finding => ({ ...unavailable(text), isServing: true })
 
 const levels = ['unavailable', 'degraded', 'note'] as const
 

@@ -6,7 +6,6 @@
 import { setMaxListeners } from 'node:events'
 import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../loglets/file/log-dirs.ts'
-import { isNoSpace } from '../../loglets/file/segment-create.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
@@ -15,8 +14,8 @@ import { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
 import type { DataDirectory } from './data-directory.ts'
-import { lockDirectory } from './directory-lock.ts'
 import { DirectoryOrigin } from './directory-origin.ts'
+import { lockFullDirectory } from './emergency-space.ts'
 import {
   checkPaths,
   type LogDirRecord,
@@ -217,11 +216,7 @@ export class LogDirManager {
       onFatal(new LogloomError('DATA_DIR_LOCKED', `${path} was taken over by another process`))
     let release: (() => void) | undefined
     try {
-      release = await lockDirectory(makeDirectory(path), onLost).catch(async (error: unknown) => {
-        if (!isNoSpace(error)) throw error
-        await dirAt(record).releaseReserve()
-        return lockDirectory(path, onLost)
-      })
+      release = await lockFullDirectory(makeDirectory(path), onLost)
       const identity = readIdentity(path)
       if (identity !== undefined && identity.id !== id)
         throw new LogloomError('DATA_DIR_LOCKED', `${path} was initialized by another process`)

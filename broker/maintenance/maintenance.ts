@@ -1,16 +1,21 @@
 // Assembles and runs a broker's maintenance jobs: retention, cleaning, tiering, merging and the periodic sweeps.
 
+import { isStoreFull } from '../../loglets/block/ballast.ts'
 import { segmentAt } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
+import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerOptions, BrokerSettings } from '../engine/broker-options.ts'
 import type { LogTrimmer } from '../engine/checkpoints/log-trimmer.ts'
 import type { LogOperations } from '../engine/log-operations.ts'
+import { isDiskFull } from '../engine/persister.ts'
 import type { LiveBatches } from '../engine/read/live-batches.ts'
+import type { SpaceMonitor } from '../engine/space/space-monitor.ts'
 import type { WallClock } from '../engine/wall-clock.ts'
 import type { BackgroundJobs } from '../host/background-jobs.ts'
 import { degraded, type Finding, noted } from '../host/health.ts'
 import { remoteStateLevel } from '../state/feature-level.ts'
 import { Cleaner } from './cleaner/cleaner.ts'
+import { Headroom } from './cleaner/headroom.ts'
 import { IoThrottle } from './cleaner/io-throttle.ts'
 import { SparseSegments } from './cleaner/sparse-segments.ts'
 import type { JobContext } from './job-context.ts'
@@ -25,6 +30,7 @@ import { Tiering } from './tiering/tiering.ts'
 export interface MaintenanceDependencies extends JobContext {
   readonly jobs: BackgroundJobs
   readonly wall: WallClock
+  readonly space: SpaceMonitor
   readonly liveBatches: LiveBatches
   /** Resolves once this broker has applied the log up to its tail. */
   readonly sync: () => Promise<void>
@@ -54,6 +60,7 @@ export class Maintenance {
     const { backlogBytes, canClean, jobs, liveBatches, logOperations, machine, trimmer } = deps
     const bytesPerSecond = settings.logCleanerIoMaxBytesPerSecond
     const common = { ...deps, clock, log, intervalMs: settings.retentionCheckIntervalMs }
+    const headroom = new Headroom(deps.space.gate, clock)
     this.options = options
     this.settings = settings
     this.deps = deps
@@ -77,7 +84,13 @@ export class Maintenance {
       whileDurable: work => logOperations.whileDurable(work),
       eraseIntervalMs: settings.logEraseIntervalMs,
       trim: before => trimmer.trim(before, false),
-      trimDeadPrefix: () => trimmer.trimDeadPrefix(),
+      headroom,
+      trimDeadPrefix: () =>
+        trimmer.trimDeadPrefix(headroom.isLow).catch((cause: Error) => {
+          if (!isDiskFull(cause) && !isStoreFull(cause)) throw cause
+          deps.space.onTrimFailed(cause)
+          throw new LogloomError('STORAGE_FULL', cause.message, {}, { cause })
+        }),
       reporter: jobs.reporterOf('cleaning'),
     })
     this.merger = new BlockMerger({
@@ -86,7 +99,7 @@ export class Maintenance {
       time: () => deps.wall.now(),
       applied: () => machine.applied,
       bytesOf: segment => logOperations.bytesOf(segment),
-      isJobLeader: () => deps.isJobLeader() && machine.level >= remoteStateLevel,
+      isJobLeader: () => deps.isJobLeader() && machine.level >= remoteStateLevel && !headroom.isLow,
       isTiered: segment => this.tiering?.hasMoved(segment) === true,
       isRetained: async ({ start, end = Number.POSITIVE_INFINITY }, ageMs, signal) => {
         if (isExpiring(machine.topics.byId.values(), settings.logRetentionMs, ageMs)) return false
@@ -105,7 +118,10 @@ export class Maintenance {
       logBytes: () => this.cleaner.logBytes,
       tierTo: settings.tierTo,
       afterMs: settings.tierAfterMs,
-      afterBytes: settings.tierAfterBytes,
+      // The cleaner does not relocate a tiered log, so tiering has to free a full disk.
+      get afterBytes() {
+        return deps.space.gate.isFull ? 0 : settings.tierAfterBytes
+      },
       time: () => deps.wall.now(),
       isJobLeader: canClean,
       holdsRecords: from => liveBatches.hasAny(from),

@@ -61,6 +61,8 @@ interface PreparedPublish {
 
 /** What an application adds to a publish: batches that it has built and validated itself, and conditions. */
 export interface PublishAddition {
+  /** The batches have only tombstones. */
+  readonly onlyDeletes?: boolean
   readonly batches: readonly PartitionBatch[]
   readonly conditions: Conditions | undefined
 }
@@ -125,7 +127,7 @@ async function publishInSlot(
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
-  const { batches: added, conditions } = await add()
+  const { batches: added, conditions, onlyDeletes } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   // Last, so that decompressed batches are not held while the request waits.
@@ -140,6 +142,7 @@ async function publishInSlot(
       batches: partitionBatches.concat(added),
       expect,
       ...(conditions === undefined ? {} : { conditions }),
+      ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
       ...(producer === undefined ? {} : { producer }),
       ...(maps.length === 0 ? {} : { maps }),
       ...(consumed === undefined ? {} : { commit: consumed }),

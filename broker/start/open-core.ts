@@ -28,11 +28,12 @@ import type { Application } from '../gateway/application.ts'
 import { checkAddress } from '../gateway/listen-on.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
-import { diskFindings } from '../host/disk-space.ts'
+import { diskFindings, diskSpace } from '../host/disk-space.ts'
 import { ephemeralDisk } from '../host/ephemeral-disk.ts'
 import type { Finding } from '../host/health.ts'
 import type { LogDirManager } from '../host/log-dir-manager.ts'
 import { describeLogDirs, logDirFindings } from '../host/log-dir-status.ts'
+import { standaloneSpace } from '../host/log-space.ts'
 import { LogThrottle } from '../host/log-throttle.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { makeDirectory } from '../host/make-directory.ts'
@@ -87,6 +88,7 @@ export interface Core extends Pick<OpenLog, 'log'> {
 const storeDir = 'state/store'
 /** Sealed segments of a volatile loglet are copied to a loglet of this spec. */
 const durableSpec = 'file'
+const startBytesMin = 256 << 10
 const stateRetryMs = 500
 
 /** Whether a broker on this directory has ever reached its log. */
@@ -105,6 +107,7 @@ export async function openCore(
   const observer = createLogObserver(logStats, gatewayStats)
   const isNew = directory !== undefined && !hasState(directory)
   if (config?.isDiscovered === true && directory !== undefined) await claimAsCache(directory)
+  if (directory !== undefined) await shrinkStoreIfFull(directory)
   const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
   cleanups.push(async () => logDirs?.close())
   const logDirStatus = (): readonly LogDirStatus[] => (logDirs ? describeLogDirs(logDirs.dirs) : [])
@@ -179,15 +182,13 @@ export async function openCore(
       appended: (spec, bytes, records, ms) => logStats.appended(spec, bytes, records, ms),
       produced: (stage, ms, commands) => gatewayStats.stage(stage, ms / 1000, commands),
     },
-    // In a cluster, a full disk on this node does not mean a full log.
-    ...(logDirs === undefined || cluster !== undefined
-      ? {}
-      : { freeBytes: () => logDirs.dirs.targets()[0]?.space?.free }),
+    space: readOnly ? undefined : (cluster?.space ?? (logDirs && standaloneSpace(logDirs.dirs))),
+    quotaStore: backends.quotaStore,
     prove: probe,
     findings: () => [
       ...backends.findings(),
       ...(cluster?.findings() ?? logDirFindings(logDirStatus())),
-      ...(directory === undefined ? [] : diskFindings(directory.path)),
+      ...(directory === undefined ? [] : diskFindings(directory.path, logDirs?.dirs.data.space)),
       ...(findings?.() ?? []),
     ],
     // start-broker.ts reports the fence, once the clients have been notified.
@@ -283,4 +284,12 @@ function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker>
 async function openStore(directory: DataDirectory): Promise<StateStore> {
   const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
   return openLmdbStore(makeDirectory(`${directory.path}/${storeDir}`))
+}
+
+/** On a disk that an earlier release has filled, the store's preallocated space is all that a start can use. */
+async function shrinkStoreIfFull({ path }: DataDirectory): Promise<void> {
+  const { free = Infinity } = diskSpace(path) ?? {}
+  if (free >= startBytesMin || !existsSync(`${path}/${storeDir}/data.mdb`)) return
+  const { shrinkLmdbStore } = await import('../state/store/lmdb-store.ts')
+  await shrinkLmdbStore(`${path}/${storeDir}`)
 }

@@ -4,6 +4,7 @@
 
 import { randomBytes } from 'node:crypto'
 import type { Engines } from '../../loglets/backends.ts'
+import { isStoreFull, releaseBallast } from '../../loglets/block/ballast.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
@@ -130,6 +131,7 @@ async function startOnce(
         onLost: onFatal,
       })
   const cleanups: (() => Promise<void>)[] = []
+  let hasFreedSpace = false
   try {
     const backends = openBackends({ settings, logger, custom, directory })
     cleanups.push(() => backends.close())
@@ -139,11 +141,19 @@ async function startOnce(
       else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
     }
     const callbacks = { logger, onFatal, onCertificates, prepare, applications, lastRun }
-    return await start(settings, config, directory, backends, callbacks, cleanups)
+    return await start(settings, config, directory, backends, callbacks, cleanups).catch(
+      async (error: unknown) => {
+        const bucket =
+          isStoreFull(error) && backends.quotaStore(settings.storage || settings.loglet)
+        if (bucket) hasFreedSpace = (await releaseBallast(bucket)) > 0
+        throw error
+      },
+    )
   } catch (error) {
     // Release the data directory last, because another process may lock it immediately.
     for (const close of cleanups.reverse()) await close().catch(() => {})
     directory?.release()
+    if (hasFreedSpace) return startOnce(options, applications, lastRun)
     throw toLogloomError(error)
   }
 }

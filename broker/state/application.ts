@@ -129,7 +129,10 @@ export interface TopicHooks<Opened = unknown> {
 export function commandOf(
   application: StateApplication,
   { type, ...fields }: Frame & { readonly type: string },
-  options: Pick<ApplicationCommand, 'producer' | 'rows' | 'isUrgent' | 'isBulk'> = {},
+  options: Pick<
+    ApplicationCommand,
+    'producer' | 'rows' | 'isUrgent' | 'isBulk' | 'usesHeadroom'
+  > = {},
 ): ApplicationCommand {
   const code = application.commands[type]?.code
   if (code === undefined) throw new Error(`${application.name} has no command ${type}`)

@@ -84,6 +84,8 @@ export interface ApplicationCommand {
   readonly isUrgent?: boolean
   /** Throttles it like a produce while the state store is behind. Not encoded. */
   readonly isBulk?: boolean
+  /** Accepts a bulk command while the log is full, because it only deletes. Not encoded. */
+  readonly usesHeadroom?: boolean
 }
 
 /** Conditions that an application tests before a publish takes effect; `conditionsOf` builds them. */
@@ -118,6 +120,8 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       /** Share group records, acknowledged atomically with the batches. */
       readonly ack?: ShareAck
       readonly conditions?: Conditions
+      /** Accepts it while the log is full, because it only deletes or a deletion waits for it. Not encoded. */
+      readonly usesHeadroom?: true
       /** As in a produce, for all its batches. */
       readonly inline?: true
     }

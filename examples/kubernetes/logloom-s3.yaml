@@ -94,11 +94,11 @@ spec:
             - { name: node, containerPort: 5740 }
           # A broker does not listen until it has loaded a checkpoint and replayed the log after it.
           startupProbe:
-            httpGet: { path: /health, port: client, scheme: HTTPS }
+            httpGet: { path: /ready, port: client, scheme: HTTPS }
             periodSeconds: 2
             failureThreshold: 900
           readinessProbe:
-            httpGet: { path: /health, port: client, scheme: HTTPS }
+            httpGet: { path: /ready, port: client, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           # Not /health: it fails while the bucket is unreachable, which a restart does not fix.

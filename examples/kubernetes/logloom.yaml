@@ -98,11 +98,11 @@ spec:
             - { name: node, containerPort: 5740 }
           # A node does not listen until it has a quorum, and a restart would not help.
           startupProbe:
-            httpGet: { path: /health, port: client, scheme: HTTPS }
+            httpGet: { path: /ready, port: client, scheme: HTTPS }
             periodSeconds: 5
             failureThreshold: 720
           readinessProbe:
-            httpGet: { path: /health, port: client, scheme: HTTPS }
+            httpGet: { path: /ready, port: client, scheme: HTTPS }
             periodSeconds: 5
             timeoutSeconds: 5
           # Not /health: it fails on a full disk, which a restart does not fix.

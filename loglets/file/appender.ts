@@ -60,6 +60,8 @@ export interface AppenderOptions {
   readonly directory: string
   readonly id: string
   readonly segmentBytes: number
+  /** Limits files and groups on a small disk. */
+  readonly fileBytesMax: number
   readonly backlogBytesMax: number
   /** Time between syncs if acks do not wait for a sync; undefined if they do. */
   readonly syncIntervalMs: number | undefined
@@ -240,7 +242,8 @@ export class Appender {
     try {
       while (this.queue.length > 0 && this.failure === undefined) {
         // Do not roll after a seal: recovery expects the seal in the newest file.
-        if (this.written.end >= this.options.segmentBytes && !this.written.sealed) {
+        const { segmentBytes, fileBytesMax } = this.options
+        if (this.written.end >= Math.min(segmentBytes, fileBytesMax) && !this.written.sealed) {
           await this.syncWritten()
           if (this.failure !== undefined) break
           await this.roll()
@@ -255,10 +258,11 @@ export class Appender {
   }
 
   private takeGroup(): QueuedRecord[] {
+    const bytesMax = Math.min(groupBytesMax, this.options.fileBytesMax)
     let bytes = 0
     let count = 0
     for (const item of this.queue) {
-      if (count > 0 && (bytes + item.bytes > groupBytesMax || count >= groupEntriesMax)) break
+      if (count > 0 && (bytes + item.bytes > bytesMax || count >= groupEntriesMax)) break
       bytes += item.bytes
       count++
     }

@@ -33,6 +33,10 @@ export interface DiskGuard {
   admit(bytes: number): Error | undefined
   /** Called when the disk has refused a write. Returns an error to report instead. */
   onNoSpace(): Error | undefined
+  /** The size at which a file is complete on this disk, if that is less than `segment.bytes`. */
+  fileBytesMax(): number
+  /** Called after files were deleted. Never rejects. */
+  onFreed(): Promise<void>
   /** Frees the space that was reserved for the seal and for repairs. */
   releaseReserve(): Promise<void>
   /** Called when a file is missing. Rejects if the whole disk is, since the file may come back. */
@@ -344,7 +348,10 @@ export class FileLoglet implements Loglet {
         await disk.remove(segment.path)
         removed++
       }
-      if (removed > 0) await disk.syncDir(directory)
+      if (removed > 0) {
+        await disk.syncDir(directory)
+        await this.parts.guard?.onFreed()
+      }
     }
     return this.trimmed as Position
   }

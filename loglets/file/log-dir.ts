@@ -4,11 +4,12 @@
 //                |-- full --|- unchanged -|---- online ----|
 //
 // The gap between the two thresholds keeps a nearly full disk from causing a reconfiguration on every check. A reserve
-// file holds the space that sealing needs if another program fills the disk.
+// file holds the space that sealing and deleting need if another program fills the disk. See watermarks.ts.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
 import { isNoSpace } from './segment-create.ts'
+import { availableBytes, lowBytes, reserveBytes, watermarkBytes } from './watermarks.ts'
 
 /** Only an `online` directory gets new loglets. A `cordoned` one is being drained, or is not listed in `logDirs`. */
 export type LogDirState = 'online' | 'full' | 'cordoned' | 'offline'
@@ -29,9 +30,7 @@ export const dataDirId = 'data'
 /** Where a log directory keeps its loglets. */
 export const logletsRoot = 'loglets'
 
-const lowBytesMax = 64 << 20
-const reserveName = 'RESERVE'
-const reserveBytesMax = 4 << 20
+export const reserveName = 'RESERVE'
 /** When to try a disk again that refused a write although it reports free space, as it does at a quota. */
 const retryBackoff = { baseMs: 60_000, maxMs: 6 * 3_600_000 }
 
@@ -55,7 +54,9 @@ export class LogDir {
   private refusals = 0
   /** After a refused write: the free space, or else the time, at which to use the disk again. */
   private retry: { readonly free: number; readonly at: number } | undefined
-  private hasReserve = false
+  /** Undefined while a previous process may have left one. */
+  private hasReserve: boolean | undefined
+  private freeBytesMax = 0
 
   constructor({ id, path, disk, clock, problem }: LogDirOptions) {
     this.id = id
@@ -77,9 +78,19 @@ export class LogDir {
     return this.isFull || this.problem !== undefined
   }
 
-  /** The bytes that it can take until it is full. */
+  /** The free space below which producers are rejected; 0 if the disk does not report its size. */
+  get watermark(): number {
+    return watermarkBytes(this.space?.total ?? 0)
+  }
+
+  /** The bytes that it can take above its watermark. */
   get capacity(): number {
-    return Math.max(0, (this.space?.free ?? Number.POSITIVE_INFINITY) - this.lowBytes)
+    return this.space === undefined ? Infinity : Math.max(0, availableBytes(this.space))
+  }
+
+  /** The free space that appends leave for a trim and a start. It is less on a disk that was full at the start. */
+  get freeBytesMin(): number {
+    return Math.min(reserveBytes(this.watermark), this.freeBytesMax) / 4
   }
 
   /** Accounts for an append, since a fast writer can fill a disk between two checks. */
@@ -109,7 +120,10 @@ export class LogDir {
     try {
       if (this.id !== dataDirId && !(await this.disk.exists(logletsRoot)))
         throw new Error(`it has no ${logletsRoot}/ any more`)
-      this.space = await this.disk.space?.()
+      await this.measure()
+      if (this.space !== undefined && this.space.free < reserveBytes(this.watermark)) {
+        await this.releaseReserve()
+      }
       this.problem = undefined
       this.updateFull()
     } catch (error) {
@@ -123,7 +137,8 @@ export class LogDir {
   /** Writes the reserve file, unless it is complete. */
   async fillReserve(): Promise<void> {
     if (this.hasReserve) return
-    const bytes = Math.min(reserveBytesMax, this.lowBytes >> 2)
+    const bytes = reserveBytes(this.watermark)
+    this.hasReserve = undefined
     try {
       const file = await this.disk.open(reserveName, {
         create: !(await this.disk.exists(reserveName)),
@@ -132,6 +147,7 @@ export class LogDir {
         if ((await file.size()) < bytes) {
           await file.write([new Uint8Array(bytes)], 0)
           await file.datasync()
+          await this.measure()
         }
       } finally {
         await file.close()
@@ -144,24 +160,33 @@ export class LogDir {
   }
 
   async releaseReserve(): Promise<void> {
-    this.hasReserve = false
+    if (this.hasReserve === false) return
     await this.disk.remove(reserveName)
+    this.hasReserve = false
+    await this.measure()
+  }
+
+  private async measure(): Promise<void> {
+    const space = await this.disk.space?.()
+    // Some file systems report a size of 0.
+    this.space = space?.total === 0 ? undefined : space
+    this.freeBytesMax = Math.max(this.freeBytesMax, space?.free ?? 0)
   }
 
   private get lowBytes(): number {
-    return Math.min(lowBytesMax, Math.floor((this.space?.total ?? 0) / 16))
+    return lowBytes(this.watermark)
   }
 
   private updateFull(): void {
-    const { space, lowBytes, retry } = this
+    const { space, lowBytes: low, retry } = this
     if (retry !== undefined) {
       const free = space?.free ?? 0
       const hasGained = space !== undefined && free >= retry.free
-      this.retry = { free: Math.min(retry.free, free + 2 * lowBytes), at: retry.at }
+      this.retry = { free: Math.min(retry.free, free + 2 * low), at: retry.at }
       if (!hasGained && this.clock.now() < retry.at) return
       this.retry = undefined
     }
-    if (space === undefined || space.free >= 2 * lowBytes) this.isFull = false
-    else if (space.free < lowBytes) this.isFull = true
+    if (space === undefined || space.free >= 2 * low) this.isFull = false
+    else if (space.free < low) this.isFull = true
   }
 }

@@ -2,15 +2,21 @@
 // host's business (broker/host/log-dir-manager.ts).
 
 import type { Segment } from '../chain.ts'
-import { LogletUnavailableError } from '../contract.ts'
+import { LogletRefusedError, LogletUnavailableError } from '../contract.ts'
 import { leafKindOf } from '../spec.ts'
 import type { DiskGuard } from './file-loglet.ts'
 import { dataDirId, type LogDir } from './log-dir.ts'
+import { fileBytesMax } from './watermarks.ts'
+
+/** A single directory gets its reserve file once it has less than this much available. */
+const reserveWithinBytes = 16 * 2 ** 30
 
 export class LogDirs {
   readonly data: LogDir
   /** The directories that an operator has declared lost. */
   lostIds: ReadonlySet<string> = new Set()
+  /** True while other nodes form a quorum with space. Appends then leave half of the headroom to this node's state. */
+  keepsHeadroom = false
   private dirs: readonly LogDir[]
 
   constructor(dataDir: LogDir) {
@@ -42,12 +48,17 @@ export class LogDirs {
     return byFreeSpace(this.dirs.filter(({ state }) => state === 'online'))
   }
 
-  /** Where new loglets go. If all disks are nearly full, the log uses what is left of them. */
+  /** Where new loglets go. If all disks are nearly full, the log uses the headroom of those that have the most. */
   targets(): readonly LogDir[] {
     const usable = this.usable()
-    return usable.length > 0
-      ? usable
-      : byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
+    if (usable.length > 0) return usable
+    const full = byFreeSpace(this.dirs.filter(({ state }) => state === 'full'))
+    return full.filter(({ space }) => (space?.free ?? 0) >= (full[0]?.space?.free ?? 0) / 2)
+  }
+
+  /** The bytes that one directory can take above its watermark. */
+  get available(): number {
+    return Math.max(0, ...this.usable().map(dir => dir.capacity))
   }
 
   /** How many bytes a new loglet with this many leaves can take before one of its directories is full. */
@@ -58,12 +69,15 @@ export class LogDirs {
     return limits.length === 0 ? 0 : Math.min(...limits)
   }
 
-  /** Updates the state of each directory. A single data directory has no reserve: its log has nowhere else to go. */
+  /** Updates the state of each directory. */
   async refresh(): Promise<void> {
     await Promise.all(this.dirs.map(dir => dir.refresh()))
-    if (this.dirs.length === 1 || this.usable().length === 0) return
+    if (this.dirs.length === 1 && this.data.capacity > reserveWithinBytes) return
+    if (this.usable().length === 0) return
     for (const dir of this.dirs)
-      if (dir.state === 'online') await dir.fillReserve()
+      if (dir.state === 'online' || (dir === this.data && !dir.isUnwritable)) {
+        if (dir.capacity > dir.watermark / 2) await dir.fillReserve()
+      }
       // A reconfiguration writes to the metastore, which is in the data directory.
       else if (dir.state === 'full' && dir === this.data) await dir.releaseReserve()
   }
@@ -71,14 +85,16 @@ export class LogDirs {
   /** Refuses appends to `dir` in a way that causes a reconfiguration, but only if another directory can take them. */
   guardOf(dir: LogDir): DiskGuard {
     const redirect = (): LogletUnavailableError | undefined => {
-      if (!dir.isUnwritable || this.usable().length === 0) return undefined
+      if (!dir.isUnwritable) return undefined
+      const targets = this.targets()
+      if (targets.length === 0 || targets.includes(dir)) return undefined
       const state = dir.problem === undefined ? 'full' : 'offline'
       const message = `the log directory ${dir.path} is ${state}`
       return new LogletUnavailableError(message, undefined, 'refused')
     }
     return {
       admit: bytes => {
-        const refusal = redirect()
+        const refusal = redirect() ?? this.checkSpace(dir, bytes)
         if (refusal === undefined) dir.consume(bytes)
         return refusal
       },
@@ -86,12 +102,21 @@ export class LogDirs {
         dir.onNoSpace()
         return redirect()
       },
+      fileBytesMax: () => fileBytesMax(dir.space?.total ?? Infinity),
+      onFreed: () => dir.refresh(),
       releaseReserve: () => dir.releaseReserve(),
       checkMounted: async () => {
         await dir.refresh()
         if (dir.problem !== undefined) throw new LogletUnavailableError(dir.problem)
       },
     }
+  }
+
+  private checkSpace(dir: LogDir, bytes: number): LogletRefusedError | undefined {
+    const { free = Infinity } = dir.space ?? {}
+    const isKept = this.keepsHeadroom && free < dir.watermark / 2 && this.available === 0
+    if (!isKept && free - bytes >= dir.freeBytesMin) return undefined
+    return new LogletRefusedError('no-space', `the disk that holds ${dir.path} is full`)
   }
 }
 

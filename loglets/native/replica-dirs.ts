@@ -59,7 +59,7 @@ export class ReplicaDirs {
     for (;;) {
       const dir = this.choose(id)
       if (dir.id !== dataDirId) await dir.refresh()
-      if (dir.state === 'offline') continue
+      if (!this.provider.dirs.targets().includes(dir)) continue
       try {
         const loglet = await create(this.provider.filesOf(dir))
         if (dir.id === dataDirId) return { loglet }

@@ -46,6 +46,20 @@ export const engineBugs: readonly PlantedBug[] = [
     scenario: 'full-disk',
   },
   {
+    name: 'full disk: the cleaner copies more than the headroom before it trims',
+    file: 'broker/maintenance/cleaner/relocation.ts',
+    find: 'if (isTrimDue || isStep) await this.trim(signal)',
+    replace: 'if (isTrimDue) await this.trim(signal)',
+    scenario: 'watermark',
+  },
+  {
+    name: 'full disk: offset commits are rejected like producers',
+    file: 'broker/engine/space/space-gate.ts',
+    find: 'if (addsRecords(command)) {',
+    replace: 'if (command.type.length > 0) {',
+    scenario: 'watermark',
+  },
+  {
     name: 'full disk: a write fails with INTERNAL',
     file: 'broker/engine/proposer.ts',
     find: "new LogloomError('STORAGE_FULL', cause.message",

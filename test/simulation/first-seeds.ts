@@ -257,6 +257,16 @@ export const commandSeeds: SeedTable = {
       'rebuilt',
     ],
   },
+  watermark: {
+    seeds: 4,
+    states: [
+      'one directory',
+      'several directories',
+      'produce STORAGE_FULL',
+      'restart while full',
+      'relocated',
+    ],
+  },
   'zookeeper-server': {
     seeds: 10,
     states: [

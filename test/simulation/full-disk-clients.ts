@@ -103,7 +103,7 @@ export function toDecision(attempt: Attempt): Decision | undefined {
   return typeof attempt === 'string' ? undefined : attempt
 }
 
-function produce(topicId: number, value: string): Command {
+export function produce(topicId: number, value: string): Command {
   const batch = encodeBatch([{ value }], { now: 0 })
   return { type: 'produce', topicId, partition: 0, batch, header: readBatchHeader(batch) }
 }

@@ -21,6 +21,7 @@ import { recordsScenario } from './service/records-scenario.ts'
 import { snapshotsScenario } from './service/snapshots-scenario.ts'
 import { verifiableScenario } from './service/verifiable-scenario.ts'
 import { tablesScenario } from './tables-scenario.ts'
+import { watermarkScenario } from './watermark-scenario.ts'
 import { zookeeperScenario } from './zookeeper-scenario.ts'
 import { zookeeperServerScenario } from './zookeeper-server/scenario.ts'
 
@@ -30,6 +31,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   broker: brokerScenario,
   interval: intervalScenario,
   'full-disk': fullDiskScenario,
+  watermark: watermarkScenario,
   brokers: brokersScenario,
   'brokers-interval': brokersIntervalScenario,
   upgrade: upgradeScenario,

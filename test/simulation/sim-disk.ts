@@ -6,7 +6,7 @@
 // A crash keeps any chosen subset of the unsynced operations: each one fully, not at all, or (for writes) up to a
 // 512-byte boundary, since real disks reorder and tear writes. Handles from before the crash are invalid.
 
-import type { Disk, DiskFile } from '../../loglets/ports/ports.ts'
+import type { Disk, DiskFile, DiskSpace } from '../../loglets/ports/ports.ts'
 import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 
 type FileOp =
@@ -73,9 +73,25 @@ export class SimDisk implements Disk {
   private readonly directories = new Set<string>(['.', ''])
   private generation = 0
 
+  /** Present if the disk has a capacity. */
+  space?(): Promise<DiskSpace>
+  private readonly capacity: number
+
+  /** Writes fail with ENOSPC while the files take `capacity` bytes. */
+  constructor(capacity = Infinity) {
+    this.capacity = capacity
+    if (capacity < Infinity) this.space = async () => ({ free: this.freeBytes, total: capacity })
+  }
+
+  get freeBytes(): number {
+    let free = this.capacity
+    if (free < Infinity) for (const { current } of this.names.values()) free -= current.length
+    return Math.max(0, Math.min(free, this.faults.spaceLeft ?? Infinity))
+  }
+
   /** A deep copy. */
   fork(): SimDisk {
-    const copy = new SimDisk()
+    const copy = new SimDisk(this.capacity)
     const inodes = new Map<Inode, Inode>()
     const of = (inode: Inode): Inode => {
       let twin = inodes.get(inode)
@@ -252,8 +268,9 @@ export class SimDisk implements Disk {
         let bytes = joinBytes(buffers)
         const { spaceLeft } = this.faults
         const growth = Math.max(0, at + bytes.length - inode.current.length)
-        const full = spaceLeft !== undefined && growth > spaceLeft
-        if (full) bytes = bytes.subarray(0, Math.max(0, bytes.length - (growth - spaceLeft)))
+        const { freeBytes } = this
+        const full = growth > freeBytes
+        if (full) bytes = bytes.subarray(0, Math.max(0, bytes.length - (growth - freeBytes)))
         if (spaceLeft !== undefined) this.faults.spaceLeft = Math.max(0, spaceLeft - growth)
         inode.current = overwritten(inode.current, at, bytes)
         inode.pending.push({ type: 'write', at, bytes })

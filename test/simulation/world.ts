@@ -267,7 +267,9 @@ export class Process implements Clock {
       size: () => through(() => file.size()),
       close: () => through(() => file.close()),
     })
+    const space = disk.space?.bind(disk)
     return {
+      ...(space && { space: () => through(space) }),
       open: async (path, options) => wrap(await through(() => disk.open(path, options))),
       list: path => through(() => disk.list(path)),
       mkdir: path => through(() => disk.mkdir(path)),

@@ -46,7 +46,7 @@ export function replaceRows(
   const tables = [{ topicId: batch.topicId, checks }]
   const value: Conditions = { tables, leases: [], ignoresExpiry: true }
   const conditions = conditionsOf(tableState, value, rows.length)
-  return { type: 'publish', batches: [batch], expect: [], conditions }
+  return { type: 'publish', batches: [batch], expect: [], conditions, usesHeadroom: true }
 }
 
 function recordOf(write: RowWrite, now: number): RecordInput {

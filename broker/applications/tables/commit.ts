@@ -149,6 +149,7 @@ function prepare(
   }
   return {
     batches,
+    onlyDeletes: request.tables.every(({ writes = [] }) => writes.every(w => w.value === null)),
     conditions: conditions && conditionsOf(tableState, conditions, checkedRows(conditions)),
   }
 }

@@ -131,7 +131,9 @@ export class Hasher {
     }
     if (batches.length > 0) {
       const expect = [{ topicId: store.id, partition: 0, offset: size }]
-      acceptedOrThrow(await this.broker.propose({ type: 'publish', batches, expect }))
+      acceptedOrThrow(
+        await this.broker.propose({ type: 'publish', batches, expect, usesHeadroom: true }),
+      )
       this.reader.remember(tree, frontier)
       this.hashed += frontier.size - size
     }

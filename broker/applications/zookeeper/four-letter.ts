@@ -30,7 +30,7 @@ function isServing({ broker }: GatewayContext): boolean {
   return (
     broker.levels.has(zookeeperLevel) &&
     broker.machineOf(zookeeperState).unfinishedRestore === undefined &&
-    broker.health().status !== 'unavailable'
+    broker.isReady
   )
 }
 

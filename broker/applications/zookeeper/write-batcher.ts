@@ -13,6 +13,8 @@ import { entryRowsMax } from '../../engine/proposer.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { propose } from './propose.ts'
 import type { Writes } from './state/machine.ts'
+import { Failure, opCodes } from './state/protocol.ts'
+import { decodeWrite } from './state/write-request.ts'
 
 export interface WriteRun {
   readonly writes: Writes
@@ -44,6 +46,11 @@ export class WriteBatcher {
 
   /** The results go to the machine's observer, and an error to the connection. */
   add(run: WriteRun): void {
+    // A full log rejects the other runs.
+    if (this.context.broker.isFull && onlyDeletes(run.writes)) {
+      this.propose([run], { rows: run.rows, usesHeadroom: true })
+      return
+    }
     if (this.bytes + run.bytes > batchLimits.bytes || this.rows + run.rows > batchLimits.rows)
       this.flush()
     this.runs.push(run)
@@ -69,12 +76,16 @@ export class WriteBatcher {
     this.runs = []
     this.bytes = 0
     this.rows = 0
+    this.propose(runs, { rows })
+  }
+
+  private propose(runs: readonly WriteRun[], options: { rows: number; usesHeadroom?: true }): void {
     const { broker, settings, timers } = this.context
     const writes = runs.map(run => run.writes)
     const bytesMax = settings.zookeeperBytesMax
     const command = { type: 'zkWrite', time: broker.now, bytesMax, writes } as const
     const proposedAt = broker.clock.now()
-    propose(broker, command, { rows, isBulk: true }).then(
+    propose(broker, command, { ...options, isBulk: true }).then(
       () => this.linger(runs.length, broker.clock.now() - proposedAt),
       error => {
         if (error instanceof LogloomError && error.code === 'THROTTLED')
@@ -94,4 +105,15 @@ export class WriteBatcher {
     if (this.expected === 0) this.cancelLinger = runAfter(clock, ms, () => this.schedule())
     this.expected += runs
   }
+}
+
+/** Also true for closing the session. */
+function onlyDeletes([, , , requests]: Writes): boolean {
+  return requests
+    .map(decodeWrite)
+    .every(
+      request =>
+        !(request instanceof Failure) &&
+        request.operations.every(({ type }) => type === opCodes.delete || type === opCodes.check),
+    )
 }

@@ -112,7 +112,8 @@ export class LogTrimmer {
    * Trims up to the first live batch, or as far as the checkpoints on the backend allow at a reasonable cost.
    * @returns the size of the changes in the last checkpoint; 0 if nothing was trimmed
    */
-  trimDeadPrefix(): Promise<number> {
+  trimDeadPrefix(ignoresCost = false): Promise<number> {
+    if (ignoresCost) return this.trimTo(dead => dead)
     const { machine, uploader } = this.options
     // The cleaner asks every second while it waits for the next checkpoint.
     if (uploader.spec !== undefined && !this.frees(uploader.economicalTrim(machine.applied)))

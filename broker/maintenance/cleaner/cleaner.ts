@@ -170,7 +170,14 @@ export class Cleaner {
       reclaimBytesMin,
       Math.min(this.checkpointBytes * checkpointsPerTrim, this.logBytes * trimFractionMax),
     )
-    if (freesSegment || (dead >= threshold && dead > 0)) await this.trimDeadPrefix()
+    const { headroom } = this.options
+    if (
+      freesSegment ||
+      (dead >= Math.min(threshold, headroom?.trimBytes ?? Infinity) && dead > 0)
+    ) {
+      await this.trimDeadPrefix()
+      await headroom?.awaitDeletion(signal)
+    }
   }
 
   private async trimDeadPrefix(): Promise<void> {

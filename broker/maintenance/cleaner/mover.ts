@@ -4,12 +4,15 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import type { Move } from '../../state/commands.ts'
 import type { JobContext } from '../job-context.ts'
+import type { Headroom } from './headroom.ts'
 import type { IoThrottle } from './io-throttle.ts'
 
 export interface MoverOptions extends JobContext {
   readonly log: VirtualLog
   readonly clock: Clock
   readonly throttle: IoThrottle
+  /** Without it, the storage counts as unlimited. */
+  readonly headroom?: Headroom
   /** Runs work only while the log is entirely on durable loglets. @throws THROTTLED */
   readonly whileDurable: <T>(work: () => Promise<T>) => Promise<T>
 }
@@ -33,13 +36,21 @@ export async function proposeMoves(
 
 /** Proposes the collected moves, if there are any. @returns whether all of them took effect */
 export async function flushMoves(options: MoverOptions, group: MoveGroup<Move>): Promise<boolean> {
+  options.headroom?.requireSpare(group.bytes)
   const moves = group.take()
   return moves.length === 0 || (await proposeMoves(options, moves)) === moves.length
 }
 
 /** Splits items into groups for one `relocate` command each. */
-export function* inCommands<T>(items: Iterable<T>, bytesOf: (item: T) => number): Generator<T[]> {
-  const group = new MoveGroup<T>()
+export function* inCommands<T>(
+  items: Iterable<T>,
+  bytesOf: (item: T) => number,
+  bytesMax = Infinity,
+): Generator<T[]> {
+  const group = new MoveGroup<T>({
+    ...commandLimits,
+    bytes: Math.min(commandLimits.bytes, bytesMax),
+  })
   for (const item of items) if (group.add(item, bytesOf(item))) yield group.take()
   const rest = group.take()
   if (rest.length > 0) yield rest
@@ -53,6 +64,10 @@ export class MoveGroup<T> {
 
   constructor(limits = commandLimits) {
     this.limits = limits
+  }
+
+  get length(): number {
+    return this.items.length
   }
 
   /** @returns whether the group is now full */

@@ -49,6 +49,10 @@ export class Relocation {
    * next run waits until the log's total bytes reach this value.
    */
   private resumeAtBytes = 0
+  /** The log bytes per live byte that relocation does not free, such as headers, as of the last complete run. */
+  private overheadRatio = 0
+  /** Bytes copied since the last trim. */
+  private untrimmedBytes = 0
 
   constructor(options: RelocationOptions) {
     this.options = options
@@ -58,7 +62,7 @@ export class Relocation {
     const { isTiered, log, machine } = this.options
     const isOverTarget =
       machine.meter.total >= this.resumeAtBytes && this.logBytes > this.sizeLimit(startFraction)
-    return isOverTarget && !isTiered(log.trimPoint)
+    return (isOverTarget || this.needsSpace(0)) && !isTiered(log.trimPoint)
   }
 
   /** Total size of the log's untrimmed entries. */
@@ -74,12 +78,14 @@ export class Relocation {
 
   /** Relocates and trims until the log is well below its target size. */
   async run(signal: AbortSignal): Promise<void> {
-    const { trimDeadPrefix, isJobLeader, log, machine, liveBatches, slackBytes } = this.options
+    const { isJobLeader, log, machine, liveBatches, slackBytes } = this.options
     const { meter } = machine
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     const moved = { batches: 0, bytes: 0 }
     const totalBefore = meter.total
     let reachedTarget = false
+    // The last run may have ended for lack of space, before its trim.
+    if (this.untrimmedBytes > 0 && this.options.headroom?.isLow === true) await this.trim(signal)
     const lowest = await liveBatches.lowest(signal)
     // The new copies will be above this position, and are not relocated again.
     const before = machine.locationsCompleteBelow
@@ -89,39 +95,48 @@ export class Relocation {
       if (!isJobLeader()) break
       const free = meter.below(location.lsn) - meter.below(log.trimPoint)
       const logBytes = this.logBytes + chunk.bytes
-      reachedTarget = logBytes - free <= this.sizeLimit(stopFraction)
+      reachedTarget =
+        logBytes - free <= this.sizeLimit(stopFraction) &&
+        !this.needsSpace(free - chunk.bytes, 1 / 2)
       if (reachedTarget) break
       moved.batches++
       moved.bytes += location.entry.length
       const isFull = chunk.add(location, location.entry.length)
       const isTrimDue = free >= Math.max(slackBytes / 2, logBytes * trimFraction)
-      if (isFull || (isTrimDue && chunk.reaches(commandLimits))) {
+      const isStep = this.isStepComplete(chunk)
+      if (isFull || isStep || (isTrimDue && chunk.reaches(commandLimits))) {
         await this.move(chunk.take(), signal)
-        if (isTrimDue) await trimDeadPrefix()
+        if (isTrimDue || isStep) await this.trim(signal)
       }
     }
     await this.move(chunk.take(), signal)
-    await trimDeadPrefix()
+    await this.trim(signal)
     if (reachedTarget || !isJobLeader()) return
     // Another run can free what was written or deleted during this one.
     const copiedBytes = moved.bytes + moved.batches * moveOverheadBytesMax
     const writtenBytes = Math.max(0, meter.total - totalBefore - copiedBytes)
     const live = Math.max(moved.bytes, machine.topics.bytes)
+    const overhead = Math.min(copiedBytes, this.logBytes) - moved.bytes
+    this.overheadRatio = Math.max(0, overhead) / Math.max(1, moved.bytes)
     if (this.logBytes - writtenBytes > this.sizeLimit(stopFraction, live))
       this.resumeAtBytes = meter.total + Math.max(slackBytes, this.logBytes / 2)
   }
 
   /** Relocates all live batches below `before`, and trims on the way. @returns whether none is left */
   async evacuate(before: number, signal: AbortSignal): Promise<boolean> {
-    const { isJobLeader, liveBatches, log, machine, slackBytes, trimDeadPrefix } = this.options
+    const { isJobLeader, liveBatches, log, machine, slackBytes } = this.options
     if (before > machine.locationsCompleteBelow) return false
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.below(before, signal)) {
       if (!isJobLeader()) return false
-      if (!chunk.add(location, location.entry.length)) continue
+      const isFull = chunk.add(location, location.entry.length)
+      const isStep = this.isStepComplete(chunk)
+      if (!isFull && !isStep) continue
       await this.move(chunk.take(), signal)
       const free = machine.meter.below(location.lsn) - machine.meter.below(log.trimPoint)
-      if (free >= Math.max(slackBytes / 2, this.logBytes * trimFraction)) await trimDeadPrefix()
+      if (isStep || free >= Math.max(slackBytes / 2, this.logBytes * trimFraction)) {
+        await this.trim(signal)
+      }
     }
     await this.move(chunk.take(), signal)
     return (await liveBatches.lowest(signal)) >= before
@@ -133,9 +148,32 @@ export class Relocation {
     const chunk = new MoveGroup<LiveBatch>(chunkLimits)
     for await (const location of liveBatches.from({ lsn: from, start: 0 }, to, signal)) {
       if (!isJobLeader()) return
+      this.options.headroom?.requireSpare(chunk.bytes + location.entry.length)
       if (chunk.add(location, location.entry.length)) await this.move(chunk.take(), signal)
     }
     await this.move(chunk.take(), signal)
+  }
+
+  /** Whether the storage is nearly full, and this fraction of a worthwhile amount is dead besides `freedBytes`. */
+  private needsSpace(freedBytes: number, fraction = 1): boolean {
+    const { headroom, log, machine } = this.options
+    if (headroom?.isLow !== true) return false
+    const { meter, topics } = machine
+    const rounding = meter.estimateBelow(log.trimPoint) - meter.below(log.trimPoint)
+    const dead = this.logBytes - rounding - topics.bytes * (1 + this.overheadRatio) - freedBytes
+    return dead >= fraction * headroom.relocationBytes(this.logBytes)
+  }
+
+  /** Whether a trim must follow this chunk, because more copies might not fit. */
+  private isStepComplete(chunk: MoveGroup<LiveBatch>): boolean {
+    const bytes = this.untrimmedBytes + chunk.bytes + chunk.length * moveOverheadBytesMax
+    return bytes >= (this.options.headroom?.stepBytes ?? Infinity)
+  }
+
+  private async trim(signal: AbortSignal): Promise<void> {
+    await this.options.trimDeadPrefix()
+    this.untrimmedBytes = 0
+    await this.options.headroom?.awaitDeletion(signal)
   }
 
   /** The live bytes plus this fraction of the allowed excess. */
@@ -156,10 +194,14 @@ export class Relocation {
       }
     }
     const sorted = [...byPartition.values()].flatMap(moves => moves.sort((a, b) => a.base - b.base))
-    for (const moves of inCommands(sorted, ({ batch }) => batch.length)) {
+    // An entry is trimmed as a whole, so the next run needs the space to copy all of it.
+    const bytesMax = (this.options.headroom?.stepBytes ?? Infinity) / 4
+    for (const moves of inCommands(sorted, ({ batch }) => batch.length, bytesMax)) {
       if (!isJobLeader()) return
       const bytes = moves.reduce((sum, { batch }) => sum + batch.length, 0)
       await throttle.acquire(bytes, signal)
+      await this.options.headroom?.awaitSpace(bytes, signal)
+      this.untrimmedBytes += bytes + moves.length * moveOverheadBytesMax
       onRelocated(await proposeMoves(this.options, moves), bytes)
     }
   }

@@ -3,9 +3,11 @@
 // process. The file is therefore extended with real, non-sparse bytes beyond anything the next commit can need, so that
 // a full disk surfaces here as an ordinary error.
 
-import { type FileHandle, open } from 'node:fs/promises'
+import { type FileHandle, open, statfs } from 'node:fs/promises'
 
 const stepBytes = 1 << 20
+/** Left free for the small files of a trim or a start. */
+const spareBytes = 32 << 10
 /** A shared, read-only buffer of zeros. */
 const zeros = new Uint8Array(stepBytes)
 
@@ -62,8 +64,16 @@ export class FilePreallocator {
     this.file ??= await open(this.path, 'r+')
     this.size = (await this.file.stat()).size
     if (bytes <= this.size) return
+    const { bavail, blocks, bsize } = await statfs(this.path)
+    const left = blocks === 0 ? Infinity : bavail * bsize - (bytes - this.size)
+    // A failed attempt must not take the space that the log needs for deletions.
+    if (left < spareBytes) {
+      const message = `ENOSPC: ${this.path} must grow by ${bytes - this.size} bytes, and ${bavail * bsize} are free`
+      throw Object.assign(new Error(message), { code: 'ENOSPC' })
+    }
     while (this.size < bytes) {
-      const length = stepBytes - (this.size % stepBytes)
+      const toStep = stepBytes - (this.size % stepBytes)
+      const length = left < 8 * stepBytes ? Math.min(toStep, bytes - this.size) : toStep
       const { bytesWritten } = await this.file.write(zeros, 0, length, this.size)
       // After a short write, the next write reports the error.
       this.size += bytesWritten

@@ -12,6 +12,7 @@
 // finishes the commit. An older release without journal support finds no `metaKey`, and rebuilds the store as after an
 // interrupted restore.
 
+import { stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { open, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb'
 import { nextSlice, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
@@ -26,8 +27,7 @@ import {
 import { metaKey, prefixRange } from './keys.ts'
 import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
 
-/** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
-export async function openLmdbStore(path: string): Promise<StateStore> {
+function openEnvironment(path: string): RootDatabase<Uint8Array, Uint8Array> {
   const options: RootDatabaseOptionsWithPath & { readonly safeRestore: boolean } = {
     path,
     encoding: 'binary',
@@ -38,7 +38,21 @@ export async function openLmdbStore(path: string): Promise<StateStore> {
     // Discard commits that were not synced when the process exited, because a failed sync may have been the cause.
     safeRestore: true,
   }
-  const db = open<Uint8Array, Uint8Array>(options)
+  return open<Uint8Array, Uint8Array>(options)
+}
+
+/** Frees the preallocated end of an existing store's file. The store must not be open. */
+export async function shrinkLmdbStore(path: string): Promise<void> {
+  const db = openEnvironment(path)
+  const { lastPageNumber, pageSize } = db.getStats() as TreePages & { lastPageNumber: number }
+  await db.close()
+  const [file, used] = [join(path, 'data.mdb'), (lastPageNumber + 1) * pageSize]
+  if ((await stat(file)).size > used) await truncate(file, used)
+}
+
+/** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
+export async function openLmdbStore(path: string): Promise<StateStore> {
+  const db = openEnvironment(path)
   const store = new LmdbStore(db, new FilePreallocator(join(path, 'data.mdb')))
   try {
     await store.finish()

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterEach, describe, expect, it } from 'vitest'
-import { diskFindings, diskFreeBytesLow } from '../../../broker/host/disk-space.ts'
+import { diskFindings } from '../../../broker/host/disk-space.ts'
 import { degraded, noted, summarizeHealth, unavailable } from '../../../broker/host/health.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
@@ -42,9 +42,9 @@ it('a root cause hides all other findings', () => {
 })
 
 it('a nearly full disk is reported before it is full', () => {
-  const total = 2 * diskFreeBytesLow
-  expect(diskFindings('/data', { free: diskFreeBytesLow, total })).toEqual([])
-  expect(diskFindings('/data', { free: diskFreeBytesLow - 1, total })).toEqual([
+  const [total, low] = [1 << 30, 80 << 20]
+  expect(diskFindings('/data', { free: low, total })).toEqual([])
+  expect(diskFindings('/data', { free: low - 1, total })).toEqual([
     degraded(expect.stringMatching(/free up space.*\/data is nearly full/)),
   ])
 })

@@ -62,9 +62,9 @@ describe('placement', () => {
     await dirs.refresh()
     expect(dirs.all.map(({ state }) => state)).toEqual(['cordoned', 'online', 'online', 'offline'])
     expect(registry.place('striped:auto:file')).toEqual(['b', 'a'])
-    // Disk a is the limit, and keeps a sixteenth of its size free.
-    expect(dirs.capacity(2)).toBe(2 * (diskBytes / 4 - diskBytes / 16))
-    expect(dirs.capacity(3)).toBe(3 * (diskBytes / 4 - diskBytes / 16))
+    // Disk a is the limit, and keeps an eighth of its size free.
+    expect(dirs.capacity(2)).toBe(2 * (diskBytes / 4 - diskBytes / 8))
+    expect(dirs.capacity(3)).toBe(3 * (diskBytes / 4 - diskBytes / 8))
   })
 
   it('is not stored for a log in the data directory', async () => {

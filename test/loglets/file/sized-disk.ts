@@ -18,7 +18,7 @@ export class SizedDisk extends SimDisk {
     this.faults.spaceLeft = diskBytes
   }
 
-  async space(): Promise<DiskSpace> {
+  override async space(): Promise<DiskSpace> {
     return { free: this.reportedFree ?? this.faults.spaceLeft ?? 0, total: diskBytes }
   }
 

@@ -1,0 +1,43 @@
+// How much space a `native` segment has left: the log is full once one of its stripes has no quorum of log servers
+// above their watermarks. A full minority is tolerated like a minority that is down.
+
+import { backendOf } from '../../loglets/durability.ts'
+import type { LogDirs } from '../../loglets/file/log-dirs.ts'
+import { majority } from '../../loglets/majority.ts'
+import { decodePlacement } from '../../loglets/native/placement.ts'
+import { bySpace, type LogSpace, type SpaceSource, spaceOf } from '../host/log-space.ts'
+import type { NodeDescription } from './roster.ts'
+
+/** `members` lists this node first. Each estimate also tells its directories whether the log needs their headroom. */
+export function clusterSpace(
+  members: () => readonly Pick<NodeDescription, 'node' | 'logDirs'>[],
+  ownDirs: Pick<LogDirs, 'keepsHeadroom'>,
+): SpaceSource {
+  /** The applied bytes before each report arrived. A fast writer can use up the headroom between two reports. */
+  const reportedAt = new WeakMap<object, number>()
+  let lastAppliedBytes: number | undefined
+  return ({ spec, placement = [] }, appliedBytes) => {
+    const spaces = new Map<string, LogSpace>()
+    for (const [i, { node, logDirs = [] }] of members().entries()) {
+      const space = spaceOf(logDirs)
+      if (space === undefined) continue
+      const since = reportedAt.get(logDirs) ?? lastAppliedBytes ?? appliedBytes
+      reportedAt.set(logDirs, since)
+      const available = space.available - (i === 0 ? 0 : appliedBytes - since)
+      spaces.set(node, { ...space, name: `${space.name} on node ${node}`, available })
+    }
+    lastAppliedBytes = appliedBytes
+
+    let limit: LogSpace | undefined
+    let hasLowReplica = false
+    for (const leaf of backendOf(spec) === undefined ? placement : []) {
+      const { servers } = decodePlacement(leaf)
+      const known = servers.flatMap(({ node }) => spaces.get(node) ?? []).sort(bySpace)
+      const last = known.slice(0, majority(servers.length)).at(-1)
+      if (last !== undefined && (limit === undefined || bySpace(last, limit) > 0)) limit = last
+      hasLowReplica ||= known.some(({ available, watermark }) => available < watermark)
+    }
+    ownDirs.keepsHeadroom = limit !== undefined && limit.available > -limit.watermark / 4
+    return limit && { ...limit, hasLowReplica }
+  }
+}

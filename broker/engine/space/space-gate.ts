@@ -1,0 +1,134 @@
+// Admission control by free space (architecture.md 5.2 "A full log"). Freeing space takes appends, so commands are
+// rejected in this order as the storage fills:
+//
+//   1  new records, at the watermark
+//   2  commits, joins and the like, once they have used their part of the headroom
+//   3  never: the commands that free space or keep a broker running
+
+import type { Clock } from '../../../loglets/ports/ports.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { type Finding, storageFull } from '../../host/health.ts'
+import type { LogSpace } from '../../host/log-space.ts'
+import type { Command } from '../../state/commands.ts'
+import { commandBytes } from '../../state/entry/command-writer.ts'
+
+export interface SpaceGateOptions {
+  readonly clock: Clock
+  readonly measure: () => LogSpace | undefined
+  /** The size of all entries ever applied. */
+  readonly appliedBytes: () => number
+  readonly backlogBytes: () => number
+  /** The number of brokers that write to the log. */
+  readonly brokers: () => number
+}
+
+const essential: ReadonlySet<Command['type']> = new Set([
+  'deleteTopic',
+  'deleteRecords',
+  'alterTopic',
+  // Clients number their admin requests.
+  'initProducer',
+  'retain',
+  'relocate',
+  'compacting',
+  'compacted',
+  'abortedRemoved',
+  'trim',
+  'stamp',
+  'expire',
+])
+const measureIntervalMs = 100
+/** What an entry with a single command takes on disk besides that command. */
+const entryOverheadBytes = 128
+/** A write that is larger than the available space makes the log count as full for this long. */
+const oversizeMs = 5000
+const remedy = 'free up space: delete a topic, lower its retention, or add storage'
+
+/** Whether the command is rejected at the watermark. */
+export function addsRecords(command: Command): boolean {
+  if (command.type === 'publish') return command.batches.length > 0 && !command.usesHeadroom
+  if (command.type === 'application') return command.isBulk === true && !command.usesHeadroom
+  return command.type === 'produce' || command.type === 'restoreBatches'
+}
+
+export class SpaceGate {
+  private readonly options: SpaceGateOptions
+  private measured: LogSpace | undefined
+  private measuredAt = Number.NEGATIVE_INFINITY
+  private measuredBytes = 0
+  /** What commands of the second kind have used since half of the headroom was last free. */
+  private usedHeadroom = 0
+  private oversize = { bytes: 0, at: Number.NEGATIVE_INFINITY }
+
+  constructor(options: SpaceGateOptions) {
+    this.options = options
+  }
+
+  /** Undefined if the storage has no known limit. */
+  get space(): LogSpace | undefined {
+    const available = this.available()
+    return this.measured && { ...this.measured, available }
+  }
+
+  /** Whether producers are rejected. */
+  get isFull(): boolean {
+    const { bytes, at } = this.oversize
+    return this.available() <= (this.options.clock.now() - at < oversizeMs ? bytes : 0)
+  }
+
+  /** Discards the cached measurement. */
+  invalidate(): void {
+    this.measuredAt = Number.NEGATIVE_INFINITY
+  }
+
+  /** Returns STORAGE_FULL if the command must not be appended. */
+  admit(command: Command): LogloomError | undefined {
+    const available = this.available()
+    if (this.measured === undefined || essential.has(command.type)) return undefined
+    const { watermark } = this.measured
+    const { backlogBytes, brokers, clock } = this.options
+    if (available >= -watermark / 2) this.usedHeadroom = 0
+    if (addsRecords(command)) {
+      // The last writes may take a quarter of the headroom. The other brokers may have as much in flight as this one.
+      const bytes = commandBytes(command) - watermark / 4
+      if (available > 0 && bytes + backlogBytes() * brokers() <= available) return undefined
+      if (bytes > available) this.oversize = { bytes: Math.max(0, bytes), at: clock.now() }
+    } else {
+      if (available >= -watermark / 2) return undefined
+      const share = (available + watermark) / 4 / brokers()
+      const used = this.usedHeadroom + commandBytes(command) + entryOverheadBytes
+      if (used <= share) {
+        this.usedHeadroom = used
+        return undefined
+      }
+    }
+    const details = { limit: watermark, actual: Math.max(0, available + watermark) }
+    const message = `the log is full: ${details.actual} bytes are free, and the watermark is ${watermark}`
+    return new LogloomError('STORAGE_FULL', message, details, { hint: remedy })
+  }
+
+  findings(): readonly Finding[] {
+    const { space } = this
+    if (space === undefined || !this.isFull) return []
+    const { name, available, watermark } = space
+    return [
+      storageFull(
+        `${remedy}: producers are rejected (STORAGE_FULL), because ${name} has ` +
+          `${Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}`,
+      ),
+    ]
+  }
+
+  /** The last measurement, less what was applied since. */
+  private available(): number {
+    const { appliedBytes, clock, measure } = this.options
+    const [now, bytes] = [clock.now(), appliedBytes()]
+    const hasGrown = bytes - this.measuredBytes > (this.measured?.watermark ?? Infinity) / 16
+    if (hasGrown || now - this.measuredAt >= measureIntervalMs) {
+      this.measured = measure()
+      this.measuredAt = now
+      this.measuredBytes = bytes
+    }
+    return (this.measured?.available ?? Infinity) - (bytes - this.measuredBytes)
+  }
+}
