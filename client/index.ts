@@ -34,6 +34,7 @@ export type {
 } from '../wire/responses/groups.ts'
 export type {
   ClusterNodeStatus,
+  LaggingReplicas,
   LogDescription,
   LogDirDrain,
   LogDirStatus,

@@ -245,6 +245,21 @@ export function modify(
   })
 }
 
+/** Gives sealed segments new placements, by loglet id. @throws {ChainConflictError} */
+export function withPlacements(
+  chain: Chain,
+  placements: ReadonlyMap<string, readonly string[]>,
+): Chain {
+  const sealed = new Set(chain.segments.slice(0, -1).map(({ id }) => id))
+  for (const id of placements.keys())
+    if (!sealed.has(id)) throw new ChainConflictError(`loglet ${id} serves no sealed segment`)
+  const segments = chain.segments.map(segment => {
+    const placement = placements.get(segment.id)
+    return placement === undefined ? segment : { ...segment, placement }
+  })
+  return validate({ ...chain, version: chain.version + 1, segments })
+}
+
 /** Records a checkpoint, and drops the oldest beyond those that are kept. @throws {ChainConflictError} */
 export function addCheckpoint(chain: Chain, record: CheckpointRecord): Chain {
   const { checkpoints = [] } = chain

@@ -39,15 +39,14 @@ import { addNode, type Membership, reconcileMembers, removeNode } from './member
 import type { MetaStoreKind } from './metastore-kind.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs, type ReplicaDirsOptions } from './node-replicas.ts'
-import { monitorPlacement, possibleServers } from './placement-monitor.ts'
+import { possibleServers } from './placement-monitor.ts'
+import { Replication } from './repair/replication.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import {
   dependsOn,
   describeMissingQuorum,
   type MembershipView,
-  type ReplicaCount,
-  replicaCounts,
   type UnderReplicatedSegment,
   underReplicatedSegments,
 } from './segment-replicas.ts'
@@ -88,6 +87,7 @@ export class ClusterNode {
   readonly provider: NativeLogletProvider
   readonly roster: Roster
   readonly space: SpaceSource
+  readonly replication: Replication
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
@@ -140,7 +140,7 @@ export class ClusterNode {
     this.space = clusterSpace(() => this.members(), options.logDirs)
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
-    this.logServer = servesLog ? createLogServer({ ...options, net, dirs }) : undefined
+    this.logServer = servesLog ? createLogServer({ ...options, net, dirs, incarnation }) : undefined
     this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
     const origin = options.metaStoreKind.open({
       net,
@@ -176,6 +176,20 @@ export class ClusterNode {
     const { metaStore } = this
     // An adopted log is finalized without waiting for absent nodes, which keeps older releases out.
     this.absentLevel = standaloneLog?.isLocal === true ? scaleOutLevel : 0
+    this.replication = new Replication({
+      ...this.membershipView(),
+      net,
+      clock,
+      logger,
+      signal: this.stopping.signal,
+      logServers: () =>
+        this.roster
+          .logServerNodes()
+          .filter(
+            node => !peers.joining.has(node) || this.members().some(member => member.node === node),
+          ),
+      notifyChain: changed => this.notifyChain(changed),
+    })
     this.roster = new Roster({
       net,
       clock,
@@ -207,6 +221,7 @@ export class ClusterNode {
       onChange: () => {
         if (!config.roles.has('broker')) this.followLevel(directory, onFatal)
         this.membersChanged()
+        this.replication.wake()
       },
     })
     const importer = { metaStore, config, roster: this.roster, disk, store, dirs, logger }
@@ -493,6 +508,7 @@ export class ClusterNode {
     })
     return [
       ...found,
+      ...this.replication.findings(),
       ...(this.discovery?.findings() ?? []),
       ...(this.movedTo === undefined
         ? []
@@ -511,11 +527,6 @@ export class ClusterNode {
       this.membershipView(),
       this.log?.chain.segments.slice(0, -1) ?? [],
     )
-  }
-
-  /** How many replicas the log's segments were created with, and how many of them are up. */
-  replicaCounts(): readonly ReplicaCount[] {
-    return replicaCounts(this.membershipView(), this.log?.chain.segments ?? [])
   }
 
   private membershipView(): MembershipView {
@@ -584,9 +595,7 @@ export class ClusterNode {
     this.log = log
     this.place = place
     await this.pendingImport?.fence(log)
-    const { self, logger } = this
-    const options = { ...this.membershipView(), log, place, clock: this.ports.clock, self, logger }
-    this.watching = monitorPlacement(options, this.stopping.signal)
+    this.watching = this.replication.run(log, place)
   }
 
   /** Begins stopping the tasks that use the log. Call it before closing the log, which ends a running copy. */

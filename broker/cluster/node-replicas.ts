@@ -28,6 +28,7 @@ export interface NodeLogServerOptions {
   readonly disk: Disk
   readonly directory: Pick<DataDirectory, 'store'>
   readonly dirs: ReplicaDirs
+  readonly incarnation: string
   readonly logger: BrokerLogger
 }
 
@@ -60,6 +61,9 @@ export function createLogServer(options: NodeLogServerOptions): LogServer {
     root: logletsRoot,
     files: dirs.dataFiles,
     dirs,
+    incarnation: options.incarnation,
+    onScrubError: (loglet, { message }) =>
+      logger.warn({ node, loglet, error: message }, 'a replica could not be checked; retrying'),
     onFull: isFull => {
       if (isFull)
         logger.error(

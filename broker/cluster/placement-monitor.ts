@@ -1,6 +1,6 @@
-// Keeps the log fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was removed or
-// was lost, the log continues in a loglet with a new placement. Sealed segments that permanently lost a replica, have
-// a corrupt one, or were created with too few, are relocated. Adding stripes is no reason to copy a sealed segment.
+// Keeps the open segment fully replicated (architecture.md 4.2). After a node came up, came back with a new disk, was
+// removed or lost, or has started to drain, the log continues in a loglet with a new placement. Sealed segments are the
+// job of repair/. Only before feature level 21 are they copied here, whole, if a replica is lost, corrupt or missing.
 //
 // Only the first live broker by name acts, and only on a persistent problem: two nodes that each "improve" the
 // placement would keep taking the log from each other. For the same reason, brokers in a partial partition are skipped.
@@ -15,6 +15,7 @@ import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import type { BrokerLogger } from '../host/logger.ts'
+import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
   hasFewerReplicas,
@@ -30,6 +31,10 @@ export interface PlacementMonitorOptions extends MembershipView {
   /** Where a new loglet with this spec would be placed now. @throws if no placement is possible */
   readonly place: (spec: string) => readonly string[] | undefined
   readonly logger: BrokerLogger
+  /** Whether repair/ takes care of sealed segments and corrupt entries. */
+  readonly isRepaired: () => boolean
+  /** The nodes that are up, but have lost the files of their replica. */
+  readonly unusableOn: (segment: Segment) => readonly string[]
 }
 
 /** A problem that another placement would fix. */
@@ -94,14 +99,19 @@ export async function monitorPlacement(
   }
 }
 
+/** Whether this node is the one that changes placements. */
+export function isPlacementLeader(members: readonly NodeDescription[], self: string): boolean {
+  const brokers = preferConnected(members.filter(({ url }) => url !== undefined))
+  return brokers.map(({ node }) => node).sort()[0] === self
+}
+
 /** The first problem, starting with the open segment; undefined if there is none, or if another node must act. */
 function findProblem(
   options: PlacementMonitorOptions,
   isBackingOff: (segment: Segment) => boolean,
 ): PlacementProblem | undefined {
   const { log, self, members } = options
-  const brokers = preferConnected(members().filter(({ url }) => url !== undefined))
-  if (brokers.map(({ node }) => node).sort()[0] !== self) return undefined
+  if (!isPlacementLeader(members(), self)) return undefined
   const { segments } = log.chain
   const last = segments.at(-1)
   if (last === undefined) return undefined
@@ -109,8 +119,10 @@ function findProblem(
     missingServers(options, last) ??
     lostReplicas(options, last) ??
     changedWidth(options, last) ??
-    corruptReplicas(options, last)
+    drainingNodes(options, last) ??
+    (options.isRepaired() ? unusableReplicas(options, last) : corruptReplicas(options, last))
   if (reason !== undefined) return { segment: last, reason }
+  if (options.isRepaired()) return undefined
   for (const segment of segments.slice(0, -1)) {
     if (isBackingOff(segment)) continue
     const reason =
@@ -134,6 +146,27 @@ function missingServers(options: PlacementMonitorOptions, segment: Segment): str
       )
   }
   return undefined
+}
+
+/** Reports a draining sequencer or log server that a new placement would avoid. */
+function drainingNodes(
+  { log, place }: PlacementMonitorOptions,
+  segment: Segment,
+): string | undefined {
+  const { draining = [] } = log.chain
+  if (draining.length === 0 || possibleServers(place, segment).length === 0) return undefined
+  const uses = (placement: readonly string[] | undefined, name: string): boolean =>
+    (placement ?? [])
+      .map(decodePlacement)
+      .some(({ sequencer, servers }) => [sequencer, ...servers].some(({ node }) => node === name))
+  const next = place(segment.spec)
+  const node = draining.find(name => uses(segment.placement, name) && !uses(next, name))
+  return node && `${node} of segment ${segment.index} is draining`
+}
+
+function unusableReplicas(options: PlacementMonitorOptions, segment: Segment): string | undefined {
+  const [node] = options.unusableOn(segment)
+  return node && `${node} has lost the files of segment ${segment.index}`
 }
 
 /** Reports a `striped:auto` segment that does not have one stripe per live log server. */

@@ -125,7 +125,12 @@ export class Roster {
 
   /** Number of nodes with a log server: all except those that reported having none. */
   logServersTotal(): number {
-    return this.nodesWith(({ store }) => store !== undefined).length
+    return this.logServerNodes().length
+  }
+
+  /** The nodes that {@link logServersTotal} counts. */
+  logServerNodes(): readonly NodeId[] {
+    return this.nodesWith(({ store }) => store !== undefined)
   }
 
   /** Number of nodes with a broker, counted in the same way. */

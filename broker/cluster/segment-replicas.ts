@@ -146,13 +146,14 @@ export interface ReplicaCount {
   readonly state: 'open' | 'sealed'
   /** Number of replicas that the segments were created with. */
   readonly replicas: number
-  /** Replicas whose log server is up and, for the open segment, has space for new entries. */
+  /** Replicas that are up and have the entries and, for the open segment, space for new entries. */
   readonly inSync: number
 }
 
 export function replicaCounts(
   view: MembershipView,
   segments: readonly Segment[],
+  isLagging: (segment: Segment, leaf: number, node: NodeId) => boolean = () => false,
 ): readonly ReplicaCount[] {
   const counts = new Map<string, ReplicaCount>()
   const full = new Set(
@@ -165,13 +166,17 @@ export function replicaCounts(
     const { spec } = segment
     const state = segment.end === undefined ? 'open' : 'sealed'
     const leaves = leafReplicas(view, segment)
-    const isInSync = ({ node }: LogServerId): boolean => state === 'sealed' || !full.has(node)
+    const isInSync = (leaf: number, node: NodeId): boolean =>
+      (state === 'sealed' || !full.has(node)) && !isLagging(segment, leaf, node)
     const { replicas = 0, inSync = 0 } = counts.get(`${spec} ${state}`) ?? {}
     counts.set(`${spec} ${state}`, {
       spec,
       state,
       replicas: leaves.reduce((sum, { servers }) => sum + servers.length, replicas),
-      inSync: leaves.reduce((sum, { up }) => sum + up.filter(isInSync).length, inSync),
+      inSync: leaves.reduce(
+        (sum, { up }, leaf) => sum + up.filter(({ node }) => isInSync(leaf, node)).length,
+        inSync,
+      ),
     })
   }
   return [...counts.values()]

@@ -1,8 +1,9 @@
 // Log metrics as seen by this broker: appends, syncs, replication, positions, size, segments, reconfigurations,
 // cleaning and tiering.
 
+import type { RepairStats } from '../../loglets/native/backfill/repair-messages.ts'
 import type { Broker } from '../broker.ts'
-import type { ReplicaCount } from '../cluster/segment-replicas.ts'
+import type { Replication } from '../cluster/repair/replication.ts'
 import { latencyBuckets } from '../load/stats.ts'
 import type { CleaningStats } from '../maintenance/cleaner/cleaner.ts'
 import type { TieringState } from '../maintenance/tiering/tiering.ts'
@@ -12,11 +13,11 @@ import { type LogStats, syncBuckets } from './log-stats.ts'
 export interface LogSources {
   readonly broker: () => Broker | undefined
   readonly log: LogStats
-  /** Replica counts of the segments; only in a cluster. */
-  readonly replicas?: () => readonly ReplicaCount[]
+  /** Only in a cluster. */
+  readonly replication?: Pick<Replication, 'counts' | 'progress' | 'stats'>
 }
 
-export function logMetrics(families: Families, { broker, log, replicas }: LogSources): void {
+export function logMetrics(families: Families, { broker, log, replication }: LogSources): void {
   families.histogram(
     'logloom_append_duration_seconds',
     'Time until an appended entry is durable',
@@ -65,7 +66,8 @@ export function logMetrics(families: Families, { broker, log, replicas }: LogSou
     b => b.damagedRanges,
   )
   gauge('logloom_tail_cache_bytes', 'Size of the tail cache', b => b.tailCacheBytes)
-  segments(families, broker, replicas)
+  segments(families, broker)
+  replicas(families, replication)
   families.scalarGauge(
     'logloom_checkpoint_lag_bytes',
     'Log bytes after the newest checkpoint on the storage backend',
@@ -90,11 +92,7 @@ export function logMetrics(families: Families, { broker, log, replicas }: LogSou
   )
 }
 
-function segments(
-  families: Families,
-  broker: () => Broker | undefined,
-  replicas: LogSources['replicas'],
-): void {
+function segments(families: Families, broker: () => Broker | undefined): void {
   families.gauge(
     'logloom_log_segments',
     'Segments in the chain',
@@ -129,9 +127,12 @@ function segments(
       if (open !== undefined) yield [{ loglet_kind: open.spec }, open.index]
     },
   )
+}
+
+function replicas(families: Families, replication: LogSources['replication']): void {
   const replicaGauge = (name: string, help: string, pick: 'replicas' | 'inSync'): void =>
     families.gauge(name, help, ['loglet_kind', 'state'], function* () {
-      for (const count of replicas?.() ?? [])
+      for (const count of replication?.counts() ?? [])
         yield [{ loglet_kind: count.spec, state: count.state }, count[pick]]
     })
   replicaGauge('logloom_loglet_replicas', 'Replication factor of the segments', 'replicas')
@@ -139,6 +140,32 @@ function segments(
     'logloom_loglet_replicas_in_sync',
     'Replicas whose log server is up and has the data',
     'inSync',
+  )
+  families.scalarGauge(
+    'logloom_repair_pending_bytes',
+    'Estimated bytes that replicas have yet to fetch',
+    () => replication?.progress().bytes,
+  )
+  families.scalarGauge(
+    'logloom_repair_blocked',
+    '1 while a repair lacks space, a source, a node or the feature level',
+    () => replication && Number(replication.progress().blocker !== undefined),
+  )
+  const total = (name: string, help: string, pick: keyof RepairStats): void =>
+    families.counter(name, help, ['server'], function* () {
+      for (const { node, stats } of replication?.stats() ?? [])
+        yield [{ server: node }, stats[pick]]
+    })
+  total(
+    'logloom_repair_copied_bytes_total',
+    'Bytes that a log server has fetched from other replicas',
+    'backfilledBytes',
+  )
+  total('logloom_scrub_read_bytes_total', 'Bytes that a log server has scrubbed', 'scrubbedBytes')
+  total(
+    'logloom_scrub_passes_total',
+    'Completed scrubs of all replicas on a log server',
+    'scrubPasses',
   )
 }
 

@@ -6,11 +6,13 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
 import type {
   ClusterNodeStatus,
+  LaggingReplicas,
   LogDirStatus,
   LostSegmentCopies,
 } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
+import type { VerifyResult } from '../engine/verify-log.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { LoadControl } from '../load/load-control.ts'
 import type { ReadAheadBudget } from '../load/read-ahead-budget.ts'
@@ -41,6 +43,8 @@ export interface CordonedLogDir {
   readonly holds: (segment: Pick<Segment, 'id' | 'spec' | 'placement'>) => boolean
   /** How many bytes a new loglet can take in the other directories; absent if that is unknown. */
   readonly capacity?: (spec: string) => number
+  /** Moves only the directory's replicas of a sealed segment; absent if the whole segment must be copied. */
+  readonly moveOut?: (segmentId: string) => Promise<void>
 }
 
 /** Cordons the log directory with this path or id, by default on this node. @throws INVALID_REQUEST */
@@ -50,6 +54,11 @@ export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
   removeNode(node: string): Promise<void>
   degradedSegments(): readonly LostSegmentCopies[]
+  readonly replication: {
+    laggingSegments(): readonly LaggingReplicas[]
+    /** Reads each replica, and lists the ranges that are not intact. */
+    verify(): Promise<VerifyResult['damaged']>
+  }
   /** The log position that each other broker has applied, by node; undefined if it does not respond. */
   appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
   /** RPC between the nodes. */

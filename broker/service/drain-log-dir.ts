@@ -1,5 +1,5 @@
 // Drains a log directory while clients run: cordons it, seals the open segment if it is there, and copies each of its
-// segments to a new loglet with the same spec (protocol.md 7.1).
+// segments to a new loglet with the same spec (protocol.md 7.1). A log server moves only its own replicas.
 //
 // It is idempotent. The cordon is durable, and a retry joins the copy in progress.
 
@@ -36,7 +36,8 @@ export async function drainLogDir(
       if (segment?.state !== 'sealed') continue
       checkCapacity(source, segment)
       try {
-        await broker.moveSegment(segment.index, segment.spec, { force: true })
+        await (source.moveOut?.(id) ??
+          broker.moveSegment(segment.index, segment.spec, { force: true }))
         moved.push(segment.index)
       } catch (error) {
         // It may have been trimmed, tiered or re-replicated during the copy.

@@ -81,16 +81,27 @@ export async function trimLog(
 
 /** Lists as many corrupt ranges as fit in a frame. `ok` is false if there are any. */
 export async function verifyLog(context: GatewayContext): Promise<ServiceResponse<'verifyLog'>> {
+  // Replicas first: a corrupt entry that a read of the log finds may be repaired before it is reported.
+  const replicas = (await context.cluster?.replication.verify()) ?? []
   const { ok, entries, bytes, damaged } = await context.broker.verifyLog()
-  return { ok, entries, bytes, damaged: damaged.slice(0, 1000) }
+  return {
+    ok: ok && replicas.length === 0,
+    entries,
+    bytes,
+    damaged: [...damaged, ...replicas].slice(0, 1000),
+  }
 }
 
 /** The nodes as this broker sees them, and the sealed segments that lost replicas. Empty if standalone. */
 export function describeCluster(context: GatewayContext): ServiceResponse<'describeCluster'> {
   const lost = context.cluster?.degradedSegments() ?? []
+  const lagging = context.cluster?.replication.laggingSegments() ?? []
   return {
     nodes: context.nodes().map(node => ({ ...node })),
     lostCopies: lost.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),
+    ...(lagging.length > 0 && {
+      lagging: lagging.slice(0, degradedSegmentsListedMax).map(segment => ({ ...segment })),
+    }),
   }
 }
 

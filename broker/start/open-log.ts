@@ -204,13 +204,13 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       spec,
     )
   }
-  const cordon: Cordon = (dir, node = cluster.self) =>
-    cordonOnNode(
-      cluster.net,
-      cluster.members().map(member => member.node),
-      node,
-      dir,
-    )
+  const cordon: Cordon = async (dir, node = cluster.self) => {
+    const { net, replication } = cluster
+    const up = cluster.members().map(member => member.node)
+    const source = await cordonOnNode(net, up, node, dir)
+    if (!replication.canRepair) return source
+    return { ...source, moveOut: id => replication.moveOut(id, node, source.id) }
+  }
   return { log, probe, cordon }
 }
 

@@ -269,7 +269,7 @@ async function start(
         role: cluster === undefined ? 'broker' : [...settings.roles].sort().join(','),
         perPartition: settings.metricsPerPartition,
         ...(settings.canaryIntervalMs === 0 ? {} : { canary }),
-        ...(cluster === undefined ? {} : { replicas: () => cluster.replicaCounts() }),
+        ...(cluster === undefined ? {} : { replication: cluster.replication }),
         broker: () => broker,
         gateway: gatewayStats,
         applications: registry => services?.metrics(registry),

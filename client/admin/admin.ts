@@ -21,6 +21,7 @@ import type {
 } from '../../wire/responses/groups.ts'
 import type {
   ClusterNodeStatus,
+  LaggingReplicas,
   LogDescription,
   LogDirDrain,
   LogSwitch,
@@ -387,6 +388,8 @@ export class Admin {
     readonly nodes: readonly ClusterNodeStatus[]
     /** Sealed segments that have permanently lost replicas. Older brokers omit it. */
     readonly lostCopies?: readonly LostSegmentCopies[]
+    /** Segments with replicas that are up but not in sync. Absent if there are none. */
+    readonly lagging?: readonly LaggingReplicas[]
   }> {
     return this.#query('describeCluster', {}, options)
   }

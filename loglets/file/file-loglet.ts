@@ -58,6 +58,12 @@ export interface FileLogletParts {
   readonly lostFrom: Position | undefined
 }
 
+/** Where a loglet's files are. A log server keeps more files of a replica there. */
+export type FileLogletLocation = Pick<
+  FileLogletParts,
+  'disk' | 'directory' | 'id' | 'openFiles' | 'guard'
+>
+
 export class FileLoglet implements Loglet {
   readonly kind = 'file'
   private readonly parts: FileLogletParts
@@ -101,6 +107,10 @@ export class FileLoglet implements Loglet {
   async skipTo(to: Position): Promise<void> {
     if (this.closing !== undefined) throw this.closedError()
     await this.parts.appender.skip(to)
+  }
+
+  get location(): FileLogletLocation {
+    return this.parts
   }
 
   get trimPoint(): number {

@@ -169,6 +169,16 @@ export class FileLogletProvider implements LogletProvider {
     await disk.syncDir(directory)
   }
 
+  /** Replaces whatever exists of a replica with an empty one, except for the file named `kept`. */
+  async recreate(id: string, params: LogletParams, kept: string): Promise<FileLoglet> {
+    const { disk, root } = this.options
+    await disk.mkdir(this.directoryOf(id))
+    await this.clear(id, kept)
+    await createSegmentFile(disk, this.directoryOf(id), id, 0)
+    await disk.syncDir(root)
+    return this.openCopy(id, params)
+  }
+
   private directoryOf(id: string): string {
     return `${this.options.root}/${id}`
   }

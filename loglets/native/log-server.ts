@@ -1,20 +1,9 @@
 // A node's log server: stores replicas and serves the verbs of messages.ts, inside a broker process or standalone.
-//
-//   <root>/<id>/replica.json   {"format":1,"placement","options","dir"?,"cut"?} or {"format":1,"removed":true}
-//                              next to the replica's segment files, unless they are in the log directory "dir"
-//
-// A replica is created once, by an explicit request. After that a missing replica is reported as unknown, which does
-// not count toward any quorum. A removed replica leaves a tombstone, so that a delayed create cannot bring it back
-// empty and unsealed.
+// replica-store.ts creates and deletes the replicas, and backfill/ checks and repairs them.
 
-import type { Slice } from '../contract.ts'
-import { LogletExistsError, LogletLostError, type LogletParams, position } from '../contract.ts'
-import type { FileLoglet } from '../file/file-loglet.ts'
-import type { FileLogletProvider } from '../file/file-provider.ts'
-import { syncIntervalOf } from '../file/sync-interval.ts'
-import { makeDir } from '../metastore/atomic-file.ts'
-import type { Message, Net } from '../ports/net.ts'
-import type { Clock, Disk } from '../ports/ports.ts'
+import { position, type Slice } from '../contract.ts'
+import type { Message } from '../ports/net.ts'
+import { RepairService, type RepairServiceOptions } from './backfill/repair-service.ts'
 import {
   countField,
   itemsMessage,
@@ -27,29 +16,11 @@ import {
   stringField,
   verbs,
 } from './messages.ts'
-import { decodePlacement } from './placement.ts'
-import { Replica } from './replica.ts'
-import type { ReplicaDirs } from './replica-dirs.ts'
-import {
-  metadataFileName,
-  type ReplicaMetadata,
-  readMetadata,
-  writeMetadata,
-} from './replica-metadata.ts'
+import type { Replica } from './replica.ts'
+import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
 import { SharedTimeouts } from './shared-timeouts.ts'
 
-export interface LogServerOptions {
-  readonly net: Net
-  readonly disk: Disk
-  readonly clock: Clock
-  /** The id of the data directory; see placement.ts. */
-  readonly store: string
-  /** Directory of the replicas; the same as the root of `files`. */
-  readonly root: string
-  /** Creates and opens the segment files in `root`. */
-  readonly files: FileLogletProvider
-  /** Without it, all segment files are in `root`. */
-  readonly dirs?: ReplicaDirs
+export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOptions {
   /** Called when the disk becomes full, and when it has space again. */
   readonly onFull?: (isFull: boolean) => void
   /** Called once for each replica in which a read finds a corrupt entry. */
@@ -57,21 +28,21 @@ export interface LogServerOptions {
 }
 
 const waitMsMax = 5000
-const idPattern = /^[a-z0-9][a-z0-9.-]{0,39}$/
 
 export class LogServer {
+  private readonly repair: RepairService
   private readonly options: LogServerOptions
-  private readonly replicas = new Map<string, Promise<Replica>>()
-  private readonly corrupt = new Map<string, Replica>()
+  private readonly replicas: ReplicaStore
+  private readonly corrupt = new Set<string>()
   private readonly closing = new AbortController()
   private readonly timeouts: SharedTimeouts
   private readonly unregisters: readonly (() => void)[]
-  /** Serializes creates and removes per loglet id. */
-  private readonly queues = new Map<string, Promise<unknown>>()
   private isDiskFull = false
 
   constructor(options: LogServerOptions) {
     this.options = options
+    this.replicas = new ReplicaStore(options)
+    this.repair = new RepairService(options, this.replicas, id => this.markCorrupt(id))
     this.timeouts = new SharedTimeouts(options.clock, this.closing.signal)
     const serve = (verb: string, handle: (request: Message) => Promise<Message>): (() => void) =>
       options.net.handle(verb, async (_, request) => handle(request))
@@ -96,63 +67,32 @@ export class LogServer {
     return this.isDiskFull
   }
 
-  /** Ids of the replicas in which reads have found a corrupt entry since this server started. */
+  /** Ids of the replicas with a corrupt entry that was found since this server started, and is not repaired yet. */
   get corruptReplicas(): readonly string[] {
-    return [...this.corrupt].flatMap(([id, replica]) => (replica.isCorrupt ? [id] : []))
+    for (const id of this.corrupt)
+      if (this.replicas.loaded(id)?.files.isCorrupt !== true) this.corrupt.delete(id)
+    return [...this.corrupt]
   }
 
   /** Stops serving and closes every replica. */
   async close(): Promise<void> {
     for (const stop of this.unregisters) stop()
     this.closing.abort()
-    await Promise.allSettled(this.queues.values())
-    await Promise.allSettled([...this.replicas.values()].map(async r => (await r).close()))
+    await this.repair.close()
+    await this.replicas.close()
   }
 
   private async create(request: Message): Promise<Message> {
-    const id = this.validatedId(request)
-    return this.serialize(id, async () => {
-      const metadata = await this.readMetadata(id)
-      if (metadata?.removed === true)
-        throw new NativeError(nativeErrors.unknownLoglet, `loglet ${id} was removed`)
-      if (metadata === undefined) await this.createReplica(id, request)
-      return stateMessage((await this.open(id)).state)
-    })
+    const id = this.replicas.validatedId(request)
+    const options = request.options as Readonly<Record<string, string>>
+    const replica = await this.replicas.create(id, stringField(request, 'placement'), options)
+    return stateMessage(replica.state)
   }
 
   private async seal(request: Message): Promise<Message> {
-    const id = this.validatedId(request)
-    if (!this.replicas.has(id) && (await this.readMetadata(id)) === undefined)
+    if (await this.replicas.isAbsent(this.replicas.validatedId(request)))
       await this.create({ ...request, options: {} })
     return stateMessage(await (await this.replica(request)).seal())
-  }
-
-  private async createReplica(id: string, request: Message): Promise<void> {
-    const { dirs, disk, root } = this.options
-    const placement = stringField(request, 'placement')
-    decodePlacement(placement)
-    const options = request.options as Readonly<Record<string, string>>
-    const params: LogletParams = { kind: 'file', options }
-    const create = async (files: FileLogletProvider): Promise<FileLoglet> => {
-      try {
-        return await files.create(id, params)
-      } catch (error) {
-        if (!(error instanceof LogletExistsError)) throw error
-        // The replica was only half created and never reported, so it is empty.
-        await files.remove(id)
-        return files.create(id, params)
-      }
-    }
-    const { loglet, ...location } = (await dirs?.create(id, create)) ?? {
-      loglet: await create(this.options.files),
-    }
-    if ('dir' in location) await makeDir(disk, `${root}/${id}`)
-    await this.writeMetadata(id, { placement, options, ...location })
-    const { incarnation } = decodePlacement(placement).sequencer
-    this.replicas.set(
-      id,
-      Replica.open(loglet, incarnation, { acksEarly: acksEarly(params), cut: false }),
-    )
   }
 
   private async storeEntries(request: Message): Promise<Message> {
@@ -200,13 +140,14 @@ export class LogServer {
     const items = await (request.headOffset === undefined
       ? replica.read(from, to, maxBytes)
       : replica.readHeads(from, to, maxBytes, countField(request, 'headOffset')))
-    if (replica.isCorrupt) this.markCorrupt(stringField(request, 'id'), replica)
+    this.markCorrupt(stringField(request, 'id'))
     return { items: itemsMessage(items), ...stateMessage(replica.state) }
   }
 
-  private markCorrupt(id: string, replica: Replica): void {
-    if (this.corrupt.has(id) || !this.replicas.has(id)) return
-    this.corrupt.set(id, replica)
+  /** Reports the replica if the last read has found it corrupt. */
+  private markCorrupt(id: string): void {
+    if (this.corrupt.has(id) || this.replicas.loaded(id)?.files.isCorrupt !== true) return
+    this.corrupt.add(id)
     this.options.onCorrupt?.(id)
   }
 
@@ -224,107 +165,15 @@ export class LogServer {
     }
   }
 
-  private remove(request: Message): Promise<Message> {
-    const id = this.validatedId(request)
-    return this.serialize(id, async () => {
-      const { disk, root, files, dirs } = this.options
-      const metadata = await this.readMetadata(id)
-      if (metadata?.removed === true) return {}
-      const open = this.replicas.get(id)
-      this.replicas.delete(id)
-      this.corrupt.delete(id)
-      await open?.then(replica => replica.close()).catch(() => {})
-      // Write the tombstone first: after a crash in between, the files that remain are never opened again.
-      await makeDir(disk, `${root}/${id}`)
-      await this.writeMetadata(id, { removed: true })
-      await files.clear(id, metadataFileName)
-      await dirs?.remove(id)
-      return {}
-    })
+  private async remove(request: Message): Promise<Message> {
+    await this.replicas.remove(this.replicas.validatedId(request))
+    return {}
   }
 
   /** The replica that a request refers to, after applying the request's `knownTail`. */
   private async replica(request: Message): Promise<Replica> {
-    const id = this.validatedId(request)
-    await this.queues.get(id)
-    const replica = await this.open(id)
+    const replica = await this.replicas.get(this.replicas.validatedId(request))
     if (request.knownTail !== undefined) replica.observeKnownTail(countField(request, 'knownTail'))
     return replica
   }
-
-  private open(id: string): Promise<Replica> {
-    let replica = this.replicas.get(id)
-    if (replica === undefined) {
-      replica = this.load(id)
-      this.replicas.set(id, replica)
-      replica.catch(() => {
-        if (this.replicas.get(id) === replica) this.replicas.delete(id)
-      })
-    }
-    return replica
-  }
-
-  private async load(id: string): Promise<Replica> {
-    const metadata = await this.readMetadata(id)
-    if (metadata?.placement === undefined)
-      throw new NativeError(nativeErrors.unknownLoglet, `there is no loglet ${id} here`)
-    const params: LogletParams = { kind: 'file', options: metadata.options ?? {} }
-    const { incarnation } = decodePlacement(metadata.placement).sequencer
-    try {
-      const files = this.filesOf(id, metadata)
-      const cut = metadata.cut === true || (await files.lacksTail(id, params))
-      if (cut && metadata.cut !== true) await this.writeMetadata(id, { ...metadata, cut })
-      const loglet = await files.openCopy(id, params)
-      return await Replica.open(loglet, incarnation, { acksEarly: acksEarly(params), cut })
-    } catch (error) {
-      if (error instanceof LogletLostError)
-        throw new NativeError(nativeErrors.unknownLoglet, error.message)
-      throw error
-    }
-  }
-
-  /** @throws {NativeError} when the request is for another data directory, or the id is invalid */
-  private validatedId(request: Message): string {
-    const id = stringField(request, 'id')
-    if (!idPattern.test(id)) throw new NativeError('INVALID_REQUEST', 'the loglet id is invalid')
-    if (this.closing.signal.aborted)
-      throw new NativeError(nativeErrors.closing, 'the log server is closing')
-    if (stringField(request, 'store') !== this.options.store)
-      throw new NativeError(
-        nativeErrors.unknownLoglet,
-        `the data directory here is ${this.options.store}, not ${stringField(request, 'store')}`,
-      )
-    return id
-  }
-
-  private readMetadata(id: string): Promise<ReplicaMetadata | undefined> {
-    return readMetadata(this.options.disk, `${this.options.root}/${id}`)
-  }
-
-  private writeMetadata(id: string, metadata: ReplicaMetadata): Promise<void> {
-    return writeMetadata(this.options.disk, `${this.options.root}/${id}`, metadata)
-  }
-
-  /** @throws {LogletLostError}, {LogletUnavailableError} if its log directory is lost or offline */
-  private filesOf(id: string, { dir }: ReplicaMetadata): FileLogletProvider {
-    const { dirs, files } = this.options
-    if (dir === undefined) return files
-    if (dirs === undefined) throw new LogletLostError(`there is no log directory ${dir}`, 'unknown')
-    return dirs.filesOf(id, dir)
-  }
-
-  private serialize<T>(id: string, work: () => Promise<T>): Promise<T> {
-    const done = (this.queues.get(id) ?? Promise.resolve()).catch(() => {}).then(work)
-    const settled = done.then(
-      () => {},
-      () => {},
-    )
-    this.queues.set(id, settled)
-    void settled.then(() => {
-      if (this.queues.get(id) === settled) this.queues.delete(id)
-    })
-    return done
-  }
 }
-
-const acksEarly = (params: LogletParams): boolean => syncIntervalOf(params) !== undefined

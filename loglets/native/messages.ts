@@ -83,6 +83,11 @@ export interface ReplicaState {
   readonly trimmed: number
   /** A power failure may have destroyed entries past this replica's tail. Such a replica is sealed. */
   readonly cut: boolean
+  /**
+   * Where the chain has ended the loglet, if a backfill has told this replica. It is sealed then, and its `tail` does
+   * not include the backfilled entries.
+   */
+  readonly end?: number | undefined
 }
 
 /**
@@ -98,11 +103,26 @@ export function parseState(message: Message): ReplicaState {
     knownTail: countField(message, 'knownTail'),
     trimmed: countField(message, 'trimmed'),
     cut: message.cut === true,
+    end: message.end === undefined ? undefined : countField(message, 'end'),
   }
 }
 
-export function stateMessage({ tail, sealed, knownTail, trimmed, cut }: ReplicaState): Message {
-  return { tail, sealed, knownTail, trimmed, ...(cut ? { cut } : {}) }
+export function stateMessage({
+  tail,
+  sealed,
+  knownTail,
+  trimmed,
+  cut,
+  end,
+}: ReplicaState): Message {
+  return {
+    tail,
+    sealed,
+    knownTail,
+    trimmed,
+    ...(cut ? { cut } : {}),
+    ...(end === undefined ? {} : { end }),
+  }
 }
 
 /** A non-negative safe integer. @throws {NativeError} */

@@ -1,6 +1,6 @@
 // The nodes of one native loglet: its sequencer, bound to one incarnation of one process, and its 2f+1 log servers.
-// Written into the chain when the loglet is created and never changed: a different sequencer or different servers need
-// a new loglet.
+// Written into the chain when the loglet is created. While it is open, a different sequencer or different servers need
+// a new loglet. Once the chain has ended it, a server can be replaced by one that has fetched its entries.
 
 import { LogletSpecError } from '../contract.ts'
 import { type NodeId, nodeIdPattern } from '../ports/net.ts'

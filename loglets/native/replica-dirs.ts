@@ -8,6 +8,7 @@ import { isNoSpace } from '../file/segment-create.ts'
 import { makeDir } from '../metastore/atomic-file.ts'
 import { segmentIdOf } from '../registry.ts'
 import {
+  metadataFileName,
   type ReplicaMetadata,
   readMetadata,
   readReplicaDirs,
@@ -45,10 +46,28 @@ export class ReplicaDirs {
   /** The replicas in directories that are offline or lost, newest first. */
   lost(): readonly string[] {
     const { dirs } = this.provider
-    const isLost = (id: string): boolean => (dirs.get(id)?.state ?? 'offline') === 'offline'
+    const isLost = (id: string): boolean => this.find(id) === undefined
     if (dirs.lostIds.size === 0 && !dirs.all.some(({ id }) => isLost(id))) return []
     const ids = [...this.located].flatMap(([id, dir]) => (isLost(dir) ? [id] : []))
     return ids.sort().reverse().slice(0, lostReportedMax)
+  }
+
+  /** The directory with this id; undefined if it is offline or lost. */
+  find(dir: string): LogDir | undefined {
+    const found = this.provider.dirs.get(dir)
+    return found?.state === 'offline' ? undefined : found
+  }
+
+  /** The directories that get new replicas, by free space as of now. */
+  async targets(): Promise<readonly LogDir[]> {
+    await Promise.all(this.provider.dirs.all.map(dir => dir.refresh()))
+    return this.provider.dirs.targets()
+  }
+
+  /** Records the directory that a replica's metadata names now. */
+  locate(id: string, dir: string): void {
+    if (dir === dataDirId) this.located.delete(id)
+    else this.located.set(id, dir)
   }
 
   /** Creates the files of a replica with `create`, and returns them with the `dir` for its metadata. */
@@ -88,22 +107,28 @@ export class ReplicaDirs {
     return this.provider.filesOf(this.provider.dirOf(id, dir))
   }
 
-  /** Deletes the files of a replica that has a tombstone. */
-  async remove(id: string): Promise<void> {
-    if (this.located.delete(id)) await this.deleteRemoved()
+  /** Deletes the files of a replica from the directories that are not offline, except from the one named `kept`. */
+  async remove(id: string, kept?: string): Promise<void> {
+    if (kept === undefined) this.located.delete(id)
+    for (const dir of this.provider.dirs.all) {
+      if (dir.id === kept || dir.state === 'offline') continue
+      const files = this.provider.filesOf(dir)
+      await (dir.id === dataDirId ? files.clear(id, metadataFileName) : files.remove(id))
+    }
   }
 
-  /** Also finds the replicas that were removed while their directory was offline, or just before a crash. */
+  /** Deletes the replicas that were removed or replaced while their directory was offline, or just before a crash. */
   private async deleteRemoved(): Promise<void> {
     const { all, data } = this.provider.dirs
     for (const dir of all) {
       if (dir === data || dir.state === 'offline') continue
       for (const id of await dir.disk.list(logletsRoot)) {
-        if (this.located.has(id)) continue
+        if (this.located.get(id) === dir.id) continue
         const metadata = await readMetadata(data.disk, `${logletsRoot}/${id}`).catch(
           () => undefined,
         )
-        if (metadata?.removed === true) await this.provider.filesOf(dir).remove(id)
+        const isReplaced = metadata?.complete === true && metadata.dir !== dir.id
+        if (metadata?.removed === true || isReplaced) await this.provider.filesOf(dir).remove(id)
       }
     }
   }

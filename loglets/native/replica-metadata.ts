@@ -19,6 +19,14 @@ export interface ReplicaMetadata {
    * recovery removes the evidence.
    */
   readonly cut?: boolean
+  /** See `ReplicaState.end`. */
+  readonly end?: number
+  /** The newest chain version for which it was backfilled. Only a later chain can show that it is unused. */
+  readonly version?: number
+  /** The id of the log directory that it is being copied to. */
+  readonly nextDir?: string
+  /** A backfill has completed it, so its files in other log directories may be deleted. */
+  readonly complete?: boolean
 }
 
 const format = 1

@@ -5,7 +5,7 @@
 //
 // Entries reported as `stored` meet the loglet's durability guarantee. After the seal only repairs are written. A
 // position is accepted only when everything before it is here or committed elsewhere. Below `knownTail` the replica may
-// have holes, which read as `lost`, meaning "not on this server".
+// have holes, which read as `lost`, meaning "not on this server", until they are backfilled (replica-files.ts).
 
 import {
   type Entry,
@@ -14,17 +14,19 @@ import {
   LogletRefusedError,
   LogletSealedError,
   LogletUnavailableError,
-  type Position,
   position,
   type Slice,
   type SliceResult,
   type TailState,
 } from '../contract.ts'
 import { headOf } from '../entry-head.ts'
+import { entryBytes } from '../entry-size.ts'
 import type { FileLoglet } from '../file/file-loglet.ts'
+import { recordHeaderBytes } from '../file/format.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { HeadCache } from './head-cache.ts'
 import type { ReplicaState, StoreStatus } from './messages.ts'
+import { ReplicaFiles } from './replica-files.ts'
 
 export interface StoreRequest {
   readonly incarnation: string
@@ -43,6 +45,9 @@ export interface ReplicaOptions {
 }
 
 export class Replica {
+  readonly files: ReplicaFiles
+  /** See {@link ReplicaState.end}. */
+  end: number | undefined
   private readonly loglet: FileLoglet
   private readonly incarnation: string
   /** Kept in memory only: after a restart, only trimmed positions are known to be committed. */
@@ -55,8 +60,6 @@ export class Replica {
   private sealing = false
   /** Set once a reader has said where the heads start, and until the seal. */
   private heads: HeadCache | undefined
-  /** The highest position whose entry failed its checksum. */
-  private corruptAt = -1
   private waiters: (() => void)[] = []
 
   private readonly options: ReplicaOptions
@@ -74,6 +77,7 @@ export class Replica {
     this.local = new TailWatch(tail, sealed)
     this.staged = tail
     this.sealing = sealed
+    this.files = new ReplicaFiles(loglet, () => this.local.tail)
   }
 
   static async open(
@@ -82,8 +86,14 @@ export class Replica {
     options: ReplicaOptions = { acksEarly: false, cut: false },
   ): Promise<Replica> {
     const replica = new Replica(loglet, incarnation, await loglet.checkTail(), options)
-    // A cut replica must not count for the entries that it lacks, and it cannot accept later ones.
-    if (options.cut) await replica.seal()
+    try {
+      await replica.files.load()
+      // A cut replica must not count for the entries that it lacks, and it cannot accept later ones.
+      if (options.cut) await replica.seal()
+    } catch (error) {
+      await replica.close()
+      throw error
+    }
     return replica
   }
 
@@ -94,6 +104,7 @@ export class Replica {
       knownTail: this.known.tail,
       trimmed: this.loglet.trimPoint,
       cut: this.options.cut,
+      end: this.end,
     }
   }
 
@@ -176,20 +187,9 @@ export class Replica {
     return this.state
   }
 
-  /** Items of `[from, min(to, local tail))`, up to the first hole after `from`. `lost` means "not on this server". */
-  async read(from: number, to: number, maxBytes: number): Promise<readonly LogItem[]> {
-    const limit = Math.min(to, this.local.tail)
-    if (from >= limit) return [{ kind: 'gap', gap: 'lost', from: position(from), to: position(to) }]
-    const items = await this.loglet.readNext(position(from), position(limit), maxBytes)
-    for (const item of items)
-      if (item.kind === 'gap' && item.gap === 'lost' && (await this.isStored(item.from)))
-        this.corruptAt = Math.max(this.corruptAt, item.from)
-    return items
-  }
-
-  /** True while it has an entry that a read found to be corrupt. */
-  get isCorrupt(): boolean {
-    return this.corruptAt >= this.loglet.trimPoint
+  /** Items of `[from, to)`, up to the first hole after `from`. `lost` means "not on this server". */
+  read(from: number, to: number, maxBytes: number): Promise<readonly LogItem[]> {
+    return from < to ? this.files.read(from, to, maxBytes) : Promise.resolve([])
   }
 
   /** Like `read`, but cuts entries after their heads. Heads that are not cached come from verified whole entries. */
@@ -217,12 +217,8 @@ export class Replica {
     return this.heads.read(from, to, maxBytes)
   }
 
-  async readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
-    // Read the tail once, so that entries stored during the disk read do not change the result.
-    const { tail } = this.local
-    const found = await this.loglet.readSlices(slices.filter(s => s.position < tail))
-    let next = 0
-    return slices.map(s => (s.position < tail ? (found[next++] as SliceResult) : { gap: 'lost' }))
+  readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
+    return this.files.readSlices(slices)
   }
 
   /** Everything below `before` is committed, so this replica no longer needs the entries that it lacks there. */
@@ -231,20 +227,16 @@ export class Replica {
     await Promise.all(this.stage(before, [], false))
     while (this.local.tail < before && this.writing > 0) await this.progress()
     await this.loglet.prefixTrim(position(Math.min(before, this.local.tail)))
+    await this.files.deleteTrimmed()
     return this.state
   }
 
   async close(): Promise<void> {
+    await this.files.close()
     await this.loglet.close()
     const closed = new LogletSealedError('the log server is closing', 'unknown')
     this.known.end(closed)
     this.local.end(closed)
-  }
-
-  /** Tells a corrupt entry from a skipped one: slices are not verified. */
-  private async isStored(at: Position): Promise<boolean> {
-    const [slice] = await this.loglet.readSlices([{ position: at, start: 0, length: 1 }])
-    return slice instanceof Uint8Array
   }
 
   /** Starts writing the entries that are not staged yet. */
@@ -252,6 +244,7 @@ export class Replica {
     const writes: Promise<void>[] = []
     if (at > this.staged) {
       // Allowed by `knownTail`: the entries in between are committed on other servers.
+      this.files.onSkip(this.staged, at)
       this.staged = at
       writes.push(this.trackWrite(this.loglet.skipTo(position(at)), at))
     }
@@ -260,6 +253,7 @@ export class Replica {
       if (entryAt < this.staged) return
       this.staged = entryAt + 1
       this.heads?.add(entryAt, entry)
+      this.files.onAppend(recordHeaderBytes + entryBytes(entry))
       writes.push(
         this.trackWrite(this.loglet.appendAt(entry, { at: entryAt, repair }), entryAt + 1),
       )

@@ -28,6 +28,8 @@ export async function sealedEnd(
   responses: readonly ServerResponse<ReplicaState>[],
   signal?: AbortSignal,
 ): Promise<TailState> {
+  const decided = decidedEnd(responses)
+  if (decided !== undefined) return decided
   if (!responses.some(({ value }) => value.cut))
     return { tail: position(await repair(context, responses, signal)), sealed: true }
   const { clock, id, placement, undecided } = context
@@ -36,6 +38,8 @@ export async function sealedEnd(
   const all = await Promise.all(placement.servers.map(server => sealOne(context, server, signal)))
   signal?.throwIfAborted()
   const found = all.filter(response => typeof response !== 'string')
+  const decidedLater = decidedEnd(found)
+  if (decidedLater !== undefined) return decidedLater
   const intact = found.filter(({ value }) => !value.cut).length
   if (intact >= needed)
     return { tail: position(await repair(context, found, signal)), sealed: true }
@@ -48,6 +52,12 @@ export async function sealedEnd(
     )
   const lostFrom = position(await repair(context, found, signal))
   return { tail: position(lostFrom + unsyncedPositionsMax), sealed: true, lostFrom }
+}
+
+/** The chain's end, if a server knows it. The tail of a backfilled replica is no evidence, and needs no repair. */
+function decidedEnd(responses: readonly ServerResponse<ReplicaState>[]): TailState | undefined {
+  const end = responses.find(({ value }) => value.end !== undefined)?.value.end
+  return end === undefined ? undefined : { tail: position(end), sealed: true }
 }
 
 /** `gone`: the server has permanently lost its replica. `silent`: it did not respond. */

@@ -252,7 +252,10 @@ export class ChainView {
     try {
       for (const segment of chain.segments) {
         let reader = this.readers.get(segment.id)
-        if (reader === undefined) {
+        if (
+          reader === undefined ||
+          reader.segment.placement?.join() !== segment.placement?.join()
+        ) {
           reader = await this.openSegment(segment)
           opened.push(reader)
         }
@@ -264,7 +267,7 @@ export class ChainView {
     }
     for (const segment of chain.segments)
       (readers.get(segment.id) as SegmentReader).segment = segment
-    const removed = [...this.readers.values()].filter(reader => !readers.has(reader.id))
+    const removed = [...this.readers.values()].filter(reader => readers.get(reader.id) !== reader)
     this.readers = readers
     this.tailReader = readers.get(lastSegment(chain).id) as SegmentReader
     this.current = chain

@@ -18,6 +18,7 @@ import {
   type Segment,
   segmentByIndex,
   startOf,
+  withPlacements,
 } from '../chain.ts'
 
 import {
@@ -346,6 +347,19 @@ export class VirtualLog {
     const request = { index, spec: newSpec, scope: this.scope, trimPoint: () => this.trimPoint }
     const installed = await this.track(modifySegment(this.view, this.lifecycle, request, options))
     return { installed }
+  }
+
+  /**
+   * Gives sealed segments new placements, by loglet id, if the chain is still at `version`. The new servers must have
+   * the entries. Returns false if the chain has changed, which includes this change after a lost response.
+   */
+  async replacePlacements(
+    version: number,
+    placements: ReadonlyMap<string, readonly string[]>,
+  ): Promise<boolean> {
+    const step = (chain: Chain): Chain =>
+      chain.version === version ? withPlacements(chain, placements) : chain
+    return (await this.track(this.view.change(step, () => false))).installed
   }
 
   /**

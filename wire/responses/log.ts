@@ -79,6 +79,12 @@ export interface LostSegmentCopies {
   readonly gone: readonly string[]
 }
 
+/** A segment with replicas that lack entries, or are not checked yet, although their nodes are up. */
+export interface LaggingReplicas {
+  readonly index: number
+  readonly nodes: readonly string[]
+}
+
 /** A cluster node, as seen by one broker. */
 export interface ClusterNodeStatus {
   readonly node: string

@@ -22,6 +22,7 @@ import type {
 } from './groups.ts'
 import type {
   ClusterNodeStatus,
+  LaggingReplicas,
   LogDescription,
   LogDirDrain,
   LogSwitch,
@@ -101,6 +102,7 @@ export interface Responses {
   describeCluster: {
     nodes: readonly ClusterNodeStatus[]
     lostCopies?: readonly LostSegmentCopies[]
+    lagging?: readonly LaggingReplicas[]
   }
   addNode: { node: string; peerUrl: string }
   removeNode: { node: string }

@@ -55,14 +55,14 @@ function remove(node: string, { url, format }: GlobalOptions): Promise<void> {
 
 function describe({ url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
-    const { nodes, lostCopies = [] } = await client.admin().describeCluster()
+    const { nodes, lostCopies = [], lagging = [] } = await client.admin().describeCluster()
     const log = await client.admin().describeLog()
     warnIfStale(log, { url, format })
     const { segments } = log
     const last = segments.at(-1)
     const placement = last?.directories === undefined ? (last?.placement ?? []) : []
     if (format === 'json') {
-      await writeJson({ nodes, segment: last?.index ?? null, placement, lostCopies })
+      await writeJson({ nodes, segment: last?.index ?? null, placement, lostCopies, lagging })
       return
     }
     if (nodes.length === 0) {
@@ -83,6 +83,9 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
     })
     const header = ['NODE', 'STATE', 'CLIENT URL', 'VERSION', 'SEQUENCERS', 'REPLICAS']
     await writeText(formatTable(header, rows) + formatLogDirsByNode(nodes))
+    const behind = lagging.map(segment => [segment.index, segment.nodes.join(', ')])
+    if (behind.length > 0)
+      await writeText(`\n${formatTable(['SEGMENT', 'NOT IN SYNC ON'], behind)}`)
     if (lostCopies.length === 0) return
     const lost = lostCopies.map(({ index, copies, wanted, gone }) => [
       index,

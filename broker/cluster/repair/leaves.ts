@@ -1,0 +1,60 @@
+// The native loglets that make up a segment, and the positions that each must hold according to the chain.
+
+import { lostEndOf, type Segment } from '../../../loglets/chain.ts'
+import { decodePlacement, type NativePlacement } from '../../../loglets/native/placement.ts'
+import { leafIdsOf } from '../../../loglets/registry.ts'
+import { isStriped, leafKindOf, parseSpec, withLeaves } from '../../../loglets/spec.ts'
+import { globalOf, localBelow } from '../../../loglets/striped/stripe-map.ts'
+
+export interface Leaf extends NativePlacement {
+  readonly segment: Segment
+  /** Its index in the segment's placement. */
+  readonly leaf: number
+  readonly id: string
+  /** The chain records the positions below as trimmed. */
+  readonly from: number
+  /** The end of its entries, which is `end` unless the last ones were lost. Both are undefined while it is open. */
+  readonly to: number | undefined
+  readonly end: number | undefined
+  readonly toLsn: (position: number) => number
+  /** The number of its positions below an LSN. */
+  readonly toPosition: (lsn: number) => number
+}
+
+const cache = new WeakMap<Segment, readonly Leaf[]>()
+
+/** Empty for a segment that is not on log servers. */
+export function nativeLeaves(segment: Segment): readonly Leaf[] {
+  const leaves = cache.get(segment) ?? findLeaves(segment)
+  cache.set(segment, leaves)
+  return leaves
+}
+
+function findLeaves(segment: Segment): readonly Leaf[] {
+  const { spec, placement = [], start, end } = segment
+  if (placement.length === 0 || leafKindOf(spec) !== 'native') return []
+  const widths: number[] = []
+  for (let at = withLeaves(parseSpec(spec), placement.length); isStriped(at); at = at.inner)
+    widths.push(at.stripes)
+  return leafIdsOf(segment.id, spec, placement).map((id, leaf) => {
+    // Nested stripes interleave like the stripes of a single level, in another order.
+    const path = id.split('.').slice(1).map(Number)
+    const stripe = path.reduceRight(
+      (inner, i, depth) => globalOf(i, inner, widths[depth] as number),
+      0,
+    )
+    const toPosition = (lsn: number): number =>
+      localBelow(stripe, Math.min(lsn, end ?? lsn) - start, placement.length)
+    return {
+      ...decodePlacement(placement[leaf]),
+      segment,
+      leaf,
+      id,
+      from: toPosition((segment.isTrimmed === true ? end : segment.trimmedTo) ?? start),
+      to: end === undefined ? undefined : toPosition(lostEndOf(segment)?.from ?? end),
+      end: end === undefined ? undefined : toPosition(end),
+      toLsn: position => start + globalOf(stripe, position, placement.length),
+      toPosition,
+    }
+  })
+}

@@ -1,0 +1,73 @@
+// A broker's requests about one replica (loglets/native/backfill/repair-messages.ts).
+
+import {
+  type BackfillRequest,
+  parseStatus,
+  type ReplicaStatus,
+  rangesField,
+  repairVerbs,
+} from '../../../loglets/native/backfill/repair-messages.ts'
+import { countField } from '../../../loglets/native/messages.ts'
+import { encodePlacement, type LogServerId } from '../../../loglets/native/placement.ts'
+import { intersect, type Ranges, union } from '../../../loglets/native/ranges.ts'
+import type { Message, Net } from '../../../loglets/ports/net.ts'
+import type { LeafSurvey } from './inventories.ts'
+import { replicaBytes } from './repair-plan.ts'
+
+const timeoutMs = 30_000
+
+/** Each method throws a NetError, a RemoteError or the signal's reason. */
+export class RepairCalls {
+  private readonly net: Net
+  private readonly signal: AbortSignal
+
+  constructor(net: Net, signal: AbortSignal) {
+    this.net = net
+    this.signal = signal
+  }
+
+  /** Copies for a few seconds at most. `version` must be that of a chain with this leaf. */
+  async backfill(
+    leaf: LeafSurvey,
+    server: LogServerId,
+    fields: Pick<BackfillRequest, 'wanted' | 'version' | 'leave'>,
+  ): Promise<ReplicaStatus> {
+    const { id, sequencer, trimmed, end, replicas } = leaf
+    // Prefer a local copy, and spare the sequencer's node, which sends the most.
+    const cost = ({ node }: LogServerId): number =>
+      node === server.node ? 0 : node === sequencer.node ? 2 : 1
+    const sources = replicas.flatMap(each => ((each.held?.length ?? 0) > 0 ? [each.server] : []))
+    const servers = sources.length > 0 ? sources.sort((a, b) => cost(a) - cost(b)) : [server]
+    const placement = encodePlacement({ sequencer, servers })
+    const request: BackfillRequest = {
+      ...fields,
+      id,
+      placement,
+      trimmed,
+      end,
+      bytes: replicaBytes(leaf),
+    }
+    return parseStatus(await this.call(server, repairVerbs.backfill, request))
+  }
+
+  /** Has the server read its whole replica. Returns the required positions that it found corrupt or missing. */
+  async verify({ id, required }: LeafSurvey, server: LogServerId): Promise<Ranges> {
+    const gaps: Ranges[] = []
+    for (let from = 0, end = required[0]?.[1] ?? 0; from < end; ) {
+      const page = await this.call(server, repairVerbs.verify, { id, from })
+      gaps.push(rangesField(page, 'gaps'))
+      from = countField(page, 'next')
+      end = Math.min(end, countField(page, 'end'))
+    }
+    return intersect(required, union(gaps))
+  }
+
+  /** Removes a replica that the chain at `version` does not use. */
+  async collect(server: LogServerId, id: string, version: number): Promise<void> {
+    await this.call(server, repairVerbs.collect, { id, version })
+  }
+
+  private call({ node, store }: LogServerId, verb: string, request: Message): Promise<Message> {
+    return this.net.call(node, verb, { ...request, store }, { timeoutMs, signal: this.signal })
+  }
+}

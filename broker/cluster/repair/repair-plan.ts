@@ -1,0 +1,253 @@
+// Decides what a leaf needs to be fully replicated. Pure, so that all brokers report the same progress.
+//
+//   a server of its placement lacks entries           that server fetches them
+//   a server is gone or draining, or one is missing   another server fetches all entries, then the placement changes
+//
+// A server that is only down keeps its replicas. The placement of the open segment is the placement monitor's job.
+
+import type { Segment } from '../../../loglets/chain.ts'
+import type { ReplicaStatus } from '../../../loglets/native/backfill/repair-messages.ts'
+import type { LogServerId } from '../../../loglets/native/placement.ts'
+import {
+  countPositions,
+  covers,
+  intersect,
+  type Ranges,
+  span,
+  subtract,
+  union,
+} from '../../../loglets/native/ranges.ts'
+import type { NodeId } from '../../../loglets/ports/net.ts'
+import { type LeafSurvey, type ReplicaSurvey, type Reports, statusOn } from './inventories.ts'
+
+export interface PlanInput {
+  readonly reports: Reports
+  /** The nodes that have joined and run a log server, up or not. */
+  readonly logServers: readonly NodeId[]
+  readonly draining: readonly NodeId[]
+  /** How many replicas a leaf should get if its segment was created with too few; otherwise 0. */
+  readonly growTo: (segment: Segment, leaf: number) => number
+}
+
+export interface Backfill {
+  readonly server: LogServerId
+  readonly wanted: Ranges
+}
+
+export interface PlacementChange {
+  readonly servers: readonly LogServerId[]
+  /** Those of them that must have all `available` positions first. */
+  readonly awaited: readonly LogServerId[]
+  /** They have reported that they do. */
+  readonly isReady: boolean
+  /** It drops an intact replica without a replacement. */
+  readonly isShrinking: boolean
+}
+
+export interface LeafPlan {
+  readonly leaf: LeafSurvey
+  /** The required positions that some replica has. */
+  readonly available: Ranges
+  readonly backfills: readonly Backfill[]
+  /** Whether the placement is wrong. There is no `change` yet if that is blocked. */
+  readonly isMisplaced: boolean
+  readonly change: PlacementChange | undefined
+  /** An estimate of what is left to copy. */
+  readonly bytes: number
+  /** Why it cannot be completed now, starting with the remedy. */
+  readonly blocker: string | undefined
+}
+
+type Reported = { readonly server: LogServerId; readonly status: ReplicaStatus }
+
+/** Undefined if there is nothing to do. */
+export function planLeaf(leaf: LeafSurvey, input: PlanInput): LeafPlan | undefined {
+  const { replicas, required } = leaf
+  const isSealed = leaf.end !== undefined
+  const present = replicas.filter(({ server }) => !isGone(server, input))
+  const kept = present.filter(({ server }) => !isSealed || !input.draining.includes(server.node))
+  const count = isSealed ? replicasWanted(leaf, input) : kept.length
+  const isMisplaced = isSealed && (kept.length < replicas.length || kept.length < count)
+  if (
+    !isMisplaced &&
+    !kept.filter(isReported).some(({ status }) => needsBackfill(leaf, status, required))
+  )
+    return undefined
+
+  const added = isMisplaced ? chooseServers(leaf, kept, input).slice(0, count - kept.length) : []
+  const available = intersect(
+    required,
+    union([...replicas, ...added].map(({ status }) => status?.held ?? [])),
+  )
+  const isAvailable = covers(available, required)
+  const behind = [...kept.filter(isReported), ...added].filter(
+    // What is left of a lost replica may be the only copy of some entries.
+    ({ status }) =>
+      needsBackfill(leaf, status, available) && (isAvailable || status.condition !== 'lost'),
+  )
+  // While entries have no source, a server that is dropped might be the one that could still provide them.
+  const mayChange = isAvailable || (kept.length === replicas.length && available.length > 0)
+  const change =
+    isMisplaced && mayChange
+      ? planChange(leaf, { present, kept, added, count, available })
+      : undefined
+  const unplaced = Math.max(0, count - kept.length - added.length)
+  const missing = behind.map(({ status }) =>
+    countPositions(subtract(wantedOn(leaf, status, required), status.held)),
+  )
+  const copies =
+    unplaced + missing.reduce((sum, n) => sum + n, 0) / Math.max(1, countPositions(required))
+  return {
+    leaf,
+    available,
+    backfills: behind.map(({ server, status }) => ({
+      server,
+      wanted: wantedOn(leaf, status, available),
+    })),
+    isMisplaced,
+    change,
+    bytes: Math.ceil(copies * replicaBytes(leaf)),
+    blocker:
+      describeNoSource(leaf, present, subtract(required, available)) ??
+      behind.map(({ status }) => status.problem).find(problem => problem !== '') ??
+      (isMisplaced ? describeNoTarget(leaf, change, unplaced) : undefined),
+  }
+}
+
+/** Estimates the size of a complete replica. */
+export function replicaBytes({ replicas, required }: LeafSurvey): number {
+  const sizes = replicas.filter(isReported).map(({ status }) => status.bytes)
+  return required.length === 0 ? 0 : Math.max(0, ...sizes)
+}
+
+/** Whether the replica can serve the positions, apart from those that it has trimmed. */
+export function isComplete(status: ReplicaStatus | undefined, positions: Ranges): boolean {
+  return (
+    status?.condition === 'ready' &&
+    covers(status.held, subtract(positions, span(0, status.trimmed)))
+  )
+}
+
+/** Whether the server was removed, or is up with another disk. */
+function isGone({ node, store }: LogServerId, { logServers, reports }: PlanInput): boolean {
+  return !logServers.includes(node) || (reports.get(node)?.store ?? store) !== store
+}
+
+function replicasWanted({ segment, leaf, servers }: LeafSurvey, input: PlanInput): number {
+  const eligible = input.logServers.filter(node => !input.draining.includes(node)).length
+  return Math.max(1, Math.min(eligible, Math.max(servers.length, input.growTo(segment, leaf))))
+}
+
+/** The sequencer of an open leaf creates missing replicas, and sends what is past their tails. */
+function wantedOn({ end }: LeafSurvey, { tail }: ReplicaStatus, positions: Ranges): Ranges {
+  return end === undefined ? intersect(positions, span(0, tail)) : positions
+}
+
+function needsBackfill(leaf: LeafSurvey, status: ReplicaStatus, positions: Ranges): boolean {
+  const isSealed = leaf.end !== undefined
+  if (status.condition !== 'ready') return isSealed && status.condition !== 'checking'
+  const hasMissedRequest = status.trimmed < leaf.trimmed || (isSealed && !status.sealed)
+  return hasMissedRequest || !isComplete(status, wantedOn(leaf, status, positions))
+}
+
+/** The servers that could take a new replica, the best first. */
+function chooseServers(
+  leaf: LeafSurvey,
+  kept: readonly ReplicaSurvey[],
+  input: PlanInput,
+): readonly Reported[] {
+  const { reports, logServers, draining } = input
+  const isFree = (node: NodeId): boolean =>
+    logServers.includes(node) &&
+    !draining.includes(node) &&
+    !kept.some(({ server }) => server.node === node)
+  const candidates = [...reports.values()]
+    .filter(({ node }) => isFree(node))
+    .sort((a, b) => (a.node < b.node ? -1 : 1))
+    .map(({ node, store }) => ({
+      server: { node, store },
+      status: statusOn(reports, { node, store }, leaf.id),
+    }))
+    .filter(isReported)
+  const first = (leaf.segment.index + leaf.leaf) % Math.max(1, candidates.length)
+  // Avoid a server that has just failed, finish a copy that has begun, and give a new disk what the old one had.
+  const rank = ({ server, status }: Reported): number => {
+    if (status.problem !== '') return 3
+    if (status.condition === 'ready' || status.condition === 'checking') return 0
+    return leaf.servers.some(({ node }) => node === server.node) ? 1 : 2
+  }
+  return [...candidates.slice(first), ...candidates.slice(0, first)].sort(
+    (a, b) => rank(a) - rank(b) || b.status.bytes - a.status.bytes,
+  )
+}
+
+function planChange(
+  { replicas }: LeafSurvey,
+  {
+    present,
+    kept,
+    added,
+    count,
+    available,
+  }: {
+    readonly present: readonly ReplicaSurvey[]
+    readonly kept: readonly ReplicaSurvey[]
+    readonly added: readonly Reported[]
+    readonly count: number
+    readonly available: Ranges
+  },
+): PlacementChange | undefined {
+  const next = [...kept, ...added]
+  if (added.length === 0 && next.length < count) return undefined
+  // Servers that have no replacement yet stay listed, first those that still have their replica.
+  const staying = [...new Set([...present, ...replicas])]
+    .filter(({ server }) => !next.some(other => other.server.node === server.node))
+    .slice(0, Math.max(0, count - next.length))
+  const servers = [...next, ...staying].map(({ server }) => server)
+  const awaited = servers.length < replicas.length ? next : added
+  return {
+    servers,
+    awaited: awaited.map(({ server }) => server),
+    isReady: awaited.every(({ status }) => isComplete(status, available)),
+    isShrinking: servers.length < present.length,
+  }
+}
+
+function describeNoSource(
+  { segment, toLsn }: LeafSurvey,
+  present: readonly ReplicaSurvey[],
+  missing: Ranges,
+): string | undefined {
+  const [first] = missing
+  if (first === undefined || present.some(({ status }) => status?.condition === 'checking'))
+    return undefined
+  const end = toLsn((missing.at(-1) ?? first)[1] - 1) + 1
+  const positions = `some positions from ${toLsn(first[0])} to ${end} of segment ${segment.index}`
+  const down = present.flatMap(({ server, status }) => (status === undefined ? [server.node] : []))
+  return down.length > 0
+    ? `start ${down.join(', ')}: no reachable replica has ${positions}`
+    : `restore the lost disks, or discard the positions with \`logloom log trim ${end} --force\`: ` +
+        `no replica has ${positions}`
+}
+
+function describeNoTarget(
+  { segment, replicas }: LeafSurvey,
+  change: PlacementChange | undefined,
+  unplaced: number,
+): string | undefined {
+  if (unplaced > 0)
+    return `start or add a node: no log server can take a new replica of segment ${segment.index}`
+  const down = replicas.find(
+    ({ server, status }) => status === undefined && change?.awaited.includes(server),
+  )
+  return (
+    down &&
+    `start ${down.server.node}: segment ${segment.index} drops a replica only once the others are checked`
+  )
+}
+
+function isReported<T extends { readonly status: ReplicaStatus | undefined }>(
+  replica: T,
+): replica is T & { readonly status: ReplicaStatus } {
+  return replica.status !== undefined
+}

@@ -1,0 +1,368 @@
+// A broker's part in keeping native loglets replicated (architecture.md 4.5). Each broker polls the log servers'
+// inventories for its health and metrics. The broker that monitors the placement also runs the repairs.
+
+import { type Chain, lastSegment, type Segment } from '../../../loglets/chain.ts'
+import type { RepairStats } from '../../../loglets/native/backfill/repair-messages.ts'
+import type { Net, NodeId } from '../../../loglets/ports/net.ts'
+import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
+import { sleepUnless, withTimeout } from '../../../wire/async/abortable.ts'
+import { SerialQueue } from '../../../wire/async/serial-queue.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { LaggingReplicas } from '../../../wire/responses/log.ts'
+import type { VerifyResult } from '../../engine/verify-log.ts'
+import type { Finding } from '../../host/health.ts'
+import { operationsLevel } from '../../state/feature-level.ts'
+import {
+  isPlacementLeader,
+  monitorPlacement,
+  type PlacementMonitorOptions,
+  possibleServers,
+} from '../placement-monitor.ts'
+import {
+  hasFewerReplicas,
+  type MembershipView,
+  possibleAt,
+  type ReplicaCount,
+  replicaCounts,
+} from '../segment-replicas.ts'
+import {
+  Inventories,
+  isCallError,
+  type LeafSurvey,
+  type Reports,
+  surveyLeaf,
+} from './inventories.ts'
+import { type Leaf, nativeLeaves } from './leaves.ts'
+import { RepairCalls } from './repair-calls.ts'
+import {
+  type LaggingReplica,
+  type RepairProgress,
+  repairFindings,
+  summarizePlans,
+} from './repair-findings.ts'
+import { type LeafPlan, planLeaf } from './repair-plan.ts'
+import { type Observation, Repairer, type RepairerOptions } from './repairer.ts'
+import { ReplicaTracker } from './replica-tracker.ts'
+import { verifyReplicas } from './verify-replicas.ts'
+
+export interface ReplicationOptions extends MembershipView, Omit<RepairerOptions, 'log' | 'calls'> {
+  readonly net: Net
+  /** The nodes that have joined and run a log server, up or not. */
+  readonly logServers: () => readonly NodeId[]
+  readonly signal: AbortSignal
+}
+
+const pollMs = 1000
+/** After a change, until the replicas are in sync again or `pollMs` is reached by doubling. */
+const pollMsMin = 20
+/** Brokers without clients append fewer entries than this. */
+const busyEntriesPerSecond = 8
+const levelBlocker = `upgrade and start all nodes: repairing a single replica needs feature level ${operationsLevel}`
+
+export class Replication {
+  private readonly options: ReplicationOptions
+  private readonly inventories: Inventories
+  private readonly calls: RepairCalls
+  private readonly tracker = new ReplicaTracker()
+  private readonly polls = new SerialQueue()
+  private log: VirtualLog | undefined
+  private place: PlacementMonitorOptions['place'] = () => undefined
+  private last: Observation | undefined
+  private refreshing: Promise<boolean> | undefined
+  private wakeUp = new AbortController()
+  private load = { at: 0, tail: Number.POSITIVE_INFINITY, isBusy: true }
+
+  constructor(options: ReplicationOptions) {
+    this.options = options
+    this.inventories = new Inventories(options.net)
+    this.calls = new RepairCalls(options.net, options.signal)
+  }
+
+  /** Whether the feature level allows single replicas to be repaired. */
+  get canRepair(): boolean {
+    return this.options.members().some(({ finalized = 0 }) => finalized >= operationsLevel)
+  }
+
+  /** Runs until the signal is aborted. Never rejects. */
+  async run(log: VirtualLog, place: PlacementMonitorOptions['place']): Promise<void> {
+    const { options } = this
+    this.log = log
+    this.place = place
+    const monitored = {
+      ...options,
+      log,
+      place,
+      self: options.net.self,
+      // Once all nodes are upgraded, the level is about to rise.
+      isRepaired: () =>
+        this.canRepair || (this.isTracking && options.members().length >= options.nodes().size),
+      unusableOn: (segment: Segment) => this.unusableOn(segment),
+    }
+    const unsubscribe = log.onChain(() => this.wake())
+    await Promise.all([
+      this.runPolls(),
+      this.runRepairs(log),
+      monitorPlacement(monitored, options.signal),
+    ])
+    unsubscribe()
+  }
+
+  /** Polls soon. Call it when the membership has changed. */
+  wake(): void {
+    this.wakeUp.abort()
+  }
+
+  /** Asks the log servers which positions they hold intact; by default, of all segments. */
+  async survey(segments?: readonly Segment[]): Promise<readonly LeafSurvey[]> {
+    const { reports, leaves } = await this.poll()
+    return segments === undefined ? leaves : this.surveyLeaves(segments, reports)
+  }
+
+  /** What is left to repair as of the last poll; with a `node`, only in the leaves that are placed on it. */
+  progress(node?: NodeId): RepairProgress {
+    const lagging = new Set(this.lagging().map(({ leaf }) => leaf.id))
+    const isListed = ({ leaf, isMisplaced }: LeafPlan): boolean =>
+      (isMisplaced || lagging.has(leaf.id)) &&
+      (node === undefined || leaf.servers.some(server => server.node === node))
+    const progress = summarizePlans(this.current()?.plans.filter(isListed) ?? [])
+    return progress.segments === 0 || this.canRepair
+      ? progress
+      : { ...progress, blocker: levelBlocker }
+  }
+
+  findings(): readonly Finding[] {
+    return this.isTracking ? repairFindings(this.lagging(), this.progress()) : []
+  }
+
+  /** The segments with replicas that are not in sync although their servers are up. */
+  laggingSegments(): readonly LaggingReplicas[] {
+    const nodes = new Map<number, Set<NodeId>>()
+    for (const { leaf, server } of this.lagging())
+      nodes.set(
+        leaf.segment.index,
+        (nodes.get(leaf.segment.index) ?? new Set<NodeId>()).add(server.node),
+      )
+    return [...nodes].map(([index, names]) => ({ index, nodes: [...names].sort() }))
+  }
+
+  /** How many replicas the log's segments have, and how many of them are in sync. */
+  counts(): readonly ReplicaCount[] {
+    const lagging = new Set(
+      this.lagging().map(({ leaf, server }) => `${leaf.segment.id} ${leaf.leaf} ${server.node}`),
+    )
+    const segments = this.log?.chain.segments ?? []
+    return replicaCounts(this.options, segments, ({ id }, leaf, node) =>
+      lagging.has(`${id} ${leaf} ${node}`),
+    )
+  }
+
+  /** The totals of each log server that responds. */
+  stats(): readonly { readonly node: NodeId; readonly stats: RepairStats }[] {
+    return [...(this.last?.reports.values() ?? [])]
+  }
+
+  /** Reads all replicas, unless a node runs a release that cannot. */
+  async verify(): Promise<VerifyResult['damaged']> {
+    if (!this.isTracking) return []
+    const isInSync = (leaf: Leaf, node: NodeId): boolean =>
+      this.tracker.isInSync(
+        leaf,
+        node,
+        this.last?.reports.get(node)?.incarnation ?? '',
+        this.options.clock.now(),
+      )
+    return verifyReplicas({ calls: this.calls, survey: () => this.survey(), isInSync })
+  }
+
+  /** Moves a node's replicas of a sealed segment out of a log directory. @throws LOG_UNAVAILABLE with the remedy */
+  async moveOut(segmentId: string, node: NodeId, dir: string): Promise<void> {
+    const fail = (cause: string): LogloomError =>
+      new LogloomError('LOG_UNAVAILABLE', `a replica on node ${node} cannot be moved: ${cause}`, {
+        node,
+      })
+    for (let isDone = false; !isDone; ) {
+      const { chain, leaves } = await this.poll()
+      isDone = true
+      for (const leaf of leaves.filter(
+        ({ segment, end }) => segment.id === segmentId && end !== undefined,
+      )) {
+        const { server, status } = leaf.replicas.find(each => each.server.node === node) ?? {}
+        if (server === undefined) continue
+        if (status === undefined) throw fail('the node does not respond')
+        if (status.dir !== dir) continue
+        if (status.condition === 'lost')
+          throw fail('it is lost; wait until `logloom health` shows its repair')
+        isDone = false
+        const request = { wanted: leaf.required, version: chain.version, leave: dir }
+        const { problem } = await this.calls
+          .backfill(leaf, server, request)
+          .catch((error: unknown) => {
+            throw isCallError(error) ? fail(error.message) : error
+          })
+        if (problem !== '') throw fail(problem)
+      }
+    }
+  }
+
+  /** While an older release is running, gaps cannot be repaired, so reporting them would block a rolling upgrade. */
+  private get isTracking(): boolean {
+    return (
+      this.canRepair || this.options.members().every(({ level = 0 }) => level >= operationsLevel)
+    )
+  }
+
+  private async runPolls(): Promise<void> {
+    const { clock, signal } = this.options
+    for (let delayMs = pollMsMin; !signal.aborted; ) {
+      this.wakeUp = new AbortController()
+      await this.poll().catch(this.logFailure('the replicas could not be checked'))
+      await sleepUnless(
+        clock,
+        this.lagging().length > 0 ? delayMs : pollMs,
+        signal,
+        this.wakeUp.signal,
+      )
+      delayMs = this.wakeUp.signal.aborted ? pollMsMin : Math.min(pollMs, delayMs * 2)
+    }
+  }
+
+  private async runRepairs(log: VirtualLog): Promise<void> {
+    const { clock, signal, members, net } = this.options
+    const repairer = new Repairer({ ...this.options, log, calls: this.calls })
+    let handled: Observation | undefined
+    while (!signal.aborted) {
+      const { last } = this
+      // A node that imports its log may have adopted loglets that are not in this chain.
+      const isDue =
+        last !== undefined && last !== handled && !members().some(({ brings }) => brings)
+      handled = last
+      if (isDue && this.canRepair && isPlacementLeader(members(), net.self)) {
+        const step = repairer
+          .run(last)
+          .then(async hasProgressed => hasProgressed && (await this.poll()))
+        if (await step.catch(this.logFailure('replicas could not be repaired'))) {
+          await sleepUnless(clock, pollMsMin, signal)
+          continue
+        }
+      }
+      await sleepUnless(clock, pollMs / 4, signal)
+    }
+  }
+
+  private poll(): Promise<Observation> {
+    const { clock, members, signal } = this.options
+    return this.polls.run(async () => {
+      const log = this.log as VirtualLog
+      const { chain } = log
+      const at = clock.now()
+      const servers = members().flatMap(({ node, store }) =>
+        store === undefined || !this.isTracking ? [] : [{ node, store }],
+      )
+      const reports = await this.inventories.poll(
+        servers,
+        { version: chain.version, isBusy: this.load.isBusy },
+        signal,
+      )
+      const observation = this.observe(chain, reports)
+      const { leaves } = observation
+      // A replica may be missing only because a later chain no longer uses it.
+      const isMissing = leaves.some(({ replicas }) =>
+        replicas.some(({ status }) => status?.condition === 'absent'),
+      )
+      const isOutdated = [...reports.values()].some(({ version }) => version > log.chain.version)
+      const isRefreshed = (isMissing || isOutdated) && (await this.refreshChain(log))
+      if (isRefreshed || !isOutdated)
+        this.tracker.observe(leaves, lastSegment(chain).index, reports, at)
+      this.measureLoad(observation, at)
+      this.last = observation
+      return observation
+    })
+  }
+
+  /** False if the metastore does not respond in time, which has a finding of its own. */
+  private refreshChain(log: VirtualLog): Promise<boolean> {
+    this.refreshing ??= Promise.allSettled([log.refresh()]).then(([{ status }]) => {
+      this.refreshing = undefined
+      return status === 'fulfilled'
+    })
+    return withTimeout(this.options.clock, pollMs, this.refreshing, () => false)
+  }
+
+  private measureLoad({ chain, leaves }: Observation, at: number): void {
+    const elapsedMs = at - this.load.at
+    if (elapsedMs < pollMs) return
+    const open = leaves.filter(({ end }) => end === undefined)
+    const tail = open.reduce(
+      (sum, leaf) => sum + (leaf.required[0]?.[1] ?? leaf.trimmed),
+      lastSegment(chain).start as number,
+    )
+    // The load on a storage backend is not known here.
+    const isBusy =
+      open.length === 0 || ((tail - this.load.tail) * 1000) / elapsedMs >= busyEntriesPerSecond
+    this.load = { at, tail, isBusy }
+  }
+
+  /** The last reports, applied to the current chain. */
+  private current(): Observation | undefined {
+    const { last, log } = this
+    return log === undefined || last?.chain === log.chain
+      ? last
+      : this.observe(log.chain, last?.reports ?? new Map())
+  }
+
+  private observe(chain: Chain, reports: Reports): Observation {
+    // A log has few specs, but may have thousands of segments.
+    const bySpec = new Map<string, readonly number[]>()
+    const growTo = (segment: Segment, leaf: number): number => {
+      const possible = bySpec.get(segment.spec) ?? possibleServers(this.place, segment)
+      bySpec.set(segment.spec, possible)
+      const count = possibleAt(possible, leaf)
+      const isShort = (nativeLeaves(segment)[leaf]?.servers.length ?? 0) < count
+      return isShort && hasFewerReplicas(segment, possible) ? count : 0
+    }
+    const input = {
+      reports,
+      growTo,
+      logServers: this.options.logServers(),
+      draining: chain.draining ?? [],
+    }
+    const leaves = this.surveyLeaves(chain.segments, reports)
+    return { chain, reports, leaves, plans: leaves.flatMap(leaf => planLeaf(leaf, input) ?? []) }
+  }
+
+  private surveyLeaves(segments: readonly Segment[], reports: Reports): readonly LeafSurvey[] {
+    const trimPoint = this.log?.trimPoint ?? 0
+    return segments.flatMap(nativeLeaves).map(leaf => surveyLeaf(leaf, reports, trimPoint))
+  }
+
+  private lagging(): readonly LaggingReplica[] {
+    if (!this.isTracking) return []
+    const now = this.options.clock.now()
+    const members = new Map(this.options.members().map(member => [member.node, member]))
+    return (this.current()?.leaves ?? []).flatMap(leaf =>
+      leaf.replicas.flatMap(replica => {
+        const { node, store } = replica.server
+        const member = members.get(node)
+        const isLagging =
+          member?.store === store && !this.tracker.isInSync(leaf, node, member.incarnation, now)
+        return isLagging ? [{ ...replica, leaf }] : []
+      }),
+    )
+  }
+
+  /** The nodes whose replica of the open segment has lost its files, so that the sequencer cannot catch it up. */
+  private unusableOn({ id }: Segment): readonly NodeId[] {
+    const replicas = this.last?.leaves.flatMap(leaf =>
+      leaf.segment.id === id ? leaf.replicas : [],
+    )
+    return (replicas ?? []).flatMap(({ server, status }) =>
+      status?.condition === 'lost' ? [server.node] : [],
+    )
+  }
+
+  private logFailure(message: string): (error: Error) => undefined {
+    return error => {
+      if (!this.options.signal.aborted) this.options.logger.warn({ error: error.message }, message)
+    }
+  }
+}
