@@ -263,7 +263,7 @@ export class Broker {
       batchesRebalances: commands => batchesRebalances(commands, () => this.peers()),
       hasHeads: () => settings.shared && this.levels.has(scaleOutLevel),
       withOpen: () => this.levels.finalizeCommands(),
-      beforeReopen: () => options.fence?.confirm(),
+      beforeReopen: () => this.beforeReopen(),
       onCommitted: (lsn, entry, ms, index) => this.onCommitted(lsn, entry, ms, index),
       onStage: (stage, ms, commands) => options.observe?.produced?.(stage, ms, commands),
       onFatal,
@@ -389,6 +389,11 @@ export class Broker {
   /** Total size of the pending proposals. */
   get backlogBytes(): number {
     return this.proposer.backlogBytes
+  }
+
+  /** See {@link Proposer.stalledMs}. Infinite while the state cannot be stored. */
+  get stalledMs(): number {
+    return this.persister.stalled ? Number.POSITIVE_INFINITY : this.proposer.stalledMs
   }
 
   /** The bytes in flight that saturate the open segment; 0 if unknown. */
@@ -971,6 +976,15 @@ export class Broker {
     )
     this.options.logger?.error({ code: error.code, node, position }, error.message)
     if (outvoted) this.fail(error)
+  }
+
+  /** A session makes this broker a coordinator, so it gets none while it must reject writes. */
+  private async beforeReopen(): Promise<void> {
+    const { clock, fence } = this.options
+    const { signal } = this.stopping
+    while (this.persister.stalled && !signal.aborted)
+      await sleepUnless(clock, storeRetryAfterMs, signal)
+    await fence?.confirm()
   }
 
   /** Before skipping a lost range, prefers the state of another node that applied the range while it was readable. */

@@ -18,6 +18,7 @@ import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virt
 import { LogloomError } from '../../wire/errors.ts'
 import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
+import type { Gateway } from '../gateway/gateway.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { type Finding, noted } from '../host/health.ts'
@@ -26,7 +27,9 @@ import type { SpaceSource } from '../host/log-space.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { Certificate } from '../security/certificate.ts'
 import { baseLevel, featureLevel, type NodeLevel, scaleOutLevel } from '../state/feature-level.ts'
+import { Availability } from './availability.ts'
 import { awaitLog } from './await-log.ts'
+import { BrokerDirectory } from './broker-directory.ts'
 import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
@@ -88,6 +91,7 @@ export class ClusterNode {
   readonly roster: Roster
   readonly space: SpaceSource
   readonly replication: Replication
+  readonly brokers: BrokerDirectory
   readonly checkpoints: CheckpointExchange
   /** The certificate for peer connections; undefined without TLS. */
   readonly certificate: Certificate | undefined
@@ -100,6 +104,8 @@ export class ClusterNode {
   private readonly sequencers: Sequencers
   private readonly logServer: LogServer | undefined
   private url: string | undefined
+  /** Set once the broker accepts clients. */
+  private availability: Availability | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
   /** The feature level that a member is assumed to have while it is down. */
@@ -190,6 +196,7 @@ export class ClusterNode {
           ),
       notifyChain: changed => this.notifyChain(changed),
     })
+    this.brokers = new BrokerDirectory(() => this.members(), peers)
     this.roster = new Roster({
       net,
       clock,
@@ -214,12 +221,13 @@ export class ClusterNode {
         lostReplicas: dirs.lost(),
         ...(servesLog ? { corruptReplicas: this.logServer?.corruptReplicas ?? [] } : {}),
         ...(standaloneLog !== undefined && this.url === undefined ? { brings: true } : {}),
-        ...(this.url === undefined ? {} : { url: this.url }),
+        ...this.describeBroker(),
         ...(adminToken === undefined ? {} : { adminToken: adminToken.id }),
         ...(adminToken?.created === true ? { madeToken: true } : {}),
       }),
       onChange: () => {
         if (!config.roles.has('broker')) this.followLevel(directory, onFatal)
+        this.brokers.update()
         this.membersChanged()
         this.replication.wake()
       },
@@ -367,10 +375,11 @@ export class ClusterNode {
       .map(node => ({ node, level: up.get(node) ?? this.absentLevel }))
   }
 
-  /** Whether nothing shows that the node is running. */
+  /** Whether nothing shows that the node's broker is serving. */
   isGone(node: NodeId): boolean {
-    const isUp = this.members().some(member => member.node === node)
-    return !isUp && this.discovery?.isPartitioned(node) !== true
+    const member = this.members().find(each => each.node === node)
+    if (member !== undefined) return member.availability === 'withdrawn'
+    return this.discovery?.isPartitioned(node) !== true
   }
 
   /** A node without a broker does not apply the log, so it learns the finalized level from the others. */
@@ -443,13 +452,6 @@ export class ClusterNode {
       .catch(logUnexpected(this.logger, 'end the sessions of stopped brokers', unavailableCodes))
   }
 
-  /** The brokers that are up, in the form sent to clients. */
-  brokers(): readonly { readonly nodeId: NodeId; readonly url: string }[] {
-    return this.members().flatMap(({ node, url }) =>
-      url === undefined ? [] : [{ nodeId: node, url }],
-    )
-  }
-
   /** The other members that run a broker, up or not. */
   otherBrokers(): readonly NodeId[] {
     const { joining } = this.peers
@@ -457,8 +459,10 @@ export class ClusterNode {
   }
 
   /** The log position that each other broker has applied; undefined if it does not respond. */
-  async appliedPositions(): Promise<ReadonlyMap<NodeId, number | undefined>> {
-    const rows = this.otherBrokers().map(async node => {
+  async appliedPositions(
+    nodes = this.otherBrokers(),
+  ): Promise<ReadonlyMap<NodeId, number | undefined>> {
+    const rows = nodes.map(async node => {
       const progress = await this.checkpoints.progressOf(node).catch(() => undefined)
       return [node, progress?.applied] as const
     })
@@ -509,6 +513,7 @@ export class ClusterNode {
     return [
       ...found,
       ...this.replication.findings(),
+      ...(this.availability?.findings() ?? []),
       ...(this.discovery?.findings() ?? []),
       ...(this.movedTo === undefined
         ? []
@@ -575,16 +580,44 @@ export class ClusterNode {
     if (isNew) this.logger.error({ code: error.code, hint: error.hint }, error.message)
   }
 
-  /** Calls `listener` when nodes come up or go down. */
-  onMembers(listener: () => void): void {
-    this.membersChanged = listener
+  /** Announces to the other nodes where clients reach this node's broker, for as long as that can serve them. */
+  announce(url: string, broker: Broker, gateway: Gateway): void {
+    const { brokers, logger, ports, roster } = this
+    const serving = (): readonly NodeId[] =>
+      this.members().flatMap(({ node, url, availability }) =>
+        node === this.self || url === undefined || availability !== undefined ? [] : [node],
+      )
+    this.url = url
+    this.membersChanged = () => gateway.announceBrokers()
+    this.availability = new Availability({
+      clock: ports.clock,
+      logger,
+      stalledMs: () => broker.stalledMs,
+      isInMinority: () => brokers.isInMinority,
+      isRejected: () => this.notMemberError !== undefined,
+      positions: () => this.appliedPositions(serving()),
+      probe: () => brokers.probe(ports),
+      broadcast: () => roster.broadcast(),
+      clients: gateway.handover,
+    })
+    void this.availability.run(this.stopping.signal)
+    brokers.update()
+    this.discovery?.markStarted()
+    void roster.broadcast()
   }
 
-  /** Announces to the other nodes where clients reach this node's broker. */
-  announce(url: string): void {
-    this.url = url
-    this.discovery?.markStarted()
-    void this.roster.broadcast()
+  /** See {@link Availability.withdrawForShutdown}. */
+  async withdraw(): Promise<void> {
+    await this.availability?.withdrawForShutdown()
+  }
+
+  private describeBroker(): Pick<NodeDescription, 'url' | 'availability'> {
+    const { url } = this
+    const { state = 'serving' } = this.availability ?? {}
+    return {
+      ...(url === undefined || state === 'withdrawn' ? {} : { url }),
+      ...(state === 'serving' ? {} : { availability: state }),
+    }
   }
 
   /** Attaches the log: it is refreshed when another node changes the chain, and its placement is monitored. */

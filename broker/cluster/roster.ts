@@ -37,8 +37,10 @@ export interface NodeDescription extends Connectivity {
   readonly brings?: boolean
   /** False when it runs no broker. */
   readonly broker?: boolean
-  /** Where clients reach its broker; absent when it runs none, or not yet. */
+  /** Where clients reach its broker; absent when it runs none, not yet, or has withdrawn. */
   readonly url?: string
+  /** Absent while its broker serves; see availability.ts. */
+  readonly availability?: 'stalled' | 'withdrawn'
   /** Identifies the admin token without revealing it; absent if each node has its own. */
   readonly adminToken?: string
   /** True if the node generated that token at its last start, because it had no token file. */
@@ -247,6 +249,9 @@ function parseDescription(message: Message): NodeDescription | undefined {
     ...(brings === true ? { brings } : {}),
     ...(typeof broker === 'boolean' ? { broker } : {}),
     ...(typeof url === 'string' ? { url } : {}),
+    ...(message.availability === 'stalled' || message.availability === 'withdrawn'
+      ? { availability: message.availability }
+      : {}),
     ...(typeof adminToken === 'string' ? { adminToken } : {}),
     ...(madeToken === true ? { madeToken } : {}),
     ...(typeof level === 'number' ? { level } : {}),

@@ -125,6 +125,8 @@ export class Proposer {
   /** The latency of the last append; before the first, the stripes count as slow. */
   private appendMs = Number.POSITIVE_INFINITY
   private sentAt = Number.NEGATIVE_INFINITY
+  /** When apply last made progress that the pending proposals wait for. */
+  private progressAt = Number.NEGATIVE_INFINITY
   private isPacing = false
   private session: number | undefined
   /** A full log fails the start of a broker, but a running one waits for space. */
@@ -159,6 +161,14 @@ export class Proposer {
   /** Size and time of the last append, if the storage refused it for lack of space. */
   get full(): { readonly bytes: number; readonly at: number } | undefined {
     return this.lastFull
+  }
+
+  /** How long proposals have waited without progress, beyond the storage's usual latency. A full log is no stall. */
+  get stalledMs(): number {
+    const since = this.entries.values()[0]?.sentAt ?? this.queue[0]?.at
+    if (since === undefined || this.lastFull !== undefined) return 0
+    const usualMs = Number.isFinite(this.appendMs) ? this.appendMs : 0
+    return Math.max(0, this.options.clock.now() - Math.max(since, this.progressAt) - usualMs)
   }
 
   get sessionId(): number | undefined {
@@ -214,7 +224,10 @@ export class Proposer {
 
   /** Called by apply when an entry takes effect. Settles its proposals. */
   onApplied(applied: AppliedEntry): void {
-    if (applied.session !== this.session) return
+    const isOwn = applied.session === this.session
+    if (isOwn || (this.appending === 0 && this.entries.size > 0))
+      this.progressAt = this.options.clock.now()
+    if (!isOwn) return
     const entry = this.entries.get(applied.sequence)
     if (entry === undefined) return
     entry.applied = true

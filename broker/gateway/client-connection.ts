@@ -13,6 +13,8 @@ export function nextConnectionId(): number {
 export interface ClientConnection extends OpenConnection {
   readonly output: { readonly bytes: number }
   readonly isAuthenticated: boolean
+  /** True if the client looks for another broker by itself when this one is unavailable. */
+  readonly failsOver?: boolean
   /** True if no request is in flight. */
   readonly idle: boolean
   /** Sends a server-initiated frame, if the protocol has them. */

@@ -114,6 +114,10 @@ export class Connection
     return this.authenticated !== undefined
   }
 
+  get failsOver(): boolean {
+    return this.handshake.client.failsOver === true
+  }
+
   get idle(): boolean {
     return this.inbound.requestsInFlight === 0
   }

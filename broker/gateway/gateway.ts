@@ -45,6 +45,8 @@ import { eventSubprotocol, isEventPath, parseEventRequest } from './cloud-events
 import { EventSocket } from './cloud-events/event-socket.ts'
 import { Connection } from './connection.ts'
 import { Drain } from './drain.ts'
+import { Handover } from './handover.ts'
+import { failoverBrokers } from './hello.ts'
 import { HttpApi } from './http/http-api.ts'
 import { InFlightRequests } from './http/in-flight-requests.ts'
 import { bearerOf } from './http/request.ts'
@@ -94,6 +96,7 @@ const reauthorizeDelayMs = 50
 export class Gateway {
   readonly context: GatewayContext
   readonly services: Services
+  readonly handover: Handover
   /** The bound ports of the applications' listeners, by setting. */
   readonly ports: Partial<Record<ProtocolListener['setting'], number>> = {}
   private readonly operations: ReadonlyMap<string, SessionOperation>
@@ -115,7 +118,7 @@ export class Gateway {
   private readonly listeners: NetServer[] = []
   /** Adds the connections of any protocol to the limits and the periodic checks. */
   readonly registry: Omit<SharedPort, 'startTls'> = {
-    checkCapacity: () => this.checkCapacity(),
+    checkCapacity: () => this.checkHandover() ?? this.checkCapacity(),
     register: connection => this.register(connection),
     unregister: connection => this.unregister(connection),
   }
@@ -123,6 +126,7 @@ export class Gateway {
   private unwatch: () => void = () => {}
   /** The ACL version for which reauthorization was last scheduled. */
   private checkedAclVersion = -1
+  private isStopping = false
   private isReauthorizeScheduled = false
   private disconnectLoggedAt = Number.NEGATIVE_INFINITY
 
@@ -130,6 +134,7 @@ export class Gateway {
     const { broker, settings, version, serverId, logger } = options
     this.options = options
     this.clock = broker.clock
+    this.handover = new Handover(this.connections, this.requests, this.clock)
     this.timers = new Timers(tickMs, this.clock)
     this.rules = { ...settings, requiresToken: options.authenticator.required }
     for (const name of ignoredWildcards(this.rules))
@@ -236,7 +241,7 @@ export class Gateway {
         context: this.context,
         open: openKafka,
         certificate,
-        isFull: () => this.connections.size >= settings.connectionsMax,
+        checkCapacity: this.registry.checkCapacity,
         onOpened: connection => this.register(connection),
         onDisconnect: this.unregister,
       })
@@ -256,7 +261,7 @@ export class Gateway {
 
   /** Notifies clients that the broker list has changed. Clients still in the handshake get it in the hello response. */
   announceBrokers(): void {
-    const brokers = this.context.brokers()
+    const brokers = failoverBrokers(this.context)
     for (const connection of this.connections)
       if (connection.isAuthenticated) connection.push({ op: 'brokers', brokers })
   }
@@ -317,6 +322,7 @@ export class Gateway {
 
   /** Stops accepting connections, then waits for in-flight requests and closes the open ones (drain.ts). */
   async drain(ms: number): Promise<void> {
+    this.isStopping = true
     const httpDrained = this.requests.drain(this.clock, ms)
     this.http.close()
     this.kafka?.stop()
@@ -360,9 +366,15 @@ export class Gateway {
     return { ok: true }
   }
 
+  /** Not for WebSocket upgrades: the CLI and the console must reach an unavailable broker. */
+  private checkHandover(): Rejection | undefined {
+    const { reason: message } = this.handover
+    return message === undefined ? undefined : { status: 503, code: 'SHUTTING_DOWN', message }
+  }
+
   private checkCapacity(): Rejection | undefined {
     const { connectionsMax } = this.options.settings
-    if (this.requests.isDraining)
+    if (this.isStopping)
       return { status: 503, code: 'SHUTTING_DOWN', message: 'the broker is shutting down' }
     if (this.connections.size >= connectionsMax)
       return {

@@ -9,7 +9,7 @@ import { type KafkaCodec, kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Principal } from '../security/principal.ts'
-import type { GatewayContext } from '../service/context.ts'
+import type { BrokerAddress, GatewayContext } from '../service/context.ts'
 
 const protocolVersions = [1]
 const clientNameLengthMax = 100
@@ -19,6 +19,8 @@ export interface ClientInfo {
   readonly name: string
   /** The codecs of the stored Kafka batches that it reads. */
   readonly kafkaCodecs: readonly KafkaCodec[]
+  /** It handles the `unavailable` push. */
+  readonly failsOver?: boolean
 }
 
 /** @throws HELLO_REQUIRED, UNSUPPORTED_PROTOCOL, INVALID_REQUEST; all are fatal for the connection */
@@ -34,7 +36,11 @@ export function parseHello(frame: Frame): ClientInfo {
       supported: protocolVersions,
     })
   const announced = optArray(frame, 'kafkaCodecs') ?? []
-  return { name, kafkaCodecs: kafkaCodecs.filter(codec => announced.includes(codec)) }
+  return {
+    name,
+    kafkaCodecs: kafkaCodecs.filter(codec => announced.includes(codec)),
+    failsOver: frame.failover === true,
+  }
 }
 
 /** The token in a `hello` or `authenticate` frame. @throws INVALID_REQUEST */
@@ -53,9 +59,15 @@ export function principalReply({ name, expiresAt }: Principal, clock: Clock): Fr
   }
 }
 
+/** The `brokers` of the hello response and of the push. */
+export function failoverBrokers({ brokers, cluster }: GatewayContext): readonly BrokerAddress[] {
+  const live = brokers()
+  return live.length === 0 ? live : (cluster?.brokers.forFailover() ?? live)
+}
+
 export function helloReply(context: GatewayContext, principal: Principal): Frame {
   const { settings, serverId, version } = context
-  const brokers = context.brokers()
+  const brokers = failoverBrokers(context)
   const { frameBytesMax, batchBytesMax, recordsPerPublishMax, requestsInFlightMax } = settings
   const { bytesInFlightMax, subscriptionsMax, creditBytesMax } = settings
   return {

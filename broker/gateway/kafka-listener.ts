@@ -8,6 +8,7 @@ import { type Certificate } from '../security/certificate.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { ClientConnection } from './client-connection.ts'
 import { createProtocolServer, listenOn } from './listen-on.ts'
+import type { Rejection } from './request-checks.ts'
 
 /** Serves a protocol over raw sockets. */
 export interface ProtocolAdapter {
@@ -21,7 +22,7 @@ export interface KafkaListenerOptions {
   readonly certificate: Certificate | undefined
   readonly onOpened: (connection: ClientConnection) => void
   readonly onDisconnect: (connection: ClientConnection) => void
-  readonly isFull: () => boolean
+  readonly checkCapacity: () => Rejection | undefined
 }
 
 /** How often to check for groups to coordinate, until the adapter is loaded. */
@@ -71,9 +72,10 @@ export class KafkaListener {
   }
 
   private rejectIfUnavailable(socket: Socket): boolean {
-    const { context, isFull } = this.options
-    if (!this.isClosing && !isFull()) return false
-    if (!this.isClosing) count(context.stats.rejected, 'LIMIT_EXCEEDED')
+    const { context, checkCapacity } = this.options
+    const rejection = checkCapacity()
+    if (rejection === undefined) return false
+    count(context.stats.rejected, rejection.code)
     socket.destroy()
     return true
   }

@@ -34,7 +34,6 @@ export interface BrokerAddress {
   readonly url: string
 }
 
-/** Adds and removes nodes, and reports lost replicas. */
 /** A log directory that gets no new loglets. */
 export interface CordonedLogDir {
   readonly id: string
@@ -50,6 +49,7 @@ export interface CordonedLogDir {
 /** Cordons the log directory with this path or id, by default on this node. @throws INVALID_REQUEST */
 export type Cordon = (dir: string, node: string | undefined) => Promise<CordonedLogDir>
 
+/** Adds and removes nodes, and reports lost replicas. */
 export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
   removeNode(node: string): Promise<void>
@@ -61,6 +61,7 @@ export interface ClusterChanges {
   }
   /** The log position that each other broker has applied, by node; undefined if it does not respond. */
   appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
+  readonly brokers: { forFailover(): readonly BrokerAddress[] }
   /** RPC between the nodes. */
   readonly net: Net
 }

@@ -218,7 +218,14 @@ function sequencingIn(cluster: ClusterNode): Sequencing {
     net: cluster.net,
     self: cluster.self,
     incarnation: self?.incarnation ?? '',
-    members: () => cluster.members().filter(({ broker }) => broker),
+    // A stalled broker may have lost its access to the backend.
+    members: () =>
+      cluster
+        .members()
+        .filter(
+          ({ node, broker, availability }) =>
+            broker && (availability === undefined || node === cluster.self),
+        ),
   }
 }
 

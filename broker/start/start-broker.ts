@@ -258,7 +258,7 @@ async function start(
     ...(certificate === undefined ? {} : { certificate }),
     ...(cluster === undefined ? {} : { nodes: () => cluster.nodes(), cluster }),
     // A single broker lets clients keep the address that they connected to.
-    brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers() ?? [])),
+    brokers: () => (config?.listen === undefined ? [] : (cluster?.brokers.live() ?? [])),
     metrics: async names => {
       // Loaded at the first scrape, so that a broker without monitoring starts faster.
       const { createMetrics } = await import('../metrics/metrics.ts')
@@ -306,6 +306,7 @@ async function start(
     closing ??= (async () => {
       stopping.abort()
       logger.info({ connections: gatewayStats.connections }, 'the broker is stopping')
+      await cluster?.withdraw()
       await gateway.drain(fence?.signal.aborted === true ? fencedDrainMs : settings.drainMs)
       cluster?.release()
       const closed = new AbortController()
@@ -332,8 +333,7 @@ async function start(
   const urlOn = (host: string): string => socketUrlOf(host, port, certificate !== undefined)
   const url = urlOn(settings.host)
   const routableUrl = config?.isDiscovered === true ? urlOn(routableAddress(settings.host)) : url
-  cluster?.announce(settings.advertisedUrl || routableUrl)
-  cluster?.onMembers(() => gateway.announceBrokers())
+  cluster?.announce(settings.advertisedUrl || routableUrl, broker, gateway)
   const data = directory?.path ?? 'memory'
   const { loglet } = broker.health()
   const node = { version, commit: packageCommit(), nodeVersion: process.version, nodeId }

@@ -11,9 +11,10 @@ import { type Frame, LogloomError, onAbort } from '../../wire/index.ts'
 import { type ClientClock, sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, isTransient, notSentError } from '../base/failures.ts'
 import type { Tracing } from '../tracing/tracing.ts'
+import { BrokerSearch } from './broker-search.ts'
 import { BrowserProbe } from './browser-probe.ts'
 import { Credential, startTokenRefresh, type TokenSource } from './credential.ts'
-import { type Link, openLink, policyError } from './link.ts'
+import { type Link, type LinkOptions, openLink, policyError } from './link.ts'
 import { RetryBudget } from './retry-budget.ts'
 import { StatusFeed } from './status.ts'
 
@@ -76,6 +77,9 @@ export class Connection {
   readonly #credential: Credential
   /** URLs of other brokers of the same log, as advertised by a broker. */
   #discovered: readonly string[] = []
+  readonly #search: BrokerSearch
+  /** A broker that is known to serve, for the next attempt. */
+  #preferredUrl: string | undefined
   #link: Link | undefined
   #closedBy: LogloomError | undefined
   #lastError: LogloomError | undefined
@@ -93,6 +97,13 @@ export class Connection {
     this.retries = new RetryBudget(options.backoff, options.clock)
     this.status = new StatusFeed({ type: 'connecting', url: options.urls[0] ?? '', attempt: 0 })
     this.#probe = new BrowserProbe(options.clock, this.#stop.signal)
+    const { clock, brokerTimeoutMs: timeoutMs } = options
+    this.#search = new BrokerSearch({
+      clock,
+      timeoutMs,
+      urls: () => this.#candidates().filter(url => url !== this.#link?.url),
+      open: url => this.#openLink(url, { timeoutMs }),
+    })
     this.#run = this.#reconnectLoop()
   }
 
@@ -208,7 +219,8 @@ export class Connection {
     let failed = 0
     let last = ''
     for (let attempt = 0; !this.#closedBy; attempt++) {
-      const url = this.#nextUrl(last)
+      const url = this.#preferredUrl ?? this.#nextUrl(last)
+      this.#preferredUrl = undefined
       last = url
       this.status.publish({ type: 'connecting', url, attempt })
       const openedMs = await this.#runLink(url)
@@ -244,19 +256,16 @@ export class Connection {
 
   /** Connects once and, on success, waits until the link closes. Resolves with the time at which it opened. */
   async #runLink(url: string): Promise<number | undefined> {
-    const { clientId, dialTimeoutMs, brokerTimeoutMs, clock, token, ca } = this.#options
+    const { dialTimeoutMs, brokerTimeoutMs, clock, token } = this.#options
     // If there are other brokers, do not wait long for one that accepts connections but never responds.
     const isOnlyBroker = this.#candidates().length === 1
     const timeoutMs = Math.min(dialTimeoutMs, isOnlyBroker ? timerMsMax : brokerTimeoutMs)
     let link: Link
     try {
       await this.#probe.beforeDial(url)
-      link = await openLink(url, {
-        clientId,
-        ca,
-        token: await this.#credential.next(this.#stop.signal),
-        signal: this.#stop.signal,
+      link = await this.#openLink(url, {
         timeoutMs,
+        onUnavailable: unavailable => void this.#failOver(unavailable),
         onGoaway: draining => this.#scheduleClose(draining),
         onThrottle: (throttleMs, isPaused) => this.#throttled(url, throttleMs, isPaused),
         onBrokers: brokers => {
@@ -295,6 +304,20 @@ export class Connection {
       code === 1008,
     )
     return openedMs
+  }
+
+  async #openLink(url: string, o: Omit<LinkOptions, 'clientId' | 'signal'>): Promise<Link> {
+    const { clientId, ca } = this.#options
+    const { signal } = this.#stop
+    return openLink(url, { clientId, ca, token: await this.#credential.next(signal), signal, ...o })
+  }
+
+  /** Leaves a broker that cannot write, if another one can. */
+  async #failOver(link: Link): Promise<void> {
+    const url = await this.#search.find()
+    if (url === undefined || this.#link !== link) return
+    this.#preferredUrl = url
+    link.channel.abandon('the broker cannot reach the log')
   }
 
   /** Handles a quota throttle. If `isPaused`, the broker stops reading from this connection for that long. */

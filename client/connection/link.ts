@@ -40,11 +40,13 @@ export interface LinkOptions {
   readonly ca?: string | readonly string[] | undefined
   readonly token?: string | undefined
   /** Called once when the broker announces that it is shutting down. */
-  readonly onGoaway: (link: Link) => void
+  readonly onGoaway?: (link: Link) => void
+  /** Called repeatedly while the broker cannot write, and another one may. */
+  readonly onUnavailable?: (link: Link) => void
   /** Called when a quota is exceeded; see {@link RequestChannelOptions}. */
-  readonly onThrottle: (throttleMs: number, isPaused: boolean) => void
+  readonly onThrottle?: (throttleMs: number, isPaused: boolean) => void
   /** Called when the broker advertises a new list of brokers. */
-  readonly onBrokers: (urls: readonly string[]) => void
+  readonly onBrokers?: (urls: readonly string[]) => void
 }
 
 const protocolVersion = 1
@@ -183,7 +185,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
   const pushes = new PushRouter()
   const channel = new RequestChannel(socket, {
     onPush: (frame, messageBytes) => pushes.route(frame, messageBytes),
-    onThrottle: o.onThrottle,
+    ...(o.onThrottle && { onThrottle: o.onThrottle }),
   })
   const abort = (): void => channel.close()
   signal.addEventListener('abort', abort)
@@ -193,6 +195,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
       protocol: protocolVersion,
       client: o.clientId,
       kafkaCodecs,
+      failover: true,
       ...(token === undefined ? {} : { auth: { token } }),
     }
     const link = new Link(
@@ -203,12 +206,13 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
     )
     pushes.onBrokers = urls => {
       link.brokers = urls
-      o.onBrokers(urls)
+      o.onBrokers?.(urls)
     }
+    pushes.onUnavailable = () => o.onUnavailable?.(link)
     pushes.onGoaway = () => {
       if (link.draining) return
       link.draining = true
-      o.onGoaway(link)
+      o.onGoaway?.(link)
     }
     return link
   } catch (error) {
@@ -220,6 +224,7 @@ export async function openLink(url: string, o: LinkOptions): Promise<Link> {
 /** Routes pushes to the sinks of their subscriptions. */
 class PushRouter {
   onGoaway: () => void = () => {}
+  onUnavailable: () => void = () => {}
   onBrokers: (urls: readonly string[]) => void = () => {}
   /** Number of pending `subscribe` requests. A push without a sink may belong to one of them. */
   #expecting = 0
@@ -237,6 +242,10 @@ class PushRouter {
     checkPush(frame)
     if (frame['op'] === 'goaway') {
       this.onGoaway()
+      return
+    }
+    if (frame['op'] === 'unavailable') {
+      this.onUnavailable()
       return
     }
     if (frame['op'] === 'brokers') {

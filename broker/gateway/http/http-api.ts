@@ -103,8 +103,8 @@ export class HttpApi {
     const { accounts } = load
     let account: ReturnType<typeof accounts.connect> | undefined
     try {
-      if (this.requests.isDraining)
-        throw new LogloomError('SHUTTING_DOWN', 'the broker is shutting down')
+      const { drainReason } = this.requests
+      if (drainReason !== undefined) throw new LogloomError('SHUTTING_DOWN', drainReason)
       const token = bearerOf(message) ?? sessionTokenOf(message)
       const address = message.socket.remoteAddress ?? ''
       const principal = authenticator.required

@@ -1,4 +1,4 @@
-// Tracks in-flight HTTP requests, so that a graceful shutdown can wait for them.
+// Tracks in-flight HTTP requests, so that a graceful shutdown or a handover can wait for them.
 //
 // Once draining starts, long polls and event streams are woken, and every response carries `Connection: close`.
 
@@ -7,10 +7,15 @@ import type { Clock } from '../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../loglets/ports/timers.ts'
 
 export class InFlightRequests {
-  isDraining = false
+  /** Why new requests are rejected; undefined while they are accepted. */
+  drainReason: string | undefined
   private readonly responses = new Set<ServerResponse>()
   private readonly listeners = new Set<() => void>()
   private onEmpty = (): void => {}
+
+  get isDraining(): boolean {
+    return this.drainReason !== undefined
+  }
 
   /** Counts a request until its response is sent or its connection is closed. */
   add(response: ServerResponse): void {
@@ -33,10 +38,11 @@ export class InFlightRequests {
     return () => this.listeners.delete(listener)
   }
 
-  /** Resolves when all requests have completed, or after `ms`. */
-  async drain(clock: Clock, ms: number): Promise<void> {
-    this.isDraining = true
-    for (const response of this.responses)
+  /** Resolves when all requests have completed, or after `ms`, when it disconnects those that have not. */
+  async drain(clock: Clock, ms: number, reason = 'the broker is shutting down'): Promise<void> {
+    this.drainReason = reason
+    const started = [...this.responses]
+    for (const response of started)
       if (!response.headersSent) response.setHeader('connection', 'close')
     for (const listener of this.listeners) listener()
     if (this.responses.size === 0) return
@@ -47,5 +53,10 @@ export class InFlightRequests {
         resolve()
       }
     })
+    for (const response of started) if (this.responses.has(response)) response.destroy()
+  }
+
+  resume(): void {
+    this.drainReason = undefined
   }
 }

@@ -1,0 +1,158 @@
+// Decides whether this broker should keep its clients and roles (docs/cluster.md, "Client failover").
+//
+//   serving ── writes make no progress ──► stalled ── another broker may be serving ──► withdrawn
+//      └────── shutdown or removal ───────────────────────────────────────────────────────┘
+//
+// A stalled broker keeps its clients, because an outage of the whole log looks the same from here. It withdraws on
+// evidence: a connected broker has applied new entries. In a minority it has no such evidence, and withdraws unless
+// probes show that the other brokers do not serve either. All of this is only a hint: safety never depends on it.
+
+import type { NodeId } from '../../loglets/ports/net.ts'
+import type { Clock } from '../../loglets/ports/ports.ts'
+import { sleepUnless } from '../../wire/async/abortable.ts'
+import type { Handover } from '../gateway/handover.ts'
+import { type Finding, unavailable } from '../host/health.ts'
+import type { BrokerLogger } from '../host/logger.ts'
+
+export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
+
+export interface AvailabilityOptions {
+  readonly clock: Clock
+  readonly logger: BrokerLogger
+  /** See `Broker.stalledMs`. */
+  readonly stalledMs: () => number
+  /** Whether this node is connected to at most half of the cluster. */
+  readonly isInMinority: () => boolean
+  /** Whether the other nodes say that this one is not a member. */
+  readonly isRejected: () => boolean
+  /** The applied positions of the connected brokers that are not stalled. */
+  readonly positions: () => Promise<ReadonlyMap<NodeId, number | undefined>>
+  /** Whether a broker that is not connected may be serving clients. */
+  readonly probe: () => Promise<boolean>
+  /** Tells the other nodes that the state has changed. */
+  readonly broadcast: () => Promise<void>
+  readonly clients: Pick<Handover, 'suggest' | 'evict' | 'drain' | 'resume'>
+}
+
+const checkIntervalMs = 250
+/** Longer than the failover from a hung sequencer takes. */
+const stallMs = 3000
+/** No failover can help a minority. */
+const minorityStallMs = 1000
+/** The evidence must last this long, since brokers notice the start and the end of an outage at different times. */
+const confirmMs = { min: 1000, max: 6000 }
+/** A broker serves again if its announced removal has not happened by then. */
+const removalTimeoutMs = 15_000
+
+/** A period without progress. */
+interface Stall {
+  readonly since: number
+  /** The first position that each other broker reported in this period. */
+  readonly positions: Map<NodeId, number>
+  /** Since when another broker seems to serve. */
+  othersSince: number | undefined
+  isChecking: boolean
+}
+
+export class Availability {
+  state: AvailabilityState = 'serving'
+  private readonly options: AvailabilityOptions
+  private stall: Stall | undefined
+  private leavingUntil = Number.NEGATIVE_INFINITY
+
+  constructor(options: AvailabilityOptions) {
+    this.options = options
+  }
+
+  /** Runs until the signal is aborted. */
+  async run(signal: AbortSignal): Promise<void> {
+    while (!signal.aborted) {
+      if (!this.isLeaving) this.check()
+      await sleepUnless(this.options.clock, checkIntervalMs, signal)
+    }
+  }
+
+  /** Resolves once the other brokers no longer advertise this one, so that its clients are not sent back. */
+  withdrawForShutdown(): Promise<void> {
+    return this.leave(Number.POSITIVE_INFINITY)
+  }
+
+  /** Moves the clients while their requests can still complete. */
+  async withdrawForRemoval(): Promise<void> {
+    await this.leave(removalTimeoutMs)
+    await this.options.clients.drain('the node is being removed from the cluster')
+  }
+
+  findings(): readonly Finding[] {
+    if (this.stall === undefined) return []
+    const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
+    return [
+      unavailable(
+        `check this node's disks, and its connections to the other nodes and the storage: ` +
+          `its writes make no progress${action}`,
+      ),
+    ]
+  }
+
+  private get isLeaving(): boolean {
+    return this.options.clock.now() < this.leavingUntil
+  }
+
+  private leave(ms: number): Promise<void> {
+    this.leavingUntil = Math.max(this.leavingUntil, this.options.clock.now() + ms)
+    this.state = 'withdrawn'
+    return this.options.broadcast()
+  }
+
+  private check(): void {
+    const { clients, clock, isInMinority, isRejected, stalledMs } = this.options
+    const waitedMs = stalledMs()
+    const isStalled = waitedMs >= stallMs || (waitedMs >= minorityStallMs && isInMinority())
+    if (!isStalled && !isRejected()) {
+      this.stall = undefined
+      return this.enter('serving')
+    }
+    const now = clock.now()
+    this.stall ??= { since: now, positions: new Map(), othersSince: undefined, isChecking: false }
+    if (!this.stall.isChecking) void this.checkOthers(this.stall)
+    this.enter(isRejected() || isConfirmed(this.stall, now) ? 'withdrawn' : 'stalled')
+    if (this.state === 'withdrawn') clients.evict('this broker cannot reach the log')
+    if (this.state === 'withdrawn' || isInMinority()) clients.suggest()
+  }
+
+  private async checkOthers(stall: Stall): Promise<void> {
+    const { clock, isInMinority, positions, probe } = this.options
+    stall.isChecking = true
+    let isServed = false
+    for (const [node, applied] of await positions()) {
+      if (applied === undefined) continue
+      const first = stall.positions.get(node)
+      if (first === undefined) stall.positions.set(node, applied)
+      else isServed ||= applied > first
+    }
+    isServed ||= isInMinority() && (await probe())
+    stall.othersSince = isServed ? (stall.othersSince ?? clock.now()) : undefined
+    stall.isChecking = false
+  }
+
+  private enter(state: AvailabilityState): void {
+    const { broadcast, clients, logger } = this.options
+    if (state === this.state) return
+    if (state === 'withdrawn') {
+      const message = 'this broker cannot write: its clients are sent to the other brokers'
+      logger.warn({ code: 'LOG_UNAVAILABLE' }, message)
+    } else if (this.state === 'withdrawn') {
+      logger.info({}, 'this broker accepts clients again')
+      clients.resume()
+    }
+    this.state = state
+    void broadcast()
+  }
+}
+
+/** After a long outage, this broker's next retry may be seconds away, so the evidence must last longer. */
+function isConfirmed({ since, othersSince }: Stall, now: number): boolean {
+  if (othersSince === undefined) return false
+  const neededMs = Math.min(confirmMs.max, Math.max(confirmMs.min, (othersSince - since) / 2))
+  return now - othersSince >= neededMs
+}

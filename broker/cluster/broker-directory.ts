@@ -1,0 +1,59 @@
+// The brokers that this node advertises to clients, and what it can find out about those that it cannot reach.
+
+import type { NodeId } from '../../loglets/ports/net.ts'
+import type { BrokerAddress } from '../service/context.ts'
+import type { NodePorts } from './node-ports.ts'
+import type { NodeDescription } from './roster.ts'
+import type { PeerList } from './rpc/peer-list.ts'
+
+export class BrokerDirectory {
+  private readonly members: () => readonly NodeDescription[]
+  private readonly peers: Pick<PeerList, 'all' | 'joining'>
+  /** The last client URL of each broker of the cluster, up or not. */
+  private readonly urls = new Map<NodeId, string>()
+
+  /** `members` returns this node first. */
+  constructor(members: () => readonly NodeDescription[], peers: Pick<PeerList, 'all' | 'joining'>) {
+    this.members = members
+    this.peers = peers
+  }
+
+  /** Call it when the members have changed. */
+  update(): void {
+    for (const { node, url } of this.members()) if (url !== undefined) this.urls.set(node, url)
+    for (const node of this.urls.keys()) if (!this.peers.all.has(node)) this.urls.delete(node)
+  }
+
+  /** The brokers that are up and accept clients. If there is none, this one, since an empty list means standalone. */
+  live(): readonly BrokerAddress[] {
+    const members = this.members()
+    const live = members.flatMap(({ node, url }) => (url ? [{ nodeId: node, url }] : []))
+    return live.length > 0 ? live : this.known().filter(({ nodeId }) => nodeId === members[0]?.node)
+  }
+
+  /** The brokers that the SDK may fail over to. A minority cannot tell which of them are down. */
+  forFailover(): readonly BrokerAddress[] {
+    return this.isInMinority ? this.known() : this.live()
+  }
+
+  /** Whether this node is connected to at most half of the cluster, itself included. */
+  get isInMinority(): boolean {
+    const { all, joining } = this.peers
+    const connected = this.members().filter(({ node }) => !joining.has(node))
+    return 2 * connected.length <= all.size - joining.size
+  }
+
+  /** Whether a broker that is not connected may be serving clients. */
+  async probe({ mayBeServing }: NodePorts): Promise<boolean> {
+    const connected = new Set(this.members().map(({ node }) => node))
+    const probes = this.known().map(async ({ nodeId, url }) => {
+      const peerUrl = this.peers.all.get(nodeId)
+      return peerUrl !== undefined && !connected.has(nodeId) && mayBeServing(url, peerUrl)
+    })
+    return (await Promise.all(probes)).includes(true)
+  }
+
+  private known(): readonly BrokerAddress[] {
+    return [...this.urls].map(([nodeId, url]) => ({ nodeId, url }))
+  }
+}
