@@ -34,6 +34,7 @@ export type {
 } from '../wire/responses/groups.ts'
 export type {
   ClusterNodeStatus,
+  DrainStatus,
   LaggingReplicas,
   LogDescription,
   LogDirDrain,
@@ -42,6 +43,7 @@ export type {
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  SegmentLoss,
   SegmentMove,
   SwitchCheck,
 } from '../wire/responses/log.ts'

@@ -70,7 +70,7 @@ export interface Chain {
   readonly location?: string
   /** The Kafka cluster id that the log had before it moved to a bucket. */
   readonly kafkaClusterId?: string
-  /** The nodes that are being decommissioned. They serve their replicas, but get no new ones. */
+  /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
   readonly draining?: readonly string[]
 }
 
@@ -296,6 +296,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of checkpoints')
   if (!isListOf(chain.notes, note => typeof note?.id === 'string' && typeof note.spec === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of notes')
+  if (!isListOf(chain.draining, node => typeof node === 'string'))
+    throw new ChainInvalidError('the chain has an invalid list of draining nodes')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')
   if (segments.length > segmentsMax)
     throw new ChainInvalidError(

@@ -16,7 +16,7 @@ import type { NodeId } from '../../loglets/ports/net.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import type { VirtualLog, VirtualLogEvent } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
+import type { ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
 import type { Gateway } from '../gateway/gateway.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
@@ -34,11 +34,13 @@ import { CheckpointExchange } from './checkpoint-exchange.ts'
 import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 import { clusterSpace } from './cluster-space.ts'
+import { Decommission } from './decommission/decommission.ts'
+import { serveRemovalNotices } from './decommission/removal-notice.ts'
 import { Discovery, type DiscoveryOptions } from './discovery.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
 import { joinStorage } from './join-storage.ts'
-import { addNode, type Membership, reconcileMembers, removeNode } from './membership.ts'
+import { addNode, type Membership, reconcileMembers } from './membership.ts'
 import type { MetaStoreKind } from './metastore-kind.ts'
 import type { NodePorts, PeerNetwork } from './node-ports.ts'
 import { createLogServer, openReplicaDirs, type ReplicaDirsOptions } from './node-replicas.ts'
@@ -47,7 +49,6 @@ import { Replication } from './repair/replication.ts'
 import { type NodeDescription, Roster } from './roster.ts'
 import { loadPeers, PeerList } from './rpc/peer-list.ts'
 import {
-  dependsOn,
   describeMissingQuorum,
   type MembershipView,
   type UnderReplicatedSegment,
@@ -97,6 +98,8 @@ export class ClusterNode {
   readonly certificate: Certificate | undefined
   /** @throws DATA_DIR_FOREIGN when a majority of the nodes says that the data directory belongs to another cluster */
   readonly checkDirectory: () => void
+  /** Resolves when an operator has removed this node. It should stop then. */
+  readonly removed: Promise<void>
   private readonly config: ClusterConfig
   private readonly peers: PeerList
   /** Undefined while the cluster has fixed peers. */
@@ -106,6 +109,7 @@ export class ClusterNode {
   private url: string | undefined
   /** Set once the broker accepts clients. */
   private availability: Availability | undefined
+  private decommission: Decommission | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
   /** The feature level that a member is assumed to have while it is down. */
@@ -240,8 +244,9 @@ export class ClusterNode {
       clock,
       random,
       sequencers: this.sequencers,
-      members: () => this.roster.hosts(),
-      serversTotal: () => this.roster.logServersTotal(),
+      members: () => this.roster.hosts().filter(({ node }) => !this.isDraining(node)),
+      serversTotal: () =>
+        this.roster.logServerNodes().filter(node => !this.isDraining(node)).length,
       sealProblem: () => this.missingQuorum(),
     })
     const onMembership = (isMember: boolean): void => {
@@ -262,6 +267,10 @@ export class ClusterNode {
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger: this.logger,
     })
+    this.removed = new Promise<void>(removed => {
+      const removing = async (): Promise<void> => this.availability?.withdrawForRemoval()
+      serveRemovalNotices(net, incarnation, { removing, removed })
+    }).then(() => logger.info({}, 'this node was removed from the cluster, and stops'))
     net.handle(chainVerb, async (_, { version: changed }) => {
       const { log } = this
       if (log !== undefined && typeof changed === 'number' && changed > log.chain.version)
@@ -480,6 +489,7 @@ export class ClusterNode {
         up: member !== undefined,
         self: node === this.self,
         joining: this.peers.joining.has(node),
+        ...(this.isDraining(node) && { draining: true }),
         peerUrl,
         ...(url === undefined ? {} : { url }),
         ...(version === undefined ? {} : { version }),
@@ -514,6 +524,7 @@ export class ClusterNode {
       ...found,
       ...this.replication.findings(),
       ...(this.availability?.findings() ?? []),
+      ...(this.decommission?.findings() ?? []),
       ...(this.discovery?.findings() ?? []),
       ...(this.movedTo === undefined
         ? []
@@ -539,20 +550,29 @@ export class ClusterNode {
   }
 
   addNode(node: NodeId, url: string): Promise<void> {
-    return addNode(this.membership(), node, url)
+    return addNode(this.membership(), node, url, () => this.requireDecommission().forget(node))
   }
 
-  /** @throws TOO_FEW_NODES if the open segment could then never be sealed; see also {@link removeNode} */
-  async removeNode(node: NodeId): Promise<void> {
-    if (this.discovery !== undefined) return this.discovery.remove(node)
-    const open = this.log?.chain.segments.at(-1)
-    if (open !== undefined && dependsOn(this.membershipView(), open, node))
-      throw new LogloomError(
-        'TOO_FEW_NODES',
-        `without ${node} the log could not continue: ${this.missingQuorum()}`,
-        { node },
-      )
-    return removeNode(this.membership(), node)
+  /** Brokers with `storage` have no replicas to move. */
+  async drain(node: NodeId, action: 'drain' | 'cancel' | 'describe'): Promise<DrainStatus> {
+    if (this.discovery === undefined) return this.requireDecommission()[action](node)
+    if (this.peers.all.has(node)) return { node, state: 'active', segments: 0, bytes: 0 }
+    throw new LogloomError('UNKNOWN_NODE', `node ${node} is not in the cluster`, { node })
+  }
+
+  async removeNode(node: NodeId, force: boolean): Promise<readonly SegmentLoss[]> {
+    if (this.discovery === undefined) return this.requireDecommission().remove(node, force)
+    await this.discovery.remove(node)
+    return []
+  }
+
+  private requireDecommission(): Decommission {
+    if (this.decommission !== undefined) return this.decommission
+    throw new LogloomError('LOG_UNAVAILABLE', 'the broker is still starting')
+  }
+
+  private isDraining(node: NodeId): boolean {
+    return this.discovery === undefined && this.log?.chain.draining?.includes(node) === true
   }
 
   private membership(): Membership {
@@ -599,6 +619,15 @@ export class ClusterNode {
       probe: () => brokers.probe(ports),
       broadcast: () => roster.broadcast(),
       clients: gateway.handover,
+    })
+    this.decommission = new Decommission({
+      ...this.membership(),
+      net: this.net,
+      log: this.log as VirtualLog,
+      broker,
+      roster,
+      replication: this.replication,
+      notifyChain: version => this.notifyChain(version),
     })
     void this.availability.run(this.stopping.signal)
     brokers.update()

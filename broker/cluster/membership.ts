@@ -1,4 +1,4 @@
-// Changes of the cluster's membership: adding and removing nodes, and keeping the metastore's member list up to date.
+// Changes of the cluster's membership: adding nodes, and keeping the metastore's member list up to date.
 //
 // A member is identified by name and data directory, so that a node that lost its disk gets a new vote instead of using
 // its old one with empty state. The metastore decides each change, so any node may safely propose it.
@@ -14,7 +14,7 @@ import { recoverySection } from './cluster-health.ts'
 import { type ClusterConfig, isPeerUrl } from './cluster-settings.ts'
 import type { NodeDescription } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
-import { canRemove, isQuorumLost, type Votes, votesOf } from './votes.ts'
+import { canRemove, isQuorumLost, type Votes } from './votes.ts'
 
 export interface Membership {
   readonly config: ClusterConfig
@@ -28,7 +28,12 @@ export interface Membership {
 const checkIntervalMs = 1000
 
 /** Durably allows a node to join; it becomes a member as soon as it is up. @throws NODE_EXISTS, INVALID_CONFIG */
-export async function addNode(cluster: Membership, node: NodeId, url: string): Promise<void> {
+export async function addNode(
+  cluster: Membership,
+  node: NodeId,
+  url: string,
+  beforeInvite: () => Promise<void>,
+): Promise<void> {
   const { config, peers, logger } = cluster
   const invalid = (message: string): LogloomError => new LogloomError('INVALID_CONFIG', message)
   if (config.isDiscovered)
@@ -49,25 +54,9 @@ export async function addNode(cluster: Membership, node: NodeId, url: string): P
     const message = `node ${node} is already in the cluster, at ${known}`
     throw new LogloomError('NODE_EXISTS', message, { node })
   }
+  await beforeInvite()
   await peers.invite(node, url)
   logger.info({ node, url }, 'a node may join')
-}
-
-/**
- * Removes a node from the metastore, the peer list and the log's placement. Data that only that node has is lost.
- * @throws UNKNOWN_NODE; TOO_FEW_NODES if too few of the others are up
- */
-export async function removeNode(cluster: Membership, node: NodeId): Promise<void> {
-  const { config, peers, logger } = cluster
-  if (!peers.all.has(node))
-    throw new LogloomError('UNKNOWN_NODE', `node ${node} is not in the cluster`, { node })
-  if (node === config.self) {
-    const message = `node ${node} cannot remove itself: send the request to another node`
-    throw new LogloomError('INVALID_REQUEST', message, { node })
-  }
-  if (!peers.joining.has(node)) await removeFromMetaStore(cluster, node)
-  await peers.remove(node)
-  logger.info({ node }, 'a node was removed')
 }
 
 /**
@@ -126,20 +115,8 @@ export async function reconcileMembers(
   }
 }
 
-async function removeFromMetaStore(cluster: Membership, node: NodeId): Promise<void> {
-  const { metaStore } = cluster
-  for (;;) {
-    const { members } = await metaStore.known()
-    const rest = members.filter(member => nodeOf(member) !== node)
-    if (rest.length === members.length) return
-    if (metaStore.isVoted) checkRemoval(votesOf(members, cluster.members()), node)
-    const found = await metaStore.changeMembers(members, rest)
-    if (!found.some(member => nodeOf(member) === node)) return
-  }
-}
-
 /** The voters need a quorum both to remove the node and after it is removed. @throws TOO_FEW_NODES */
-function checkRemoval(votes: Votes, node: NodeId): void {
+export function checkRemoval(votes: Votes, node: NodeId): void {
   if (canRemove(votes, node)) return
   const { total, needed, up, replaced } = votes
   const rest = up.filter(each => each !== node).length

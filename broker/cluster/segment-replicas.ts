@@ -102,15 +102,6 @@ export function describeMissingQuorum(view: MembershipView, open: Segment): stri
   )
 }
 
-/** Whether the open segment is waiting for a quorum that it could never reach without `node`. */
-export function dependsOn(view: MembershipView, open: Segment, node: NodeId): boolean {
-  return leafReplicas(view, open).some(leaf => {
-    const remaining = leaf.servers.filter(server => !leaf.gone.includes(server))
-    const isLast = remaining.length === majority(leaf.servers.length)
-    return lacksQuorum(leaf) && isLast && remaining.some(server => server.node === node)
-  })
-}
-
 /** The nodes that have found a corrupt entry in a replica of the segment. */
 export function corruptNodes(
   members: readonly NodeDescription[],

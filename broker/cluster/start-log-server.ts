@@ -40,6 +40,8 @@ export interface StartLogServerOptions {
   /** Metastore providers in addition to the built-in ones. */
   readonly engines?: Engines
   readonly onFatal: (error: Error) => void
+  /** Called when the server has stopped because its node was removed from the cluster. */
+  readonly onRemoved?: () => void
 }
 
 /** @throws LogloomError: INVALID_CONFIG, PORT_IN_USE, DATA_DIR_* */
@@ -48,6 +50,7 @@ export async function startLogServer({
   logger,
   engines: others,
   onFatal,
+  onRemoved,
 }: StartLogServerOptions): Promise<RunningLogServer> {
   const config = clusterConfigOf(settings)
   if (config === undefined)
@@ -82,19 +85,23 @@ export async function startLogServer({
     const url = config.peers.get(nodeId) ?? ''
     const version = packageVersion()
     logger.info({ version, commit: packageCommit(), nodeId, url }, 'the log server has started')
+    const stop = async (): Promise<void> => {
+      await node.close()
+      await logDirs.close()
+      await engines.close()
+      directory.release()
+      logger.info({}, 'the log server has stopped')
+    }
+    let closing: Promise<void> | undefined
+    const close = (): Promise<void> => (closing ??= stop())
+    node.removed.then(close).then(onRemoved, onFatal)
     return {
       url,
       node: nodeId,
       data: directory.path,
       reloadCertificates: () => node.certificate?.reload(),
       reloadLogDirs: next => logDirs.configure(next),
-      close: async () => {
-        await node.close()
-        await logDirs.close()
-        await engines.close()
-        directory.release()
-        logger.info({}, 'the log server has stopped')
-      },
+      close,
     }
   } catch (error) {
     await opened?.close()

@@ -6,9 +6,11 @@ import type { Frame } from '../../wire/frames/frame.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
 import type {
   ClusterNodeStatus,
+  DrainStatus,
   LaggingReplicas,
   LogDirStatus,
   LostSegmentCopies,
+  SegmentLoss,
 } from '../../wire/responses/log.ts'
 import type { Broker } from '../broker.ts'
 import type { Settings } from '../config/settings.ts'
@@ -52,7 +54,8 @@ export type Cordon = (dir: string, node: string | undefined) => Promise<Cordoned
 /** Adds and removes nodes, and reports lost replicas. */
 export interface ClusterChanges {
   addNode(node: string, peerUrl: string): Promise<void>
-  removeNode(node: string): Promise<void>
+  drain(node: string, action: 'drain' | 'cancel' | 'describe'): Promise<DrainStatus>
+  removeNode(node: string, force: boolean): Promise<readonly SegmentLoss[]>
   degradedSegments(): readonly LostSegmentCopies[]
   readonly replication: {
     laggingSegments(): readonly LaggingReplicas[]

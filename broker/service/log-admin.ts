@@ -2,6 +2,7 @@
 
 import { LogloomError } from '../../wire/errors.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
+import { operatorError } from '../engine/log-operations.ts'
 import type { Access } from '../security/authorizer.ts'
 import { clusterName } from '../security/grant.ts'
 import type { Caller } from './caller.ts'
@@ -110,20 +111,40 @@ export async function addNode(
   context: GatewayContext,
   { node, peerUrl }: Requests['addNode'],
 ): Promise<ServiceResponse<'addNode'>> {
-  await requireCluster(context).addNode(node, peerUrl)
+  await onCluster(context, cluster => cluster.addNode(node, peerUrl))
   return { node, peerUrl }
+}
+
+export async function drainNode(
+  context: GatewayContext,
+  { node, cancel }: Requests['drainNode'],
+): Promise<ServiceResponse<'drainNode'>> {
+  const action = cancel === true ? 'cancel' : 'drain'
+  return { ...(await onCluster(context, cluster => cluster.drain(node, action))) }
+}
+
+export async function describeDrain(
+  context: GatewayContext,
+  { node }: Requests['describeDrain'],
+): Promise<ServiceResponse<'describeDrain'>> {
+  return { ...(await onCluster(context, cluster => cluster.drain(node, 'describe'))) }
 }
 
 export async function removeNode(
   context: GatewayContext,
-  { node }: Requests['removeNode'],
+  { node, force = false }: Requests['removeNode'],
 ): Promise<ServiceResponse<'removeNode'>> {
-  await requireCluster(context).removeNode(node)
-  return { node }
+  const losses = await onCluster(context, cluster => cluster.removeNode(node, force))
+  return force ? { node, losses: losses.map(loss => ({ ...loss })) } : { node }
 }
 
-function requireCluster({ cluster }: GatewayContext): ClusterChanges {
-  if (cluster !== undefined) return cluster
+/** @throws as mapped by {@link operatorError} */
+function onCluster<T>(
+  { cluster }: GatewayContext,
+  work: (cluster: ClusterChanges) => Promise<T>,
+): Promise<T> {
+  if (cluster !== undefined)
+    return work(cluster).catch(error => Promise.reject(operatorError(error)))
   throw new LogloomError(
     'INVALID_REQUEST',
     'this is a standalone broker, not part of a cluster',

@@ -299,7 +299,9 @@ export interface Requests {
   readonly listTransactions: { readonly limit?: number | undefined }
   readonly abortTransaction: { readonly transaction: number }
   readonly addNode: { readonly node: string; readonly peerUrl: string }
-  readonly removeNode: { readonly node: string }
+  readonly drainNode: { readonly node: string; readonly cancel?: boolean | undefined }
+  readonly describeDrain: { readonly node: string }
+  readonly removeNode: { readonly node: string; readonly force?: boolean | undefined }
   readonly createToken: CreateTokenRequest
   readonly listTokens: { readonly after?: string | undefined; readonly limit?: number | undefined }
   readonly revokeToken: Idempotent & { readonly tokenId: string }

@@ -42,6 +42,8 @@ export interface StartBrokerOptions extends Partial<Settings> {
   readonly engines?: Engines
   /** Called when storage has failed and no write can be acknowledged any more. The default ends the process. */
   readonly onFatal?: (error: Error) => void
+  /** Called when the broker has stopped because its node was removed from the cluster. */
+  readonly onRemoved?: () => void
   /** Receives `reloadCertificates` as soon as the certificates are loaded: a node may wait long for its cluster. */
   readonly onCertificates?: (reload: () => void) => void
 }
@@ -111,6 +113,7 @@ async function startOnce(
     engines: custom,
     onFatal: report,
     onCertificates = () => {},
+    onRemoved = () => {},
     ...flags
   } = options
   const onFatal = (error: Error): void => report(toLogloomError(error) as Error)
@@ -140,7 +143,7 @@ async function startOnce(
       if (settings.readOnly) await resetReadOnlyDirectory(directory)
       else await prepareStorage({ settings: given, directory, custom, logger, onFatal })
     }
-    const callbacks = { logger, onFatal, onCertificates, prepare, applications, lastRun }
+    const callbacks = { onRemoved, logger, onFatal, onCertificates, prepare, applications, lastRun }
     return await start(settings, config, directory, backends, callbacks, cleanups).catch(
       async (error: unknown) => {
         const bucket =
@@ -165,7 +168,9 @@ function ownerOf({ storage, readOnly }: Settings, config: ClusterConfig | undefi
 }
 
 interface Callbacks
-  extends Required<Pick<StartBrokerOptions, 'logger' | 'onFatal' | 'onCertificates'>> {
+  extends Required<
+    Pick<StartBrokerOptions, 'logger' | 'onFatal' | 'onRemoved' | 'onCertificates'>
+  > {
   /** Prepares the data directory and the bucket, once the secrets and certificates are known to be valid. */
   readonly prepare: () => Promise<void>
   readonly applications: readonly Application[]
@@ -177,7 +182,7 @@ async function start(
   config: ClusterConfig | undefined,
   directory: DataDirectory | undefined,
   backends: OpenBackends,
-  { logger, onFatal, onCertificates, prepare, applications, lastRun }: Callbacks,
+  { logger, onFatal, onRemoved, onCertificates, prepare, applications, lastRun }: Callbacks,
   /** Cleanup functions to run if startup fails. */
   cleanups: (() => Promise<void>)[],
 ): Promise<RunningBroker> {
@@ -325,6 +330,7 @@ async function start(
     })()
     return closing
   }
+  cluster?.removed.then(close).then(onRemoved, onFatal)
   const stopFenced = (): void => {
     if (closing === undefined) void close().finally(() => onFatal(fence?.signal.reason as Error))
   }

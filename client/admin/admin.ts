@@ -21,12 +21,14 @@ import type {
 } from '../../wire/responses/groups.ts'
 import type {
   ClusterNodeStatus,
+  DrainStatus,
   LaggingReplicas,
   LogDescription,
   LogDirDrain,
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  SegmentLoss,
   SegmentMove,
   SwitchCheck,
 } from '../../wire/responses/log.ts'
@@ -404,11 +406,44 @@ export class Admin {
   }
 
   /**
-   * Removes a node from the cluster, whether it is up or not.
-   * @throws UNKNOWN_NODE, TOO_FEW_NODES if too few other nodes are up
+   * Starts moving a node's replicas to the other nodes. Poll {@link describeDrain} until the node is `drained`, then
+   * call {@link removeNode}. With `storage` there is nothing to move, and the node stays `active`.
+   * @throws UNKNOWN_NODE, TOO_FEW_NODES, UNSUPPORTED_VERSION until all nodes are upgraded
    */
-  async removeNode(node: string, options: AdminOptions = {}): Promise<void> {
-    await this.#query('removeNode', { node }, options)
+  drainNode(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
+    return this.#query('drainNode', { node }, options)
+  }
+
+  /** Ends a drain. Replicas that have moved stay where they are. @throws UNKNOWN_NODE */
+  cancelDrain(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
+    return this.#query('drainNode', { node, cancel: true }, options)
+  }
+
+  /** @throws UNKNOWN_NODE */
+  describeDrain(node: string, options: AdminOptions = {}): Promise<DrainStatus> {
+    return this.#query('describeDrain', { node }, options)
+  }
+
+  /** Removes a node even if segments lose their quorum or their last copy, and returns those segments. */
+  removeNode(
+    node: string,
+    options: AdminOptions & { readonly force: true },
+  ): Promise<readonly SegmentLoss[]>
+  /**
+   * Removes a node from the cluster at once, whether it is up or not. Its replicas are then repaired from the others.
+   * @throws UNKNOWN_NODE; TOO_FEW_NODES if too few others are up, or a segment would lose its quorum or its last copy
+   */
+  removeNode(node: string, options?: AdminOptions & { readonly force?: boolean }): Promise<void>
+  async removeNode(
+    node: string,
+    { force, ...options }: AdminOptions & { readonly force?: boolean } = {},
+  ): Promise<readonly SegmentLoss[] | void> {
+    const { losses = [] } = await this.#query(
+      'removeNode',
+      { node, ...(force && { force }) },
+      options,
+    )
+    return force === true ? losses : undefined
   }
 
   /** Creates an API key. Its secret is generated locally and returned only here; no broker ever stores it. */

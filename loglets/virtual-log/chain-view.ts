@@ -24,6 +24,7 @@ import { type MetaStore, MetaStoreCorruptError } from '../metastore/metastore.ts
 import type { Clock, Random } from '../ports/ports.ts'
 import type { LogletRegistry } from '../registry.ts'
 import { withUpdatedNotes } from './chain-notes.ts'
+import { findDrainingPlacement } from './draining.ts'
 import type { VirtualLogEvent } from './events.ts'
 import { NotOwnerError, Ownership, type OwnershipOptions } from './ownership.ts'
 import { SealedLoglet, SealedLogletCache } from './sealed-loglet.ts'
@@ -176,6 +177,11 @@ export class ChainView {
         return { installed: false, chain: await this.adopted(chain) }
       }
       if (next === chain) return { installed: false, chain: await this.adopted(chain) }
+      const misplaced = findDrainingPlacement(chain, next)
+      if (misplaced !== undefined) {
+        await this.adopt(chain)
+        throw misplaced
+      }
       if (this.mayStartNotes || chain.notes !== undefined) next = withUpdatedNotes(chain, next)
       try {
         const conflicting = await this.write(next)

@@ -38,6 +38,7 @@ import { joinResults, readSorted, runEnd } from '../slices.ts'
 import { AppendError } from './append-error.ts'
 import { ChainView } from './chain-view.ts'
 import { CheckpointStore } from './checkpoint-store.ts'
+import { withDraining } from './draining.ts'
 import type { VirtualLogEvent } from './events.ts'
 import { Follower } from './follow.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
@@ -360,6 +361,12 @@ export class VirtualLog {
     const step = (chain: Chain): Chain =>
       chain.version === version ? withPlacements(chain, placements) : chain
     return (await this.track(this.view.change(step, () => false))).installed
+  }
+
+  /** Applies `step` to the latest list of draining nodes. Returns whether this call has changed it. */
+  async changeDraining(step: (nodes: readonly string[]) => readonly string[]): Promise<boolean> {
+    const change = (chain: Chain): Chain => withDraining(chain, step(chain.draining ?? []))
+    return (await this.track(this.view.change(change, () => false))).installed
   }
 
   /**

@@ -336,6 +336,8 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
   listTransactions: plain,
   abortTransaction: [{ fields: () => ({ transaction: 999_999 }) }],
   addNode: [{ fields: world => ({ node: 'n', peerUrl: world.url }), refused: 'any' }],
+  drainNode: [{ fields: () => ({ node: 'n' }), refused: 'any' }],
+  describeDrain: [{ fields: () => ({ node: 'n' }), refused: 'any' }],
   removeNode: [{ fields: () => ({ node: 'n' }), refused: 'any' }],
   createToken: [
     {

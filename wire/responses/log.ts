@@ -93,6 +93,8 @@ export interface ClusterNodeStatus {
   readonly self: boolean
   /** True if the node was added with `addNode` but has not started since, so it is not a member yet. */
   readonly joining: boolean
+  /** Set from `drainNode` until the node is removed or the drain is cancelled. */
+  readonly draining?: true
   /** URL of its peer listener. */
   readonly peerUrl: string
   /** URL of its broker, if it runs one and is up. */
@@ -103,6 +105,28 @@ export interface ClusterNodeStatus {
   readonly logServer?: boolean
   /** Absent if the node is down or runs an older version. */
   readonly logDirs?: readonly LogDirStatus[]
+}
+
+export interface DrainStatus {
+  readonly node: string
+  /** A `drained` node has no replica that the log uses. */
+  readonly state: 'active' | 'draining' | 'drained'
+  /** The number of segments that use the node. */
+  readonly segments: number
+  /** An estimate of what is left to copy. */
+  readonly bytes: number
+  /** Why the drain makes no progress, starting with the remedy. */
+  readonly problem?: string
+}
+
+/** A segment that the removal of a node harms. */
+export interface SegmentLoss {
+  readonly index: number
+  readonly start: number
+  /** Absent for the open segment. */
+  readonly end?: number
+  /** `records` if no other node is known to have some of its entries. */
+  readonly loses: 'quorum' | 'records'
 }
 
 export interface LogSwitch {

@@ -22,12 +22,14 @@ import type {
 } from './groups.ts'
 import type {
   ClusterNodeStatus,
+  DrainStatus,
   LaggingReplicas,
   LogDescription,
   LogDirDrain,
   LogSwitch,
   LogVerification,
   LostSegmentCopies,
+  SegmentLoss,
   SegmentMove,
   SwitchCheck,
 } from './log.ts'
@@ -105,7 +107,9 @@ export interface Responses {
     lagging?: readonly LaggingReplicas[]
   }
   addNode: { node: string; peerUrl: string }
-  removeNode: { node: string }
+  drainNode: DrainStatus
+  describeDrain: DrainStatus
+  removeNode: { node: string; losses?: readonly SegmentLoss[] }
 
   health: BrokerHealth
   ping: Empty

@@ -1,12 +1,19 @@
 // `logloom cluster …`: describes, adds and removes cluster nodes.
 
-import type { Command } from 'commander'
+import { setTimeout as sleep } from 'node:timers/promises'
+import { type Command, Option } from 'commander'
+import type { DrainStatus } from '../../../client/index.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
+import { describeLoss } from '../../../wire/text/segment-losses.ts'
+import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
 import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
-import { writeJson, writeResult, writeText } from '../base/output.ts'
+import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
 import { warnIfStale } from './log-command.ts'
 import { formatLogDirsByNode } from './log-dir-table.ts'
+
+const progressIntervalMs = 2000
 
 export function addClusterCommand(program: Command): void {
   const cluster = program.command('cluster').description('manage cluster nodes')
@@ -29,10 +36,22 @@ export function addClusterCommand(program: Command): void {
     )
   cluster
     .command('remove')
-    .description('remove a node, whether it is up or down')
+    .description('move the replicas of a node to the others, and remove it')
     .argument('<node>', 'node id from `logloom cluster describe`')
-    .addHelpText('after', examples('logloom cluster remove n4'))
-    .action((node: string, _, command: Command) => remove(node, globalsOf(command)))
+    .addOption(new Option('--cancel', 'stop draining the node, and keep it').conflicts('force'))
+    .option('--force', 'remove it at once, even if segments lose their quorum or their last copy')
+    .addHelpText(
+      'after',
+      `
+A running node is drained first, and stops by itself at the end. A node that is down is removed
+at once. After an interruption the drain continues; run the command again to complete it.
+${examples('logloom cluster remove n4', 'logloom cluster remove n4 --cancel')}`,
+    )
+    .action((node: string, o: { cancel?: true; force?: true }, command: Command) =>
+      o.cancel
+        ? cancel(node, globalsOf(command))
+        : remove(node, o.force === true, globalsOf(command)),
+    )
 }
 
 function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Promise<void> {
@@ -46,10 +65,39 @@ function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Pro
   })
 }
 
-function remove(node: string, { url, format }: GlobalOptions): Promise<void> {
+async function remove(node: string, force: boolean, { url, format }: GlobalOptions): Promise<void> {
+  const { removeNode } = await import('./remove-node.ts')
+  const losses = await removeNode({
+    node,
+    force,
+    urls: url.split(','),
+    withAdmin: (each, work) => withBroker(each, client => work(client.admin())),
+    clock: { now: () => performance.now(), sleep: ms => sleep(ms) },
+    onProgress: createDrainReporter(format),
+  })
+  const lines = force
+    ? [`removed ${node} by force`, ...losses.map(describeLoss)]
+    : [`removed ${node}; its disks can be wiped once it has stopped`]
+  await writeResult(format, force ? { node, losses } : { node }, `${lines.join('\n')}\n`)
+}
+
+/** Prints whole lines, because a drain can take hours and often runs in a script. */
+function createDrainReporter(format: GlobalOptions['format']): (status: DrainStatus) => void {
+  let last = { text: '', at: Number.NEGATIVE_INFINITY }
+  return status => {
+    const { node, segments, bytes, problem } = status
+    const left = `${pluralize(segments, 'segment')} left${bytes > 0 ? `, ${formatBytes(bytes)} to copy` : ''}`
+    const text = `draining ${node}: ${left}${problem === undefined ? '' : `; ${problem}`}`
+    if (text === last.text || performance.now() - last.at < progressIntervalMs) return
+    last = { text, at: performance.now() }
+    printStderr(`${format === 'json' ? JSON.stringify(status) : text}\n`)
+  }
+}
+
+function cancel(node: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
-    await client.admin().removeNode(node)
-    await writeResult(format, { node }, `removed ${node}; stop it if it is still running\n`)
+    const status = await client.admin().cancelDrain(node)
+    await writeResult(format, status, `${node} stays in the cluster, and is not being drained\n`)
   })
 }
 
@@ -74,7 +122,7 @@ function describe({ url, format }: GlobalOptions): Promise<void> {
       const replicas = placement.filter(text => serversOf(text).includes(node.node)).length
       return [
         node.node + (node.self ? ' *' : ''),
-        node.joining ? 'joining' : node.up ? 'up' : 'down',
+        node.joining ? 'joining' : !node.up ? 'down' : node.draining ? 'draining' : 'up',
         node.url ?? null,
         node.version ?? null,
         sequencers,

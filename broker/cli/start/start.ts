@@ -32,7 +32,11 @@ export async function start(
   const { data, ...settings } = resolved
   const hasExplicitData =
     (flags['data'] ?? process.env[environmentName('data')] ?? file['data']) !== undefined
-  const stopped = new Promise<void>(resolve => onStopSignal(() => resolve()))
+  let onRemoved = (): void => {}
+  const stopped = new Promise<void>(resolve => {
+    onRemoved = resolve
+    onStopSignal(() => resolve())
+  })
   const onFatal = (error: Error): void => {
     printStderr(formatFailure(error, format))
     process.exit(exitCodes.error)
@@ -43,7 +47,7 @@ export async function start(
   if (files !== undefined) logger.warn({ files, hint: fileLimitHint }, 'the open file limit is low')
   const reloadWith = reloadOnHangup(hangup, flags, resolved, logger)
   if (settings.node !== '' && !settings.roles.includes('broker')) {
-    const server = await startLogServer({ settings: resolved, logger, onFatal })
+    const server = await startLogServer({ settings: resolved, logger, onFatal, onRemoved })
     const { url, node } = server
     reloadWith(server)
     if (format === 'json')
@@ -61,6 +65,7 @@ export async function start(
     ...(hasExplicitData || !isMemory(settings.loglet) ? { data } : {}),
     logger,
     onFatal,
+    onRemoved,
   })
   // A node can wait a long time for its cluster, and has nothing to drain until it is ready.
   const running = await Promise.race([starting, stopped])

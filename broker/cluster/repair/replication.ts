@@ -205,7 +205,7 @@ export class Replication {
   }
 
   /** While an older release is running, gaps cannot be repaired, so reporting them would block a rolling upgrade. */
-  private get isTracking(): boolean {
+  get isTracking(): boolean {
     return (
       this.canRepair || this.options.members().every(({ level = 0 }) => level >= operationsLevel)
     )

@@ -244,7 +244,9 @@ export class PaxosMetaStore implements ClusterMetaStore {
     const failures: string[] = []
     return new Promise((resolve, reject) => {
       const done = (): void => {
-        if (replies.length >= quorum) resolve(replies.slice())
+        // A decided record needs no quorum, and the members that this node knows may have been removed since.
+        if (replies.length >= quorum || newer(replies, known) !== undefined)
+          resolve(replies.slice())
         else if (members.length - failures.length < quorum)
           reject(
             new MetaStoreUnavailableError(

@@ -137,6 +137,8 @@ const valid: Readonly<Record<string, () => Frame>> = {
   listTransactions: () => ({ limit: 10 }),
   abortTransaction: () => ({ transaction: 2 ** 40 }),
   addNode: () => ({ node: 'n4', peerUrl: 'ws://127.0.0.1:1' }),
+  drainNode: () => ({ node: 'n4', cancel: true }),
+  describeDrain: () => ({ node: 'n4' }),
   removeNode: () => ({ node: 'n4' }),
   authenticate: () => ({ auth: { token: 'x' } }),
   mintToken: () => ({
@@ -220,6 +222,8 @@ const required: Readonly<Record<string, readonly string[]>> = {
   listTransactions: [],
   abortTransaction: ['transaction'],
   addNode: ['node', 'peerUrl'],
+  drainNode: ['node'],
+  describeDrain: ['node'],
   removeNode: ['node'],
   authenticate: [],
   mintToken: ['grants'],

@@ -314,6 +314,18 @@ export const rows: readonly Row[] = [
     may: ['INVALID_REQUEST'],
   },
   {
+    op: 'drainNode',
+    needs: cluster('alter'),
+    fields: () => ({ node: 'n9' }),
+    may: ['INVALID_REQUEST'],
+  },
+  {
+    op: 'describeDrain',
+    needs: cluster('describe'),
+    fields: () => ({ node: 'n9' }),
+    may: ['INVALID_REQUEST'],
+  },
+  {
     op: 'removeNode',
     needs: cluster('alter'),
     fields: () => ({ node: 'n9' }),
