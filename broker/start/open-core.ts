@@ -160,15 +160,7 @@ export async function openCore(
     store,
     applications: (more.applications ?? registered).flatMap(({ state }) => state ?? []),
     checkpointsDir,
-    ...(cluster === undefined
-      ? {}
-      : {
-          checkpoints: cluster.checkpoints,
-          replayStart: cluster.replayStart,
-          members: () => cluster.memberLevels(),
-          isGone: node => cluster.isGone(node),
-          ...(fence && { fence }),
-        }),
+    ...(cluster && clusterOptionsOf(cluster)),
     ...(directory === undefined ? {} : { onLevel: directory.raiseLevel }),
     readOnly,
     nodeId,
@@ -209,6 +201,19 @@ export async function openCore(
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
   const logParts = { log, logDirs, logDirStatus, cordon, monitor }
   return { ...logParts, broker, cluster, nodeId, logStats, gatewayStats }
+}
+
+export function clusterOptionsOf(
+  cluster: ClusterNode,
+): Pick<BrokerOptions, 'checkpoints' | 'replayStart' | 'members' | 'isGone' | 'fence'> {
+  const { checkpoints, fence, replayStart } = cluster
+  return {
+    checkpoints,
+    replayStart,
+    members: () => cluster.memberLevels(),
+    isGone: node => cluster.isGone(node),
+    ...(fence && { fence }),
+  }
 }
 
 /** The brokers that can act as sequencer on a backend where concurrent writers conflict. */
@@ -273,11 +278,11 @@ async function joinCluster(
 }
 
 /** A node that was down during a trim must copy the state from another node, so it waits until one is up. */
-function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker> {
-  const logThrottle = new LogThrottle(nodeClock)
+export function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<Broker> {
+  const logThrottle = new LogThrottle(options.clock)
   return retry(() => Broker.open(options), {
     backoff: { baseMs: stateRetryMs, maxMs: stateRetryMs },
-    sleep: ms => nodeClock.sleep(ms),
+    sleep: ms => options.clock.sleep(ms),
     shouldRetry: error => {
       options.fence?.signal.throwIfAborted()
       if (!(error instanceof LogloomError) || error.code !== 'STATE_BEHIND') return false

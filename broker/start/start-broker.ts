@@ -10,7 +10,6 @@ import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
-import { quorumLossSignal } from '../cluster/quorum-loss.ts'
 import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
@@ -35,6 +34,7 @@ import { hasState, openCore } from './open-core.ts'
 import { resetReadOnlyDirectory } from './read-only-log.ts'
 import { startWithRestarts } from './restart.ts'
 import { toLogloomError } from './startup-errors.ts'
+import { stopBroker } from './stop-broker.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
   readonly logger?: BrokerLogger
@@ -72,8 +72,6 @@ export interface RunningBroker {
 }
 
 const silent: BrokerLogger = { info: () => {}, warn: () => {}, error: () => {} }
-/** A fenced broker only has to tell its clients to reconnect. */
-const fencedDrainMs = 1000
 
 /**
  * Starts a broker and resolves once it accepts clients. With `loglet: 'memory'` and no `data`, nothing is written to
@@ -311,15 +309,7 @@ async function start(
     closing ??= (async () => {
       stopping.abort()
       logger.info({ connections: gatewayStats.connections }, 'the broker is stopping')
-      await cluster?.withdraw()
-      await gateway.drain(fence?.signal.aborted === true ? fencedDrainMs : settings.drainMs)
-      cluster?.release()
-      const closed = new AbortController()
-      // All clients have their responses. Only internal writes remain, so stop waiting for them if the quorum is lost.
-      const hopeless =
-        cluster && quorumLossSignal(() => cluster.canWrite(), nodeClock, closed.signal)
-      await broker.close({ drainMs: settings.drainMs, ...(hopeless && { hopeless }) })
-      closed.abort()
+      await stopBroker({ broker, gateway, cluster }, settings.drainMs)
       await monitoring
       await cluster?.close()
       await logDirs?.close()

@@ -15,6 +15,7 @@ import { clusterScenario } from './cluster-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
+import { operatorScenario } from './operator/sim-deployment.ts'
 import { adminScenario } from './service/admin-scenario.ts'
 import { groupsScenario } from './service/groups-scenario.ts'
 import { recordsScenario } from './service/records-scenario.ts'
@@ -46,6 +47,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   snapshots: snapshotsScenario,
   verifiable: verifiableScenario,
   cluster: clusterScenario,
+  operator: operatorScenario,
   blocks: blocksScenario,
   'block-loglet': blockLogletScenario,
   register: metaStoreScenario,

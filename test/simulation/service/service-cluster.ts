@@ -59,16 +59,21 @@ export interface ServiceOptions {
 export async function simulateServices(seed: number, options: ServiceOptions): Promise<RunResult> {
   const world = new World(seed)
   const cluster = new ServiceCluster(world, options)
+  await runServices(world, () => cluster.run())
+  return { digest: world.digest(), events: world.events, states: cluster.states }
+}
+
+/** Runs a world that has gateways, whose time slices would otherwise follow the real time. */
+export async function runServices(world: World, main: () => Promise<void>): Promise<void> {
   const { now } = sliceClock
   sliceClock.now = () => 0
   try {
-    await world.run(() => cluster.run(), runMsMax)
+    await world.run(main, runMsMax)
   } finally {
     // The process-wide time slices must end before the next seed starts.
     for (let i = 0; i < 3; i++) await sliceClock.sleep()
     sliceClock.now = now
   }
-  return { digest: world.digest(), events: world.events, states: cluster.states }
 }
 
 export class ServiceCluster {

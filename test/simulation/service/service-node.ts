@@ -3,7 +3,7 @@
 import type { Broker } from '../../../broker/broker.ts'
 import type { Settings } from '../../../broker/config/settings.ts'
 import type { Application, Services } from '../../../broker/gateway/application.ts'
-import { Gateway } from '../../../broker/gateway/gateway.ts'
+import { Gateway, type GatewayOptions } from '../../../broker/gateway/gateway.ts'
 import type { BrokerLogger } from '../../../broker/host/logger.ts'
 import { GatewayStats } from '../../../broker/load/stats.ts'
 import { Authenticator } from '../../../broker/security/authenticator.ts'
@@ -16,7 +16,7 @@ import type { Process } from '../world.ts'
 export const adminToken = `lla_${'a'.repeat(43)}`
 const signingKey = new Uint8Array(32)
 
-export interface ServiceNodeOptions {
+export interface ServiceNodeOptions extends Pick<GatewayOptions, 'cluster' | 'nodes'> {
   readonly name: string
   readonly process: Process
   readonly broker: Broker

@@ -23,7 +23,7 @@ export class SimConnection {
   private readonly pending = new Map<unknown, (response: Frame) => void>()
   private lastId = 0
 
-  constructor(cluster: ServiceCluster, node: ServiceNode) {
+  constructor(cluster: Pick<ServiceCluster, 'world' | 'clock'>, node: ServiceNode) {
     this.node = node
     this.toBroker = orderedChannel(cluster, node.process)
     const toClient = orderedChannel(cluster, cluster.clock)
@@ -96,7 +96,7 @@ const closedError = (): LogloomError =>
   new LogloomError('CONNECTION_CLOSED', 'the connection has closed')
 
 function orderedChannel(
-  { world }: ServiceCluster,
+  { world }: Pick<ServiceCluster, 'world'>,
   receiver: Process,
 ): (deliver: () => void) => void {
   const queue: (() => void)[] = []

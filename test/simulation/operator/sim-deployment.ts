@@ -1,0 +1,227 @@
+// The `operator` scenario: test/operator/operator.ts works on simulated machines while a producer writes. The oracle
+// reads the disks after each step and every few seconds. SIMULATION_LOG=1 prints the steps and the nodes' logs.
+
+import type { BrokerLogger } from '../../../broker/host/logger.ts'
+import { runAfter } from '../../../loglets/ports/timers.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import type { Commands, Deployment } from '../../operator/deployment.ts'
+import { checkDisks } from '../../operator/disk-oracle.ts'
+import { Operator, type Task, tasks } from '../../operator/operator.ts'
+import { brokerLogLines } from '../broker-errors.ts'
+import type { RunResult } from '../log-scenario.ts'
+import { check } from '../service/checks.ts'
+import type { Response } from '../service/responses.ts'
+import { runServices } from '../service/service-cluster.ts'
+import { SimConnection } from '../service/sim-connection.ts'
+import { type LogLines, Strict } from '../strict.ts'
+import { Process, type Rng, World } from '../world.ts'
+import { simCommands } from './sim-commands.ts'
+import { SimLoad } from './sim-load.ts'
+import { peerUrlOf, SimMachine } from './sim-machine.ts'
+import { SimPeers } from './sim-peers.ts'
+
+const replicatedSpecs = ['native', 'native,replicas=3', 'striped:auto:native', 'striped:2:native']
+const requestTimeoutMs = 30_000
+/** For a client that, unlike the SDK, waits until the broker disconnects it. */
+const failoverMsMax = 10_000
+
+const logLines: LogLines = {
+  ...brokerLogLines(false),
+  'waiting for a cluster quorum': ['LOG_UNAVAILABLE'],
+  'waiting for a node with a recent checkpoint': ['STATE_BEHIND'],
+  'waiting for the': [],
+  'this broker cannot write': ['LOG_UNAVAILABLE'],
+  'the disk is full': [],
+  'the metastore members could not be changed': [],
+  'a segment could not be relocated': [],
+  'a reconfiguration is stuck': [],
+  'cannot get a checkpoint from a node': [],
+  'replicas could not be repaired': [],
+  'a replica could not be repaired': [],
+}
+
+export async function operatorScenario(seed: number): Promise<RunResult> {
+  const world = new World(seed)
+  const deployment = new SimDeployment(world)
+  // A few consecutive seeds cover all tasks.
+  const chosen = [world.rng.pick(tasks), tasks[seed % tasks.length] as Task, world.rng.pick(tasks)]
+  await runServices(world, () => deployment.run(chosen))
+  return { digest: world.digest(), events: world.events, states: deployment.states }
+}
+
+export class SimDeployment implements Deployment {
+  readonly world: World
+  readonly rng: Rng
+  readonly clock: Process
+  readonly strict: Strict
+  readonly commands: Commands
+  readonly specs: readonly string[]
+  readonly operator: Operator
+  readonly load = new SimLoad(this)
+  readonly states = new Map<string, number>()
+  private readonly peers: SimPeers
+  private readonly machines = new Map<string, SimMachine>()
+  private readonly founders: readonly string[]
+  private readonly initialSpec: string
+
+  constructor(world: World) {
+    const { rng } = world
+    this.world = world
+    this.rng = rng
+    this.clock = new Process(world)
+    this.strict = new Strict(world, state => this.count(state))
+    this.peers = new SimPeers(world)
+    this.specs = rng.chance(0.15) ? ['native,replicas=1', 'native'] : replicatedSpecs
+    this.initialSpec = rng.pick(this.specs)
+    this.operator = new Operator(this, rng.pick([3, 3, 3, 4, 5]))
+    this.founders = this.operator.nodes
+    this.commands = simCommands(this)
+  }
+
+  async run(chosen: readonly Task[]): Promise<void> {
+    const { clock, load, operator, strict, world } = this
+    await operator.startCluster()
+    const writing = load.run()
+    Promise.all([writing, this.checkRegularly()]).catch(error => world.fail(error))
+    await strict.until('the first write', requestTimeoutMs, () => load.count > 0)
+    for (const task of chosen) {
+      await clock.latency(1500)
+      await strict.within(`the task ${task}`, 400_000, operator.run(task))
+    }
+    await operator.untilHealthy()
+    load.isStopped = true
+    await strict.within('the last write', requestTimeoutMs, writing)
+    for (const node of operator.nodes) await load.readBack(node)
+    this.count('read back on all nodes')
+  }
+
+  count(state: string): void {
+    this.states.set(state, (this.states.get(state) ?? 0) + 1)
+    this.world.trace(`${this.world.now} ${state}`)
+    this.print(state)
+  }
+
+  print(line: string): void {
+    if (process.env.SIMULATION_LOG === '1') console.log(Math.round(this.world.now), line)
+  }
+
+  /** @throws CONNECTION_CLOSED */
+  async connect(name: string): Promise<SimConnection> {
+    await this.clock.latency(1)
+    const { node } = this.machines.get(name) ?? {}
+    if (node === undefined) throw new LogloomError('CONNECTION_CLOSED', `${name} does not listen`)
+    const connection = new SimConnection(this, node)
+    await connection.request('hello', { protocol: 1, client: 'simulation' })
+    return connection
+  }
+
+  /** One request on a connection of its own. */
+  readonly request = async <Op extends string>(
+    via: string,
+    op: Op,
+    fields: Frame,
+  ): Promise<Response<Op>> => {
+    const connection = await this.connect(via)
+    runAfter(this.clock, requestTimeoutMs, () => connection.close())
+    try {
+      return await connection.request(op, fields)
+    } catch (error) {
+      this.print(`${op} on ${via}: ${(error as Error).message}`)
+      throw error
+    } finally {
+      connection.close()
+    }
+  }
+
+  async problems(name: string): Promise<readonly string[]> {
+    const { status, problems = ['it does not listen'] } =
+      this.machines.get(name)?.node?.broker.health() ?? {}
+    return status === 'ok' ? [] : problems.map(problem => `${name}: ${problem}`)
+  }
+
+  start(name: string, nodes: readonly string[]): void {
+    this.print(`start ${name}`)
+    const machine =
+      this.machines.get(name) ??
+      new SimMachine({
+        name,
+        world: this.world,
+        peers: this.peers,
+        strict: this.strict,
+        logger: this.loggerOf(name),
+        flags: {
+          peers: nodes.map(node => `${node}=${peerUrlOf(node)}`),
+          join: !this.founders.includes(name),
+          loglet: this.initialSpec,
+          // Reads go to the replicas.
+          tailCacheBytes: 0,
+        },
+        isServing: url => this.machines.get(new URL(url).hostname)?.node?.broker.isReady === true,
+      })
+    this.machines.set(name, machine)
+    machine.start()
+  }
+
+  async stop(name: string, signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    this.print(`${signal} ${name}`)
+    await this.machines.get(name)?.stop(signal)
+  }
+
+  async wipe(name: string): Promise<void> {
+    this.print(`wipe ${name}`)
+    this.machines.delete(name)
+  }
+
+  async fillDisk(name: string): Promise<() => Promise<void>> {
+    const { disk } = this.machines.get(name) as SimMachine
+    const file = await disk.open('other-program', { create: true })
+    await file.write([new Uint8Array(disk.freeBytes)], 0)
+    this.print(`filled ${name}`)
+    return async () => {
+      await disk.remove('other-program')
+      await disk.syncDir('.')
+    }
+  }
+
+  async isolate(name: string): Promise<void> {
+    const { load } = this
+    await load.moveTo(name)
+    const mend = this.peers.isolate(name)
+    this.print(`isolated ${name}`)
+    // One write may have been in flight.
+    const target = load.count + 2
+    await this.strict.until('the failover', failoverMsMax, () => load.count >= target)
+    check((await this.problems(name)).length > 0, `${name} is cut off, but its health is ok`)
+    this.count('a client left an isolated node')
+    await this.clock.latency(8000)
+    mend()
+  }
+
+  /** Runs within one event, since the disks respond without a delay. */
+  async checkDisks(nodes: readonly string[]): Promise<void> {
+    const problems = await Promise.all(nodes.map(node => this.problems(node)))
+    const checked = await checkDisks({
+      disks: new Map([...this.machines].map(([name, { disk }]) => [name, disk])),
+      acked: new Map(this.load.acked),
+      okAt: problems.flat().length === 0 ? this.clock.now() : undefined,
+    })
+    if (checked > 0) this.count('all replicas found while health is ok')
+  }
+
+  private async checkRegularly(): Promise<void> {
+    for (;;) {
+      await this.clock.latency(4000)
+      await this.checkDisks(this.operator.nodes)
+    }
+  }
+
+  private loggerOf(name: string): BrokerLogger {
+    const strict = this.strict.logger(logLines)
+    const at = (level: 'info' | 'warn' | 'error') => (fields: object, message: string) => {
+      this.print(`${name} ${message} ${JSON.stringify(fields)}`)
+      strict[level](fields, message)
+    }
+    return { info: at('info'), warn: at('warn'), error: at('error') }
+  }
+}

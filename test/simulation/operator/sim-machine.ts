@@ -1,0 +1,179 @@
+// A machine with a small disk that runs a whole cluster node: ClusterNode, log, broker and gateway, with the production
+// timeouts. Like systemd, it restarts a process that has failed.
+
+import { applications } from '../../../broker/applications/index.ts'
+import { ClusterNode, checkpointsDir } from '../../../broker/cluster/cluster-node.ts'
+import { type ClusterConfig, clusterConfigOf } from '../../../broker/cluster/cluster-settings.ts'
+import { metaStoreKindOf } from '../../../broker/cluster/metastore-kind.ts'
+import { resolveSettings, type Settings } from '../../../broker/config/settings.ts'
+import type { BrokerLogger } from '../../../broker/host/logger.ts'
+import { clusterOptionsOf, openNode } from '../../../broker/start/open-core.ts'
+import { openLog } from '../../../broker/start/open-log.ts'
+import { stopBroker } from '../../../broker/start/stop-broker.ts'
+import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
+import { dataDirId, LogDir } from '../../../loglets/file/log-dir.ts'
+import { LogDirs } from '../../../loglets/file/log-dirs.ts'
+import { crashDisk } from '../crash.ts'
+import { ServiceNode } from '../service/service-node.ts'
+import { SimDisk } from '../sim-disk.ts'
+import { SimStore } from '../sim-store.ts'
+import type { Strict } from '../strict.ts'
+import { Process, type World } from '../world.ts'
+import type { SimPeers } from './sim-peers.ts'
+
+export const diskBytes = 2 << 20
+export const peerUrlOf = (node: string): string => `ws://127.0.0.${node.slice(1)}:5740`
+/** What may end a process: a trim past its state, or a start on a disk that another program has filled. */
+const fatalErrors = ['STATE_BEHIND', 'ENOSPC', 'STORAGE_FULL']
+const restartMs = 500
+
+export interface MachineOptions {
+  readonly name: string
+  readonly world: World
+  readonly peers: SimPeers
+  readonly strict: Strict
+  readonly logger: BrokerLogger
+  readonly flags: Partial<Settings>
+  /** Whether the broker with this URL would report that it serves. */
+  readonly isServing: (url: string) => boolean
+}
+
+export class SimMachine {
+  readonly disk = new SimDisk(diskBytes)
+  /** Set while it accepts clients. */
+  node: ServiceNode | undefined
+  private readonly options: MachineOptions
+  private readonly settings: Settings
+  private readonly store = new MemoryStore()
+  private readonly storeId: string
+  private readonly diskMs: number
+  private level = 1
+  private boot = 0
+  private process: Process | undefined
+  private shutDown: (() => Promise<void>) | undefined
+  private onExit = (): void => {}
+
+  constructor(options: MachineOptions) {
+    const { flags, name, world } = options
+    this.options = options
+    this.storeId = `s-${world.rng.hex(4)}`
+    this.diskMs = world.rng.pick([0.5, 2, 10])
+    const fixed = { node: name, clusterSecret: 's'.repeat(32), memoryBudgetBytes: 1 << 30 }
+    this.settings = resolveSettings({ flags: { ...flags, ...fixed } })
+  }
+
+  start(delayMs = 0): void {
+    if (this.process !== undefined) return
+    const process = new Process(this.options.world)
+    this.process = process
+    const fail = (error: unknown): void => {
+      if (!process.alive) return
+      this.options.strict.handler('the process ended with', fatalErrors)(error)
+      this.exit()
+      this.start(restartMs)
+    }
+    process
+      .sleep(delayMs)
+      .then(() => this.run(process, fail))
+      .catch(fail)
+  }
+
+  /** SIGKILL may also be a power failure. */
+  async stop(signal: 'SIGTERM' | 'SIGKILL'): Promise<void> {
+    if (signal === 'SIGTERM') await this.shutDown?.()
+    this.exit()
+    if (signal === 'SIGKILL' && crashDisk(this.disk, this.options.world.rng) !== 'process only')
+      this.boot++
+  }
+
+  private exit(): void {
+    this.process?.kill()
+    this.onExit()
+    this.process = undefined
+    this.node = undefined
+    this.shutDown = undefined
+    this.options.peers.update()
+  }
+
+  private async run(process: Process, onFatal: (error: unknown) => void): Promise<void> {
+    const { isServing, logger, name, peers, world } = this.options
+    const { settings } = this
+    const disk = process.disk(this.disk, () => this.diskMs)
+    const host = { disk, clock: process, random: world.rng, logger, onFatal }
+    const logDirs = new LogDirs(new LogDir({ ...host, id: dataDirId, path: `/${name}` }))
+    await logDirs.refresh()
+    refreshRegularly(logDirs, process).catch(onFatal)
+    const raiseLevel = (level: number): void => {
+      this.level = Math.max(this.level, level)
+    }
+    const cluster = await ClusterNode.start({
+      ...host,
+      ports: {
+        ...host,
+        bootId: () => `boot ${this.boot}`,
+        listen: async options => peers.listen(process, options),
+        mayBeServing: async url => isServing(url),
+      },
+      config: clusterConfigOf(settings) as ClusterConfig,
+      metaStoreKind: metaStoreKindOf('paxos', { registers: [] }),
+      openStorage: () => {
+        throw new Error('buckets are not simulated here')
+      },
+      directory: { store: this.storeId, level: () => this.level, raiseLevel },
+      logDirs,
+      version: '0.0.0',
+    })
+    const observer = { synced: () => {}, replicated: () => {}, event: () => {} }
+    const unused = { directory: undefined, logDirs: undefined, backendLoglets: [], observer }
+    const { log, probe } = await openLog({ ...host, ...unused, settings, cluster })
+    const options = {
+      ...host,
+      ...clusterOptionsOf(cluster),
+      defer: process.defer,
+      log,
+      store: new SimStore(this.store, process),
+      applications: applications.flatMap(({ state }) => state ?? []),
+      checkpointsDir,
+      onLevel: raiseLevel,
+      nodeId: name,
+      settings: { ...settings, shared: true },
+      space: cluster.space,
+      prove: probe,
+      findings: () => cluster.findings(),
+    }
+    const broker = await openNode(options, logger)
+    if (!process.alive) return
+    const node = new ServiceNode({
+      name,
+      process,
+      broker,
+      logger,
+      settings,
+      applications: [],
+      directory: undefined,
+      brokers: () => cluster.brokers.live(),
+      nodes: () => cluster.nodes(),
+      cluster,
+    })
+    cluster.announce(`ws://${name}`, broker, node.gateway)
+    let closing: Promise<void> | undefined
+    const shutDown = (): Promise<void> => {
+      this.node = undefined
+      closing ??= stopBroker({ broker, cluster, gateway: node.gateway }, settings.drainMs).then(
+        () => cluster.close(),
+      )
+      return Promise.race([closing, node.died])
+    }
+    this.node = node
+    this.shutDown = shutDown
+    this.onExit = node.onCrash
+    cluster.removed.then(shutDown).catch(onFatal)
+  }
+}
+
+async function refreshRegularly(logDirs: LogDirs, clock: Process): Promise<void> {
+  for (;;) {
+    await clock.sleep(1000)
+    await logDirs.refresh()
+  }
+}
