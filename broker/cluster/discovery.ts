@@ -52,7 +52,8 @@ const pollMs = 5000
 /** Events trigger a poll at most this often. */
 const pollMsMin = 100
 export const evictAfterMs = 30_000
-const deregisterTimeoutMs = 2000
+const deregisterMsMin = 2000
+const deregisterMsMax = 10_000
 const secretHint = 'give all brokers the same --cluster-secret-file, or run only one'
 
 export class Discovery {
@@ -185,6 +186,8 @@ export class Discovery {
     this.wakeUp.abort()
     if (this.polling === undefined || this.fence.signal.aborted) return
     this.fence.disarm()
+    // All brokers may stop together, on a store that allows one write per second to a key.
+    const deregisterTimeoutMs = Math.min(deregisterMsMax, deregisterMsMin + 1500 * this.others.size)
     const deregistered = this.change(brokers =>
       brokers.filter(({ incarnation }) => incarnation !== self.incarnation),
     )

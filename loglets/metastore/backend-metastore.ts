@@ -92,6 +92,10 @@ export class BackendMetaStore implements ClusterMetaStore {
     return this.seen?.registry
   }
 
+  get writeDelayMs(): number {
+    return this.options.store.writeDelayMs ?? 0
+  }
+
   get birth(): string | undefined {
     return this.seen?.birth
   }

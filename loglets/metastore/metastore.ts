@@ -3,6 +3,8 @@
 // waits.
 
 export interface MetaStore {
+  /** How long a rate limit of the store would delay a write that starts now. Default 0. */
+  readonly writeDelayMs?: number
   /** The current value. Version 0 and no value before the first write. Linearizable. */
   read(): Promise<{ readonly value: Uint8Array | undefined; readonly version: number }>
   /**

@@ -12,6 +12,10 @@ export interface HttpRequest {
   readonly path: string
   readonly headers: Readonly<Record<string, string>>
   readonly body: readonly Uint8Array[]
+  /** Bypasses the pool, whose connections may all lead to the same slow server. */
+  readonly needsNewConnection?: boolean
+  /** Called for each part of the response. */
+  readonly onProgress?: (() => void) | undefined
 }
 
 export interface HttpResponse {
@@ -52,18 +56,17 @@ const continueTimeoutMs = 1000
 export class HttpClient {
   readonly isSecure: boolean
   private readonly agent: http.Agent
+  private readonly unpooled: http.Agent
 
   /** `ca`: PEM. */
   constructor(isSecure: boolean, ca?: string) {
     this.isSecure = isSecure
-    const options = { keepAlive: true, maxSockets: socketsMax, timeout: idleTimeoutMs } as const
     // With `ca` itself as an option, each connection would parse all certificates again.
-    this.agent = isSecure
-      ? new https.Agent({
-          ...options,
-          ...(ca === undefined ? {} : { secureContext: createSecureContext({ ca }) }),
-        })
-      : new http.Agent(options)
+    const tls = isSecure && ca !== undefined ? { secureContext: createSecureContext({ ca }) } : {}
+    const options = { maxSockets: socketsMax, timeout: idleTimeoutMs, ...tls }
+    const { Agent } = isSecure ? https : http
+    this.agent = new Agent({ ...options, keepAlive: true })
+    this.unpooled = new Agent(options)
   }
 
   /** @throws {HttpError} */
@@ -80,7 +83,7 @@ export class HttpClient {
         method,
         path,
         headers,
-        agent: this.agent,
+        agent: request.needsNewConnection === true ? this.unpooled : this.agent,
         timeout: idleTimeoutMs,
       })
       let isConnected = false
@@ -112,6 +115,8 @@ export class HttpClient {
       // A request that waits for a connection emits no error when it is destroyed.
       const abort = (): void => fail(signal.reason as Error)
       outgoing.on('socket', socket => {
+        // A reused socket still has the shorter timeout of the server's Keep-Alive header.
+        socket.setTimeout(idleTimeoutMs)
         if (socket.connecting) socket.once(this.isSecure ? 'secureConnect' : 'connect', connected)
         else connected()
       })
@@ -123,7 +128,7 @@ export class HttpClient {
         // A server that rejects a body without reading it closes the connection, sometimes without saying so.
         const mustClose = statusCode >= 300 && length > 0
         if (mustClose) outgoing.shouldKeepAlive = false
-        receive(response).then(received => {
+        receive(response, request.onProgress).then(received => {
           settle()
           if (mustClose) socket.destroy()
           resolve(received)
@@ -139,14 +144,19 @@ export class HttpClient {
   /** Closes all connections. The caller must abort its requests first. */
   close(): void {
     this.agent.destroy()
+    this.unpooled.destroy()
   }
 }
 
-async function receive(response: http.IncomingMessage): Promise<HttpResponse> {
+async function receive(
+  response: http.IncomingMessage,
+  onProgress?: () => void,
+): Promise<HttpResponse> {
   const { statusCode: status = 0, headers } = response
   const body: Buffer[] = []
   let length = 0
   for await (const chunk of response as AsyncIterable<Buffer>) {
+    onProgress?.()
     length += chunk.length
     if (length > responseBytesMax) throw new Error(`the response exceeds ${responseBytesMax} bytes`)
     body.push(chunk)

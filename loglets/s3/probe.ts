@@ -9,10 +9,7 @@ import type { S3Client, S3Options, S3RetryOptions } from './s3-client.ts'
 const probeTimeoutMs = 5000
 /** How long a failed request is retried. */
 const retryTimeoutMs = 1000
-/**
- * Cloudflare R2 allows one write per second to a key and responds with 429 to a second one. A retry just within that
- * second can be followed by a backoff of 2.4 s.
- */
+/** Cloudflare R2 allows one write per second to a key, and responds with 429 to a second one. */
 const rewriteRetryMs = 3500
 
 /** @throws {StoreError} */
@@ -32,8 +29,8 @@ export async function probeStore(
   }
   await withAbortTimeout(clock, probeTimeoutMs, timedOut, async signal => {
     // A log has objects with and without its storage class, and a bucket policy may deny either.
-    const store = storeWith({ signal, retryTimeoutMs }, true)
-    const rewriter = storeWith({ signal, retryTimeoutMs: rewriteRetryMs }, false)
+    const store = storeWith({ signal, retryTimeoutMs, isProbe: true }, true)
+    const rewriter = storeWith({ signal, retryTimeoutMs: rewriteRetryMs, isProbe: true }, false)
     try {
       check(await store.create(key, [first]), 'it rejects the creation of a new object')
       check(

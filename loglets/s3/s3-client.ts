@@ -1,14 +1,15 @@
 // Sends a request to S3 and retries it until it succeeds, is rejected or times out. The client discovers the bucket's
 // region, compensates for clock skew and reloads credentials as needed.
 //
-// Writes are retried too, with the same bytes. A caller that uses `If-None-Match` must check `isAmbiguous`, because an
-// earlier attempt may have created the object.
+// Writes are retried and hedged too, with the same bytes. A caller that uses `If-None-Match` must check `isAmbiguous`,
+// because another attempt may have created the object.
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { StoreError } from '../block/block-store.ts'
 import { entryBytes } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { type AttemptContext, Hedger } from './hedging.ts'
 import { HttpClient, type HttpError, type HttpResponse } from './http-client.ts'
 import { regionPattern, type S3Address, targetOf } from './s3-address.ts'
 import {
@@ -65,6 +66,8 @@ export interface S3RetryOptions {
   readonly signal?: AbortSignal | undefined
   /** No attempt starts after this time. */
   readonly retryTimeoutMs?: number
+  /** Writes are not hedged, because a probe needs to know which attempt met a condition. */
+  readonly isProbe?: boolean
 }
 
 /** What an attempt was signed with. A concurrent request may have corrected both since. */
@@ -85,13 +88,18 @@ type Attempt = FailedAttempt | { readonly failure?: undefined; readonly response
 const crcBytesMin = 256 << 10
 const retryTimeoutMsDefault = 2000
 const backoff = { baseMs: 50, maxMs: 2000 }
+/** The key becomes writable within a second. */
+const rewriteBackoff = { baseMs: 50, maxMs: 250 }
 
 export class S3Client {
   readonly address: S3Address
   /** `s3://BUCKET/PREFIX`, for messages. */
   readonly name: string
+  /** True once the store has responded to a PUT with 429. Cloudflare R2 allows one write per second to a key. */
+  limitsRewrites = false
   private readonly options: S3Options
   private readonly http: HttpClient
+  private readonly hedger: Hedger
   private readonly inFlight = new Set<AbortController>()
   private isClosed = false
   private region: string | undefined
@@ -107,6 +115,7 @@ export class S3Client {
     const { bucket, prefix, endpoint, region } = address
     this.name = `s3://${bucket}/${prefix}${endpoint === undefined ? '' : ` at ${endpoint}`}`
     this.region = region
+    this.hedger = new Hedger(options.clock)
     this.http = new HttpClient(targetOf(address, 'us-east-1').isSecure, options.ca)
   }
 
@@ -118,7 +127,7 @@ export class S3Client {
   /** @throws {StoreError}, or the signal's reason */
   async send(
     request: S3Request,
-    { signal, retryTimeoutMs }: S3RetryOptions = {},
+    { signal, retryTimeoutMs, isProbe = false }: S3RetryOptions = {},
   ): Promise<S3Response> {
     const { clock, random } = this.options
     const retryDeadline = clock.now() + (retryTimeoutMs ?? retryTimeoutMsDefault)
@@ -137,7 +146,10 @@ export class S3Client {
       for (let attempts = 0, corrections = 0; ; attempts++) {
         const credentials = await abortable(this.options.credentials(), stop.signal)
         const signer = { credentials, region: this.region ?? credentials.region ?? 'us-east-1' }
-        const result = await this.attempt(checked, bodyHash, signer, stop.signal)
+        const result = await this.attemptHedged(checked, isProbe, stop.signal, context =>
+          this.attempt(checked, bodyHash, signer, context),
+        )
+        isAmbiguous ||= result.isAmbiguous
         if (result.failure === undefined) {
           if (isLarge && !hasCrc) this.acceptsCrc = false
           return { ...result.response, isAmbiguous }
@@ -146,13 +158,15 @@ export class S3Client {
         if (corrections++ < 3 && (await abortable(this.correct(result, signer), stop.signal)))
           continue
         const { failure, cause } = result
-        isAmbiguous ||= failure.isAmbiguous
         if (hasCrc && mayRejectCrc(result)) {
           hasCrc = false
           checked = await this.withBodyHeaders(request, hasCrc)
           continue
         }
-        const delayMs = backoffMs(backoff, attempts) * (0.5 + random.next())
+        const isRewrite = request.method === 'PUT' && result.response?.status === 429
+        this.limitsRewrites ||= isRewrite
+        const delayMs =
+          backoffMs(isRewrite ? rewriteBackoff : backoff, attempts) * (0.5 + random.next())
         if (!failure.isTransient || clock.now() + delayMs > retryDeadline)
           throw this.error(failure.reason, 'refused', failure.description, cause)
         await clock.sleep(delayMs, stop.signal)
@@ -193,11 +207,36 @@ export class S3Client {
     return { ...request, headers: { ...headers, ...checksum, ...encryption } }
   }
 
+  /** `isAmbiguous`: an attempt that failed or was abandoned may have taken effect. */
+  private async attemptHedged(
+    { method, body = [] }: S3Request,
+    isProbe: boolean,
+    signal: AbortSignal,
+    send: (context: Pick<AttemptContext, 'signal'>) => Promise<Attempt>,
+  ): Promise<Attempt & { readonly isAmbiguous: boolean }> {
+    const attempts: { result?: Attempt }[] = []
+    const attempt: typeof send = async context => {
+      const sent: (typeof attempts)[number] = {}
+      attempts.push(sent)
+      sent.result = await send(context)
+      return sent.result
+    }
+    const isFinal = ({ failure }: Attempt): boolean => failure === undefined
+    const isHedged = method === 'GET' || (method === 'PUT' && !isProbe)
+    const result = await (isHedged
+      ? this.hedger.run({ uploadBytes: entryBytes(body), signal, attempt, isFinal })
+      : attempt({ signal }))
+    const isAmbiguous = attempts.some(
+      sent => sent.result?.failure?.isAmbiguous ?? sent.result !== result,
+    )
+    return { ...result, isAmbiguous }
+  }
+
   private async attempt(
     request: S3Request,
     bodyHash: string,
     { credentials, region }: Signer,
-    signal: AbortSignal,
+    { signal, isHedge = false, onProgress }: Partial<AttemptContext> & { signal: AbortSignal },
   ): Promise<Attempt> {
     const { method, key, body = [], permission, expected = [] } = request
     const target = targetOf(this.address, region)
@@ -211,7 +250,10 @@ export class S3Client {
     const { stats } = this.options
     let response: HttpResponse
     try {
-      response = await this.http.send({ method, host, path: url, headers, body }, signal)
+      response = await this.http.send(
+        { method, host, path: url, headers, body, needsNewConnection: isHedge, onProgress },
+        signal,
+      )
     } catch (error) {
       stats?.count(permission, 'error', (error as HttpError).wasSent ? body : [])
       signal.throwIfAborted()

@@ -13,7 +13,7 @@ import {
   MetaStoreUnavailableError,
   type WriteResult,
 } from '../metastore/metastore.ts'
-import type { Random } from '../ports/ports.ts'
+import type { Clock, Random } from '../ports/ports.ts'
 import { type ConditionalWrites, probeConditionalWrites, putIf } from './conditional-put.ts'
 import { S3Client, type S3Options } from './s3-client.ts'
 
@@ -34,11 +34,15 @@ const noncesMax = 64
 const attemptsMax = 3
 /** Longer than the default, because callers do not retry promptly. */
 const retryTimeoutMs = 5000
+/** See `S3Client.limitsRewrites`. */
+const rewriteMs = 1000
 const absent: StoredValue = { value: undefined, version: 0, nonces: [], etag: undefined }
 
 export class S3MetaStore implements MetaStore {
   private readonly client: S3Client
   private readonly random: Random
+  private readonly clock: Clock
+  private writtenAt = -Infinity
   /** The object in the latest response. */
   private cached = absent
   private probed: Promise<ConditionalWrites> | undefined
@@ -46,6 +50,13 @@ export class S3MetaStore implements MetaStore {
   constructor(options: S3Options) {
     this.client = new S3Client(options)
     this.random = options.random
+    this.clock = options.clock
+  }
+
+  get writeDelayMs(): number {
+    return this.client.limitsRewrites
+      ? Math.max(0, this.writtenAt + rewriteMs - this.clock.now())
+      : 0
   }
 
   /** One GET, without a body if nothing has changed. @throws {MetaStoreUnavailableError}, {MetaStoreCorruptError} */
@@ -65,7 +76,7 @@ export class S3MetaStore implements MetaStore {
   }
 
   private async compareAndSet(value: Uint8Array, expectedVersion: number): Promise<WriteResult> {
-    const { checksAbsentKeys } = await this.probe()
+    const { checksAbsentKeys, formatEtag } = await this.probe()
     // Otherwise a cached ETag could recreate a deleted object with an old version.
     const isCached = checksAbsentKeys && this.cached.version === expectedVersion
     const base = isCached ? this.cached : await this.get()
@@ -78,8 +89,10 @@ export class S3MetaStore implements MetaStore {
     for (let attempts = 1; ; attempts++) {
       let failure: unknown
       try {
-        const put = await putIf(this.client, metaStoreKey, body, base.etag, retryTimeoutMs)
+        const etag = base.etag && formatEtag(base.etag)
+        const put = await putIf(this.client, metaStoreKey, body, etag, { retryTimeoutMs })
         if (put.etag !== undefined) {
+          this.writtenAt = this.clock.now()
           this.cached = decode(body, put.etag, this.client.name)
           return { ok: true, version }
         }

@@ -7,6 +7,7 @@
 // step 1. Nothing is sealed before the new loglet exists. A crash after step 2 leaves a sealed last segment; any
 // process may then finish the reconfiguration.
 
+import { sleepUnless } from '../../wire/async/abortable.ts'
 import {
   type Chain,
   ChainConflictError,
@@ -66,6 +67,9 @@ export async function reconfigure(
   // `create` checks ownership for the new spec.
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
   const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
+  // Appends continue during this wait, but not after the seal.
+  const { writeDelayMs = 0 } = view.options.metaStore
+  if (writeDelayMs > 0) await sleepUnless(clock, writeDelayMs, view.closing.signal)
   const sealingAt = clock.now()
   const end = await findEnd(view, request, lifecycle, expected, created)
   const sealMs = clock.now() - sealingAt
