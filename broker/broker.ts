@@ -4,7 +4,7 @@
 // A write's result comes from apply. Reads that follow `sync` are linearizable.
 
 import { setMaxListeners } from 'node:events'
-import { lastSegment } from '../loglets/chain.ts'
+import { lastSegment, missingEndOf } from '../loglets/chain.ts'
 import type { Lsn } from '../loglets/contract.ts'
 import { backendOf } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
@@ -242,6 +242,7 @@ export class Broker {
       beforeLost: async (from, to) => {
         remoteGaps.confirm(log.chain, from, to)
         await this.beforeLost(to)
+        await remoteGaps.rejectMissing(log, from, to)
       },
       onLost: (from, to) =>
         this.reportCorruption(from, `positions up to ${to} are lost; offsets jumped`),
@@ -835,6 +836,8 @@ export class Broker {
   async verifyLog(): Promise<VerifyResult> {
     const { log, readOnly } = this.options
     const result = await verifyLog(log, this.machine, () => this.fresh())
+    for (const { kind, from, detail } of result.damaged)
+      if (kind === 'missing') this.reportCorruption(from, detail)
     if (readOnly === undefined) return result
     await this.persister.flush()
     await readOnly.checkNotTrimmed(log, await this.liveBatches.lowest(this.stopping.signal))
@@ -931,6 +934,7 @@ export class Broker {
     const scrub = async (): Promise<void> => {
       await this.checkpointer.scrub(log.trimPoint)
       if (isWritable) await this.uploader.scrub()
+      if (settings.shared) await this.trimmer.announce()
     }
     this.loops.push(
       ...this.maintenance.start(signal),
@@ -1076,8 +1080,9 @@ export class Broker {
    */
   private async checkpointAfterLoss(): Promise<void> {
     const { log, logger } = this.options
-    const end = log.lostSegments().findLast(segment => segment.end !== undefined)?.end
-    if (end === undefined) return
+    const lost = log.lostSegments().findLast(segment => segment.end !== undefined)
+    const end = Math.max(lost?.end ?? 0, missingEndOf(log.chain))
+    if (end === 0) return
     if ((await this.checkpointer.newest()) >= end) return
     const { bytes } = await this.checkpointer.write()
     logger?.info({ end, bytes }, 'wrote a checkpoint because earlier log positions are lost')
@@ -1103,6 +1108,7 @@ export class Broker {
   }
 
   private onApplied(result: ApplyResult): void {
+    this.options.log.observeTrim(this.machine.meter.trimPoint as Lsn)
     this.levels.reportLevel()
     if (this.settings.shared) this.hashes.sample(this.machine.applied, () => this.machine.digest())
     if (result.opened !== undefined) this.proposer.onOpened(result.opened)

@@ -46,6 +46,16 @@ export interface Segment {
   readonly trimmedTo?: Lsn
   /** The segment was rewritten into full blocks. Later copies have full blocks too, so they keep this flag. */
   readonly isMerged?: true
+  /** An accepted loss of entries that had taken effect. They read as lost, and a replay must start after them. */
+  readonly missing?: readonly LsnRange[]
+  /** An accepted loss of the log's end, which reads as one gap. Each segment that it overlaps has the whole range. */
+  readonly discarded?: LsnRange
+}
+
+/** `[from, to)` */
+export interface LsnRange {
+  readonly from: Lsn
+  readonly to: Lsn
 }
 
 /** `[from, to)`: read as a gap. */
@@ -68,6 +78,8 @@ export interface Chain {
   readonly notes?: readonly ChainNote[]
   /** The location of the bucket that stores this chain (relocate-chain.ts); absent for other metastores. */
   readonly location?: string
+  /** Present once a loss was accepted: the loglets that had continued the log, but are not in the chain. */
+  readonly abandoned?: readonly string[]
   /** The Kafka cluster id that the log had before it moved to a bucket. */
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */
@@ -126,7 +138,12 @@ export class ChainConflictError extends Error {
   readonly code = 'CHAIN_CONFLICT'
 }
 
-const format = 1
+const baseFormat = 1
+/** A chain with an accepted loss, which older versions must not open. Format 2 is a notice. */
+const lossFormat = 3
+
+/** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
+export const lostSpan = 2 ** 32
 
 /** Most segments in one chain; bounds the metastore value and the number of open handles. */
 export const segmentsMax = 10_000
@@ -162,6 +179,18 @@ export function clampTrim({ checkpoints }: Chain, before: Lsn): Lsn {
 export function lostEndOf({ end, holes }: Segment): Hole | undefined {
   const last = holes?.at(-1)
   return last?.gap === 'lost' && last.to === end ? last : undefined
+}
+
+/** The end of the last `Segment.missing`; 0 if there is none. */
+export function missingEndOf({ segments }: Chain): number {
+  return segments.flatMap(({ missing = [] }) => missing).at(-1)?.to ?? 0
+}
+
+/** The position that a state must have, given the accepted losses. A state with discarded entries is unusable. */
+export function resumePosition(chain: Chain, applied: number): number {
+  const { discarded } = segmentAt(chain, lsn(applied)) ?? {}
+  const isDiscarded = discarded !== undefined && applied > discarded.from
+  return Math.max(isDiscarded ? discarded.to : applied, missingEndOf(chain))
 }
 
 /** Whether the range lies within a hole that is recorded as lost. */
@@ -298,6 +327,8 @@ export function validate(chain: Chain): Chain {
     throw new ChainInvalidError('the chain has an invalid list of notes')
   if (!isListOf(chain.draining, node => typeof node === 'string'))
     throw new ChainInvalidError('the chain has an invalid list of draining nodes')
+  if (!isListOf(chain.abandoned, id => typeof id === 'string'))
+    throw new ChainInvalidError('the chain has an invalid list of abandoned loglets')
   if (segments.length === 0) throw new ChainInvalidError('the chain has no segment')
   if (segments.length > segmentsMax)
     throw new ChainInvalidError(
@@ -337,7 +368,14 @@ function segmentViolation(
     return `it follows segment ${previous.index}`
   if (previous !== undefined && start !== previous.end)
     return `it starts at ${start}, but the previous segment ends at ${previous.end}`
+  const { missing, discarded } = segment
+  if (!isListOf(missing, isRange) || (discarded !== undefined && !isRange(discarded)))
+    return 'its accepted loss is not a range'
   return holesViolation(segment)
+}
+
+function isRange(range: LsnRange | null): boolean {
+  return range !== null && isCount(range.from) && isCount(range.to) && range.from < range.to
 }
 
 /** An absent list is valid. */
@@ -364,6 +402,7 @@ function holesViolation({ holes, start, end }: Segment): string | undefined {
 /** The metastore value: JSON with a format number. Every later version must be able to read it. */
 export function encodeChain(chain: Chain): Uint8Array {
   const { version, segments, ...optional } = chain
+  const format = chain.abandoned === undefined ? baseFormat : lossFormat
   return new TextEncoder().encode(JSON.stringify({ format, version, segments, ...optional }))
 }
 
@@ -383,11 +422,11 @@ export function decodeChain(value: Uint8Array): Chain {
     throw new ChainInvalidError('the chain in the metastore has no format number')
   const notice = parseNotice(found)
   if (notice !== undefined) throw new LogElsewhereError(notice)
-  if (found.format > format)
+  if (found.format > lossFormat)
     throw new ChainInvalidError(
-      `the chain has format ${found.format}, this version reads up to ${format}: upgrade logloom`,
+      `the chain has format ${found.format}, this version reads up to ${lossFormat}: upgrade logloom`,
     )
-  if (found.format !== format)
+  if (found.format !== baseFormat && found.format !== lossFormat)
     throw new ChainInvalidError(`the chain has the unknown format ${found.format}`)
   if (
     !Array.isArray(found.segments) ||

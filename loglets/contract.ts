@@ -197,6 +197,26 @@ export interface PlaceRequest {
   readonly servers: 'shared' | 'disjoint' | 'rotating'
 }
 
+/** Positions `[from, to)` that were written, but whose objects are not in the store. */
+export interface MissingObjects {
+  readonly from: number
+  /** Infinite if nothing after `from` can be read. */
+  readonly to: number
+  /** Names the objects. */
+  readonly detail: string
+}
+
+/** What a store holds of a loglet. */
+export interface Inspection {
+  readonly trimPoint: number
+  /** The tail that a reader would find. */
+  readonly tail: number
+  readonly sealed: boolean
+  readonly missing: readonly MissingObjects[]
+  /** It was deleted on purpose, or has no data at all. */
+  readonly isRemoved?: boolean
+}
+
 /** Creates and opens the loglets of one kind. Constructors do no I/O. */
 export interface LogletProvider {
   readonly kind: string
@@ -235,6 +255,18 @@ export interface LogletProvider {
   create(id: string, params: LogletParams): Promise<Loglet>
   /** Opens an existing loglet. **Missing storage never opens as empty**: @throws {LogletLostError} */
   open(id: string, params: LogletParams): Promise<Loglet>
+  /**
+   * Looks for missing objects, given that the positions below `written` were committed. MUST NOT write, use a cache, or
+   * report what crashes and concurrent calls can leave. Absent if the store cannot lose single objects.
+   */
+  inspect?(
+    id: string,
+    params: LogletParams,
+    written: number,
+    signal?: AbortSignal,
+  ): Promise<Inspection>
+  /** With `inspect`: stops the writers of a loglet that cannot be sealed because objects are missing. */
+  fence?(id: string, params: LogletParams): Promise<void>
   /** Deletes the store of a loglet that is no longer in a chain. Idempotent. */
   remove(id: string, params: LogletParams): Promise<void>
 }

@@ -4,7 +4,9 @@
 // Leaves of a striped loglet have the ids `<id>.<i>`, or `<id>.<i>.<j>` when nested. An id is added to the chain only
 // after every leaf exists, so a crash during `create` leaves an orphan, never a partial segment.
 
+import type { LogletSource } from './chain.ts'
 import {
+  type Inspection,
   type Loglet,
   LogletExistsError,
   type LogletParams,
@@ -27,6 +29,8 @@ import {
   stripesMax,
   withLeaves,
 } from './spec.ts'
+import { combineInspections } from './striped/inspect-stripes.ts'
+import { localBelow } from './striped/stripe-map.ts'
 import { StripedLoglet, type StripedPorts } from './striped/striped-loglet.ts'
 
 const scopes: readonly Scope[] = ['process', 'node', 'cluster']
@@ -123,6 +127,48 @@ export class LogletRegistry {
   async list(specText: string): Promise<readonly string[]> {
     const leaf = leafOf(this.validated(specText))
     return (await this.providerOf(leaf).list?.(paramsOf(leaf, undefined))) ?? []
+  }
+
+  canInspect(specText: string): boolean {
+    return this.providers.get(leafKindOf(specText))?.inspect !== undefined
+  }
+
+  /** See {@link LogletProvider.inspect}; undefined for a provider that lacks it. */
+  async inspect(
+    source: LogletSource,
+    written: number,
+    signal?: AbortSignal,
+  ): Promise<Inspection | undefined> {
+    if (!this.canInspect(source.spec)) return undefined
+    const inspectTree = async (
+      id: string,
+      spec: LogletSpec,
+      below: number,
+    ): Promise<Inspection> => {
+      if (!isStriped(spec))
+        return this.providerOf(spec).inspect?.(
+          id,
+          paramsOf(spec, undefined),
+          below,
+          signal,
+        ) as Promise<Inspection>
+      const stripes = stripeIds(id, spec.stripes).map((stripe, i) =>
+        inspectTree(stripe, spec.inner, localBelow(i, below, spec.stripes)),
+      )
+      return combineInspections(await Promise.all(stripes))
+    }
+    return inspectTree(
+      source.id,
+      withLeaves(this.validated(source.spec), source.placement?.length),
+      written,
+    )
+  }
+
+  /** See {@link LogletProvider.fence}. */
+  async fence({ id, spec, placement = [] }: LogletSource): Promise<void> {
+    const leaf = leafOf(this.validated(spec))
+    for (const leafId of leafIdsOf(id, spec, placement))
+      await this.providerOf(leaf).fence?.(leafId, paramsOf(leaf, undefined))
   }
 
   /** Creates every leaf, then opens the whole loglet. If a leaf fails, the others are removed. */

@@ -420,11 +420,12 @@ export class ClusterNode {
   /** Resolves when this node may open the cluster's log. Imports its standalone log first, if it has one. */
   async awaitLog(
     registry: LogletRegistry,
+    checkStore: () => Promise<unknown>,
     openStandalone: () => Promise<VirtualLog>,
   ): Promise<void> {
     const { discovery, logger } = this
     if (discovery !== undefined) {
-      await joinStorage({ discovery, registry, clock: this.ports.clock, logger })
+      await joinStorage({ discovery, registry, checkStore, clock: this.ports.clock, logger })
       void this.roster.broadcast()
       return
     }

@@ -1,7 +1,6 @@
 // The checks before a broker with `storage` registers. Registering is its first write to the bucket, and fences its
 // predecessor, so a misconfigured broker must fail earlier.
 
-import { StoreError } from '../../loglets/block/block-store.ts'
 import { decodeChain, LogElsewhereError } from '../../loglets/chain.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
 import {
@@ -12,9 +11,8 @@ import {
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LogletRegistry } from '../../loglets/registry.ts'
 import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
-import { retry } from '../../wire/async/backoff.ts'
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
-import { LogThrottle } from '../host/log-throttle.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import type { Discovery } from './discovery.ts'
 import { rejectCopy } from './storage-copy.ts'
@@ -22,19 +20,19 @@ import { rejectCopy } from './storage-copy.ts'
 export interface JoinStorageOptions {
   readonly discovery: Discovery
   readonly registry: LogletRegistry
+  /** Rejects an incomplete bucket. */
+  readonly checkStore: () => Promise<unknown>
   readonly clock: Clock
   readonly logger: BrokerLogger
 }
 
 /**
- * Registers this process. It waits out an outage only if the bucket has responded before, since the address may be
- * wrong.
+ * Registers this process. Once the bucket has responded, it waits out any outage.
  * @throws LOG_UNAVAILABLE, LOG_LOST, DATA_DIR_FOREIGN, INVALID_CONFIG, UNSUPPORTED_VERSION, NODE_FENCED
  */
 export async function joinStorage(options: JoinStorageOptions): Promise<void> {
   const { discovery, clock, logger } = options
   const { metaStore } = discovery
-  const logThrottle = new LogThrottle(clock)
   let hasResponded = (await metaStore.known()).instance > 0
   const join = async (): Promise<void> => {
     const { value } = await metaStore.read()
@@ -42,27 +40,16 @@ export async function joinStorage(options: JoinStorageOptions): Promise<void> {
     // This also waits for a log that is being moved to the bucket.
     if (value !== undefined) rejectCopy(metaStore.name, decodeChain(value))
     await checkPrefix(options)
+    await options.checkStore()
     await discovery.register()
   }
-  await retry(join, {
-    backoff: { baseMs: 50, maxMs: 1000 },
-    sleep: ms => clock.sleep(ms),
-    shouldRetry: error => {
-      const isReserved = error instanceof LogElsewhereError && error.notice.notice === 'expected'
-      if (!isReserved && !(hasResponded && isOutage(error))) return false
-      if (logThrottle.isDue)
-        logger.warn({ error: (error as Error).message }, 'waiting for the bucket')
-      return true
-    },
-  }).catch((error: Error) => {
+  const shouldWait = (error: unknown): boolean =>
+    error instanceof LogElsewhereError
+      ? error.notice.notice === 'expected'
+      : hasResponded && isOutage(error)
+  await awaitBackend(join, { clock, logger, shouldWait }).catch((error: Error) => {
     throw explainStorageError(error)
   })
-}
-
-/** Whether a metastore is unreachable, as opposed to rejecting this process. */
-export function isOutage(error: unknown): boolean {
-  if (!(error instanceof MetaStoreUnavailableError)) return false
-  return !(error.cause instanceof StoreError) || error.cause.reason === 'unreachable'
 }
 
 async function checkPrefix({

@@ -10,7 +10,11 @@ import { LogloomError } from '../../wire/errors.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 
 /** Does nothing unless the metastore is a copy. @throws INVALID_CONFIG if it shares loglets with its original */
-export async function detachCopy(metaStore: BackendMetaStore, logger: BrokerLogger): Promise<void> {
+export async function detachCopy(
+  metaStore: BackendMetaStore,
+  logger: BrokerLogger,
+  checkStore: (chain: Chain) => Promise<unknown>,
+): Promise<void> {
   const { name } = metaStore
   const { chain: value } = await contentOf(metaStore)
   const found = value && decodeChain(value)
@@ -27,6 +31,7 @@ export async function detachCopy(metaStore: BackendMetaStore, logger: BrokerLogg
         hint: 'start it with --read-only, run `logloom snapshot create`, and restore that into a new log',
       },
     )
+  await checkStore(chain)
   // If this fails, another broker on the copy was first.
   if (await metaStore.restart(encodeChain(chain), found.version))
     logger.warn(

@@ -117,6 +117,10 @@ const storage = {
     'directories for `file` loglets and replicas, one per disk; by default the data directory',
   ),
   lostLogDirs: list('ids of log directories that are lost for good, with the records in them'),
+  acceptLoss: text(
+    '',
+    'id of a loss on S3 or etcd to accept, from the `LOG_LOST` error of a start',
+  ),
   loglet: text(
     'striped:auto:file',
     'loglet spec for a new log; change an existing log with `logloom log switch`',

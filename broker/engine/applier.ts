@@ -7,7 +7,7 @@
 // fillers, other brokers' entries) is read from the log, without the records if possible. Applying a single entry is
 // synchronous.
 
-import { lostEndOf, type Segment } from '../../loglets/chain.ts'
+import { lostEndOf, resumePosition, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import type { LsnItem, VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
@@ -177,6 +177,11 @@ export class Applier {
     const lsn = this.options.machine.applied
     const segments = this.options.log.chain.segments
     this.dropLost(segments, lsn)
+    const start = resumePosition(this.options.log.chain, lsn)
+    if (start > lsn) {
+      const message = `a loss was accepted before position ${start}, so this broker's state at ${lsn} is unusable`
+      this.fail(new LogloomError('STATE_BEHIND', message, { applied: lsn, start }))
+    }
     const starts = segments.some(s => s.start === lsn) && lsn !== this.entered
     this.boundary = starts ? lsn : (segments.find(s => s.start > lsn)?.start ?? -1)
   }
@@ -184,13 +189,13 @@ export class Applier {
   /** Acked entries that other brokers see as lost must not take effect here either. */
   private dropLost(segments: readonly Segment[], applied: number): void {
     for (const segment of segments) {
-      const lost = lostEndOf(segment)
+      const lost = segment.discarded ?? lostEndOf(segment)
       if (lost === undefined || lost.to <= applied) continue
       if (lost.from < applied)
         this.fail(
           new LogloomError(
             'STATE_BEHIND',
-            `the log lost positions ${lost.from} to ${lost.to} in a power cut; ` +
+            `the log lost positions ${lost.from} to ${lost.to}${segment.discarded ? '' : ' in a power cut'}; ` +
               `this broker had applied them up to ${applied} and restarts without them`,
             { applied, start: lost.to },
           ),
@@ -237,7 +242,8 @@ export class Applier {
       onApplied(machine.apply(item.lsn, parseEntry(item.bytes)))
     } else if (item.gap === 'filler') machine.skip(item.from, item.to)
     else if (item.gap === 'lost') {
-      machine.lose(item.from, item.to, item.isAgreed === true)
+      if (item.accepted === 'discarded') machine.discard(item.from, item.to)
+      else machine.lose(item.from, item.to, item.isAgreed === true)
       onLost(item.from, item.to)
     } else
       throw new LogloomError(

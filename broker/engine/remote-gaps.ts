@@ -1,11 +1,14 @@
 // Skipping a lost log position changes the state permanently, but remote storage can be temporarily wrong: a 404 for an
 // existing object, an incomplete listing, or corrupt bytes. Such positions are therefore retried before they are
-// skipped.
+// skipped. Those of a missing object are never skipped, unless an operator accepts the loss (check-store.ts).
 
 import { type Chain, isRecordedAsLost, segmentAt } from '../../loglets/chain.ts'
 import { LogletUnavailableError, type Lsn } from '../../loglets/contract.ts'
 import { backendOf } from '../../loglets/durability.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
+import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { describeMissing } from './check-store.ts'
 
 /** How long a position has to stay unreadable to count as lost. */
 export const gapRetryMs = 20_000
@@ -39,5 +42,17 @@ export class RemoteGaps {
           `they will be skipped as lost after ${gapRetryMs / 1000} s`,
       )
     this.acceptedAt = now
+  }
+
+  /** Call it after {@link confirm}. @throws LOG_LOST if the positions are missing rather than corrupt */
+  async rejectMissing(log: VirtualLog, from: Lsn, to: Lsn): Promise<void> {
+    if (!isRemoteAt(log.chain, from)) return
+    const { missing = [], unchecked = [] } = (await log.checkCompleteness(to)) ?? {}
+    const { id } = segmentAt(log.chain, from) ?? {}
+    for (const { segment, error } of unchecked) if (segment.id === id) throw error
+    const range = missing.find(range => range.from < to && from < range.to)
+    if (range === undefined) return
+    const hint = 'restore the object, or start again to see how to accept the loss'
+    throw new LogloomError('LOG_LOST', describeMissing(range), { position: from }, { hint })
   }
 }

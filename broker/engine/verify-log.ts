@@ -1,6 +1,7 @@
 import type { Lsn } from '../../loglets/contract.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import { findMissingObjects } from './check-store.ts'
 import { isUnavailable } from './healer.ts'
 import { readWithRefresh } from './read/read-with-refresh.ts'
 
@@ -34,12 +35,19 @@ export async function verifyLog(
       return applied
     },
   )
+  const objects = await findMissingObjects(log, end)
+  damaged.push(...objects)
   let entries = 0
   let bytes = 0
   for (let at: number = log.trimPoint; at < end; ) {
     const from = at as Lsn
+    const skipped = objects.find(({ to }) => to > from)
+    if (skipped !== undefined && skipped.from <= from) {
+      at = skipped.to
+      continue
+    }
     const items = await readWithRefresh(log, () =>
-      log.readNext(from, end as Lsn, verifyReadBytes),
+      log.readNext(from, Math.min(end, skipped?.from ?? end) as Lsn, verifyReadBytes),
     ).catch((error: Error) => {
       if (isUnavailable(error)) return error
       throw error

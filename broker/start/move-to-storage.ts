@@ -23,8 +23,8 @@ import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { findLogAt } from '../../loglets/virtual-log/occupied.ts'
-import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import {
   type OpenBackends,
   type OpenBackendsOptions,
@@ -32,13 +32,13 @@ import {
 } from '../backends/open-backends.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { clusterConfigOf } from '../cluster/cluster-settings.ts'
-import { explainStorageError, isOutage } from '../cluster/join-storage.ts'
+import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore, seenBackendMetaStore } from '../cluster/metastore-kind.ts'
 import { ownChainOf } from '../cluster/standalone-log.ts'
 import { detachCopy } from '../cluster/storage-copy.ts'
 import { invalidConfig } from '../config/setting-value.ts'
+import { checkStore } from '../engine/check-store.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
-import { LogThrottle } from '../host/log-throttle.ts'
 import {
   awaitLevel,
   moveSegments,
@@ -69,10 +69,13 @@ export interface PrepareStorageOptions extends OpenBackendsOptions {
 export async function prepareStorage(options: PrepareStorageOptions): Promise<void> {
   const { settings, logger } = options
   const backends = openBackends({ settings, logger, custom: options.custom })
-  try {
+  const prepare = async (): Promise<void> => {
     const old = await findOldDeployment(options.directory)
     if (old === undefined) await prepareCache(options, backends)
     else await new Move(options, old, backends).run()
+  }
+  try {
+    await awaitBackend(prepare, { clock: nodeClock, logger })
   } catch (error) {
     throw explainStorageError(error as Error)
   } finally {
@@ -84,7 +87,7 @@ async function prepareCache(
   { settings, directory, logger }: PrepareStorageOptions,
   backends: OpenBackends,
 ): Promise<void> {
-  const { storage, clusterId } = settings
+  const { storage, clusterId, acceptLoss } = settings
   const flags = oldLogFlags(settings).join(', ')
   if (flags !== '') logger.warn({}, `${flags} no longer has an effect, and can be removed`)
   if ((await seenBackendMetaStore(nodeDisk(directory.path))) !== undefined) return
@@ -95,7 +98,18 @@ async function prepareCache(
       settings.peers.length > 0 ? 'peers' : 'logDirs',
       `to move a log, use its --data; for a new log, remove ${flags}`,
     )
-  await detachCopy(metaStore, logger)
+  await detachCopy(metaStore, logger, chain => {
+    const registry = new LogletRegistry(backends.createLogletProviders(undefined))
+    const readChain = async (): Promise<Chain> => chain
+    return checkStore({
+      readChain,
+      registry,
+      clock: nodeClock,
+      applied: 0,
+      isAlone: false,
+      acceptLoss,
+    })
+  })
   if (directory.storage !== storage)
     directory.joinCluster({ clusterId, nodeId: undefined, storage })
 }
@@ -190,17 +204,7 @@ class Move {
   /** Waits out an outage of either metastore. */
   private retry<T>(work: () => Promise<T>): Promise<T> {
     const { logger } = this.options
-    const reminder = new LogThrottle(nodeClock)
-    return retry(work, {
-      backoff: { baseMs: 50, maxMs: 1000 },
-      sleep: ms => nodeClock.sleep(ms),
-      shouldRetry: error => {
-        if (!isOutage(error)) return false
-        if (reminder.isDue)
-          logger.warn({ error: (error as Error).message }, 'waiting to move the log to the bucket')
-        return true
-      },
-    })
+    return awaitBackend(work, { clock: nodeClock, logger, shouldWait: isOutage })
   }
 
   private async withCore(work: (core: Core) => Promise<void>): Promise<void> {

@@ -8,6 +8,7 @@ import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
 import { applications as registered } from '../applications/index.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { ClusterNode, type ClusterNodeOptions, checkpointsDir } from '../cluster/cluster-node.ts'
@@ -24,6 +25,7 @@ import { findStandaloneLog } from '../cluster/standalone-log.ts'
 import { claimAsCache } from '../cluster/storage-directory.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
+import { localStatePosition } from '../engine/checkpoints/load-state.ts'
 import type { Application } from '../gateway/application.ts'
 import { checkAddress } from '../gateway/listen-on.ts'
 import { BootClock } from '../host/boot-clock.ts'
@@ -134,9 +136,10 @@ export async function openCore(
   const nodeId = cluster?.self ?? directory?.nodeId ?? 'memory'
   const disk = directory === undefined ? ephemeralDisk() : nodeDisk(directory.path)
   const backendLoglets = backends.createLogletProviders(cluster && sequencingIn(cluster))
-  const host = { settings, directory, logDirs, disk, logger, onFatal }
+  const applied = directory === undefined ? 0 : await statePosition(directory)
+  const host = { settings, directory, logDirs, disk, applied, logger, onFatal }
   const { log, probe, cordon, monitor, readOnly } = await (settings.readOnly
-    ? openReadOnlyLog(settings, backends, backendLoglets)
+    ? openReadOnlyLog(settings, backends, backendLoglets, logger)
     : openLog({ ...host, cluster, backendLoglets, observer }))
   cleanups.push(() => log.close())
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
@@ -191,7 +194,7 @@ export async function openCore(
     ? openReadOnlyBroker(options)
     : cluster
       ? openNode(options, logger)
-      : Broker.open(options))
+      : awaitBackend(() => Broker.open(options), { ...options, shouldWait: isOutage }))
   // Without this record, the next start is treated like a start after a reboot.
   await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
   // The broker closes its own log and store.
@@ -291,6 +294,16 @@ export function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<
       return true
     },
   })
+}
+
+/** Creates no state store: see {@link hasState}. */
+async function statePosition(directory: DataDirectory): Promise<number> {
+  const store = hasState(directory) ? await openStore(directory) : undefined
+  try {
+    return await localStatePosition(store, { disk: nodeDisk(directory.path), checkpointsDir })
+  } finally {
+    await store?.close()
+  }
 }
 
 async function openStore(directory: DataDirectory): Promise<StateStore> {

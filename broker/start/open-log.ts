@@ -2,6 +2,7 @@
 // nodes. Either can use a storage backend instead.
 
 import { StoreError } from '../../loglets/block/block-store.ts'
+import { type Chain, decodeChain } from '../../loglets/chain.ts'
 import { type LogletProvider, LogletUnavailableError } from '../../loglets/contract.ts'
 import { backendOf, locationOf } from '../../loglets/durability.ts'
 import { logletsRoot } from '../../loglets/file/log-dir.ts'
@@ -14,16 +15,19 @@ import type { MetaStore } from '../../loglets/metastore/metastore.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
+import type { Loss } from '../../loglets/virtual-log/accept-loss.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
 import { VirtualLog, type VirtualLogOptions } from '../../loglets/virtual-log/virtual-log.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { isOverloaded } from '../backends/await-backend.ts'
 import { checkBackendOnAllBrokers, serveBackendChecks } from '../cluster/backend-check.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import { cordonOnNode } from '../cluster/cordon.ts'
 import { machinePorts } from '../cluster/node-ports.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import type { Settings } from '../config/settings.ts'
+import { checkStore } from '../engine/check-store.ts'
 import type { ReadOnlyMode } from '../engine/read-only.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -48,6 +52,8 @@ export interface OpenLogOptions {
   readonly cluster: ClusterNode | undefined
   /** The loglet providers of the storage backends. */
   readonly backendLoglets: readonly LogletProvider[]
+  /** The position of this broker's state. Default 0. */
+  readonly applied?: number
   readonly observer: LogObserver
   readonly logger: BrokerLogger
   readonly onFatal: (error: Error) => void
@@ -64,6 +70,9 @@ export interface OpenLog {
   /** Present if the log is a fork (read-only-log.ts). */
   readonly readOnly?: ReadOnlyMode
 }
+
+/** See {@link checkStore}. */
+type StoreCheck = () => Promise<Loss | undefined>
 
 const openRetryMs = 100
 
@@ -105,7 +114,7 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
   if (directory === undefined && settings.tierTo !== '')
     throw invalidConfig('tierTo needs a data directory', 'tierTo', 'pass --data, or remove tierTo')
   checkTierTarget(registry, settings.tierTo, 'process')
-  // Do not wait for a new log's backend, because its address may be wrong.
+  // Do not wait for a new log's backend to accept connections, because its address may be wrong.
   const exists = (await metaStore.read()).value !== undefined
   const log = await openWithRetry(
     {
@@ -116,9 +125,10 @@ async function openStandaloneLog(options: OpenLogOptions): Promise<OpenLog> {
       isDeclaredLost: segment => dirIdsOf(segment).some(id => file?.dirs.lostIds.has(id)),
       onEvent: event => reportEvent(event, observer, logger),
     },
+    storeCheck(options, metaStore, registry),
     logger,
     'waiting for the storage backend',
-    error => exists && error instanceof LogletUnavailableError,
+    error => (exists ? error instanceof LogletUnavailableError : isOverloaded(error)),
   )
   const probe = async (spec: string): Promise<void> => {
     log.requireOwnership(spec)
@@ -165,7 +175,8 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
   })
   // An invalid setting must not be noticed only after a standalone log has been imported.
   registry.validate(settings.loglet)
-  await cluster.awaitLog(registry, async () => {
+  const check = storeCheck(options, metastore, registry)
+  await cluster.awaitLog(registry, check, async () => {
     const standalone = { ...options, cluster: undefined, settings: { ...settings, loglet: 'file' } }
     return (await openStandaloneLog(standalone)).log
   })
@@ -182,6 +193,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
         if (opened !== undefined) cluster.onLogEvent(event, opened.chain.version)
       },
     },
+    check,
     logger,
     metastore.isVoted ? 'waiting for a cluster quorum' : 'waiting for the log',
     () => {
@@ -241,15 +253,45 @@ function commonOptions({
   }
 }
 
+/** Once the store was found complete, further calls do nothing. */
+function storeCheck(
+  options: OpenLogOptions,
+  metaStore: MetaStore,
+  registry: LogletRegistry,
+): StoreCheck {
+  const { settings, cluster, directory, applied = 0, logger } = options
+  const { clock } = cluster?.ports ?? machinePorts
+  const readChain = async (): Promise<Chain> =>
+    decodeChain((await metaStore.read()).value ?? new Uint8Array())
+  // A copy never writes there, and its original may have deleted segments since.
+  let isComplete = directory?.origin.isCopy === true
+  return async () => {
+    if (isComplete || (await metaStore.read()).value === undefined) return undefined
+    const [{ acceptLoss }, isAlone] = [settings, cluster === undefined]
+    const loss = await checkStore({
+      readChain,
+      registry,
+      clock,
+      applied,
+      isAlone,
+      acceptLoss,
+      logger,
+    })
+    isComplete = loss === undefined
+    return loss
+  }
+}
+
 /** Retries while the log is unavailable. `canWait` may also throw a more specific error. */
 function openWithRetry(
   options: VirtualLogOptions,
+  check: StoreCheck,
   logger: BrokerLogger,
   waitMessage: string,
   canWait: (error: unknown) => boolean,
 ): Promise<VirtualLog> {
   const logThrottle = new LogThrottle(options.clock)
-  return retry(() => VirtualLog.open(options), {
+  return retry(async () => VirtualLog.open({ ...options, acceptedLoss: await check() }), {
     backoff: { baseMs: openRetryMs, maxMs: openRetryMs },
     sleep: ms => options.clock.sleep(ms),
     shouldRetry: error => {

@@ -12,17 +12,21 @@ import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
 import { relocateChain } from '../../loglets/relocate-chain.ts'
+import { withLoss } from '../../loglets/virtual-log/accept-loss.ts'
 import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { OpenBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { explainStorageError } from '../cluster/join-storage.ts'
 import { openDetachedMetaStore } from '../cluster/metastore-kind.ts'
 import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
+import { checkStore } from '../engine/check-store.ts'
 import { ReadOnlyMode } from '../engine/read-only.ts'
 import { readOnlyOwner } from '../host/cluster-file.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
+import type { BrokerLogger } from '../host/logger.ts'
 import type { OpenLog } from './open-log.ts'
 
 const privateSpec = 'memory'
@@ -41,9 +45,10 @@ export async function resetReadOnlyDirectory({ path, clusterId }: DataDirectory)
 
 /** @throws INVALID_CONFIG if the prefix has no log; LOG_UNAVAILABLE, LOG_LOST */
 export async function openReadOnlyLog(
-  { storage, memoryLogletBytesMax }: Settings,
+  { storage, memoryLogletBytesMax, acceptLoss }: Settings,
   backends: OpenBackends,
   backendLoglets: readonly LogletProvider[],
+  logger: BrokerLogger,
 ): Promise<OpenLog> {
   const source = openDetachedMetaStore(storage, backends)
   const readChain = async (): Promise<Chain> => {
@@ -56,25 +61,42 @@ export async function openReadOnlyLog(
       { hint: 'check --storage; a copy must include the object PREFIX/metastore' },
     )
   }
-  const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
-  const registry = new LogletRegistry([memory, ...backendLoglets])
   const ports = { clock: nodeClock, random: nodeRandom }
-  try {
-    const fork = await forkLog({ readChain, registry, ports, spec: privateSpec })
+  const open = async (): Promise<OpenLog> => {
+    const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
+    const registry = new LogletRegistry([memory, ...backendLoglets])
+    const loss = await checkStore({
+      ...ports,
+      readChain,
+      registry,
+      applied: 0,
+      isAlone: false,
+      acceptLoss,
+      logger,
+    })
+    const fork = await forkLog({
+      readChain: loss ? async () => withLoss(await readChain(), loss) : readChain,
+      end: loss?.discarded?.to,
+      registry,
+      ports,
+      spec: privateSpec,
+    })
     const readOnly = new ReadOnlyMode(storage, fork.start)
     return {
       log: await VirtualLog.open({ ...ports, metaStore: fork, registry, initialSpec: privateSpec }),
       probe: () => Promise.reject(readOnly.writeError()),
       readOnly,
     }
-  } catch (error) {
-    throw explainStorageError(error as Error)
   }
+  return awaitBackend(open, { ...ports, logger }).catch((error: Error) => {
+    throw explainStorageError(error)
+  })
 }
 
 /** @throws LOG_LOST if no checkpoint connects to the log */
 export async function openReadOnlyBroker(options: BrokerOptions): Promise<Broker> {
-  const broker = await Broker.open(options).catch((cause: unknown) => {
+  const opening = awaitBackend(() => Broker.open(options), { ...options, shouldWait: isOutage })
+  const broker = await opening.catch((cause: unknown) => {
     if (!(cause instanceof LogloomError) || cause.code !== 'STATE_BEHIND') throw cause
     throw new LogloomError(
       'LOG_LOST',

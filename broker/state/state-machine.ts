@@ -5,6 +5,7 @@
 // It does no I/O other than store reads. Its clock is log time: the median of the live sessions' stamps, which never
 // decreases.
 
+import { lostSpan } from '../../loglets/chain.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
 import type { StateApplication } from './application.ts'
@@ -82,6 +83,8 @@ export interface MachineChanges {
 
 type HoldRow = [hold: string, begunAt: number, until: number]
 
+/** How far producer ids jump over discarded entries. */
+const lostProducerIds = 2 ** 24
 const noEffect: ApplyResult = { applied: [] }
 /**
  * The meta row's `version` at `baseLevel`. At higher levels, `version` is the finalized level, because releases up to
@@ -164,6 +167,8 @@ export class StateMachine {
     // Absent in older states. It is then set when this broker opens its session.
     this.sessions.term = (row.term as number | undefined) ?? 0
     this.topics.nextTopicId = row.nextTopicId as number
+    this.topics.firstOffset = (row.firstOffset as number | undefined) ?? 0
+    this.meter.trimPoint = (row.trimPoint as number | undefined) ?? 0
     this.producers.nextProducerId = row.nextProducerId as number
     // Absent in states that predate groups.
     this.groups.registry.nextGroupId = (row.nextGroupId as number | undefined) ?? 1
@@ -260,6 +265,18 @@ export class StateMachine {
     this.appliedLsn = to
   }
 
+  /**
+   * Skips the discarded end of a log, with one jump for each `lostSpan`. Its entries may have created partitions and
+   * producers too, so later ones do not get their offsets and ids.
+   */
+  discard(from: number, to: number): void {
+    for (let at = from; at < to; at += lostSpan) {
+      this.lose(at, Math.min(to, at + lostSpan))
+      this.topics.firstOffset += lostOffsets
+      this.producers.nextProducerId += lostProducerIds
+    }
+  }
+
   /** Returns the changes since the last call, for one atomic commit. */
   takeChanges(): MachineChanges {
     return runSteps(runSteps(this.gatherChanges()))
@@ -300,6 +317,8 @@ export class StateMachine {
         nextShareGroupId: this.shares.registry.nextShareGroupId,
         nextAclId: this.security.registry.nextAclId,
         logBytes: this.meter.total,
+        ...(this.meter.trimPoint > 0 && { trimPoint: this.meter.trimPoint }),
+        ...(this.topics.firstOffset > 0 && { firstOffset: this.topics.firstOffset }),
         holds: this.restores.holds.rows(),
         ...(this.finalized >= integrityLevel
           ? { endsFrom: this.transactions.history.endsFrom }

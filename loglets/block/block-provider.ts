@@ -1,7 +1,9 @@
 // Creates, opens and removes the loglets of one kind of object store. The store's adapter parses and opens addresses. A
 // store stays open while any of its loglets is open.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import {
+  type Inspection,
   type Loglet,
   LogletLostError,
   type LogletParams,
@@ -13,11 +15,13 @@ import {
 import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
+import { inspectLoglet } from './inspect.ts'
 import { graceMsDefault } from './markers.ts'
 import { PartCache } from './part-cache.ts'
 import { EntryRing } from './recent-entries.ts'
 import { createLoglet, listLoglets, removeLoglet, resumeRemovals } from './removal.ts'
 import { RetryingStore } from './retrying-store.ts'
+import { sealAfterLastKey } from './seal.ts'
 import { type Sequencing, SequencingServer } from './sequencing.ts'
 
 export type OpenStore = BlockStore & { close?(): Promise<void> }
@@ -49,9 +53,13 @@ export interface BlockProviderOptions<T> {
 interface SharedStore {
   readonly store: OpenStore
   readonly closing: AbortController
-  readonly removing: Promise<void>
+  /** Undefined while the store was only listed and inspected, which must not write. */
+  removing?: Promise<void>
   refCount: number
 }
+
+/** It must release the store unless it throws. */
+type StoreWork<R> = (store: BlockStore, release: () => Promise<void>) => Promise<R>
 
 const cacheBytesDefault = 64 << 20
 /** The read-ahead of a handle that bypasses the shared cache. */
@@ -106,10 +114,38 @@ export class BlockLogletProvider<T> implements LogletProvider {
   }
 
   list(params: LogletParams): Promise<readonly string[]> {
-    return this.withStore(params, async (store, release) => {
+    return this.withReadOnlyStore(params, async (store, release) => {
       const ids = await listLoglets(store)
       await release()
       return ids
+    })
+  }
+
+  async inspect(
+    id: string,
+    params: LogletParams,
+    written: number,
+    signal?: AbortSignal,
+  ): Promise<Inspection> {
+    signal?.throwIfAborted()
+    const { clock } = this.options
+    return this.withReadOnlyStore(params, async (shared, release) => {
+      const store = new RetryingStore(shared.uncached ?? shared, clock, signal)
+      // As in a read, a corrupt header may be a temporary fault of the store.
+      const inspected = inspectLoglet({ id, store, clock, graceMs: this.graceMs }, written).catch(
+        (error: Error) => Promise.reject(new LogletUnavailableError(error.message, error)),
+      )
+      const found = await abortable(inspected, signal)
+      await release()
+      return found
+    })
+  }
+
+  fence(id: string, params: LogletParams): Promise<void> {
+    const { random, writesChecksums = () => true } = this.options
+    return this.withStore(params, async (store, release) => {
+      await sealAfterLastKey({ id, store: this.retrying(store), random, writesChecksums })
+      await release()
     })
   }
 
@@ -180,11 +216,19 @@ export class BlockLogletProvider<T> implements LogletProvider {
     return loglet
   }
 
-  /** Runs `work` with the store at an address. `work` must release the store unless it throws. */
-  private async withStore<R>(
-    params: LogletParams,
-    work: (store: BlockStore, release: () => Promise<void>) => Promise<R>,
-  ): Promise<R> {
+  /** Like {@link withReadOnlyStore}, and resumes the removals that were interrupted there. */
+  private withStore<R>(params: LogletParams, work: StoreWork<R>): Promise<R> {
+    return this.withReadOnlyStore(params, (store, release) => {
+      const shared = this.stores.get(addressOf(params)) as SharedStore
+      const [{ clock }, { signal }] = [this.options, shared.closing]
+      const retrying = new RetryingStore(store, clock, signal)
+      shared.removing ??= resumeRemovals(retrying, clock, this.graceMs, signal).catch(() => {})
+      return work(store, release)
+    })
+  }
+
+  /** Runs `work` with the store at an address. */
+  private async withReadOnlyStore<R>(params: LogletParams, work: StoreWork<R>): Promise<R> {
     const address = addressOf(params)
     const shared = this.stores.get(address) ?? this.openStore(address)
     shared.refCount++
@@ -210,12 +254,7 @@ export class BlockLogletProvider<T> implements LogletProvider {
   private openStore(address: string): SharedStore {
     const { options, stores } = this
     const store = options.open(options.parse(address))
-    const closing = new AbortController()
-    const retrying = new RetryingStore(store, options.clock, closing.signal)
-    const removing = resumeRemovals(retrying, options.clock, this.graceMs, closing.signal).catch(
-      () => {},
-    )
-    const shared = { store, closing, removing, refCount: 0 }
+    const shared = { store, closing: new AbortController(), refCount: 0 }
     stores.set(address, shared)
     return shared
   }

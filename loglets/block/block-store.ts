@@ -17,7 +17,7 @@ export interface ListOptions {
 export interface BlockStore {
   /** Target object size. */
   readonly blockBytes: number
-  /** The number of concurrent requests that the store benefits from. */
+  /** The concurrent requests that the store benefits from. It is also the write window that inspect.ts relies on. */
   readonly concurrency: number
   /**
    * Creates an object, or resolves with false if the key exists. An error with outcome `refused` means that nothing was

@@ -32,6 +32,8 @@ export interface BlocksOptions {
   readonly id: string
   readonly store: BlockStore
   readonly markers: Markers
+  /** Missing index pages are not stored. */
+  readonly isReadOnly?: boolean
   /** Reads at least the header of a block; undefined if the key is absent. */
   readonly readHeader: (block: number) => Promise<Uint8Array | undefined>
   /** Called in order for each block that is read or written, even void ones, but not for those from the index. */
@@ -101,7 +103,7 @@ export class Blocks {
       this.unstoredPages.push(openPage)
       this.openPage = new IndexPage(openPage.resumePoint)
     }
-    if (this.sealed || this.unstoredPages.length > 0)
+    if (this.options.isReadOnly !== true && (this.sealed || this.unstoredPages.length > 0))
       this.storing ??= this.storeIndex().finally(() => {
         this.storing = undefined
       })
@@ -117,6 +119,14 @@ export class Blocks {
         return indexPage.find(position)
     const i = upperBound(this.pageTails, position, tail => tail)
     return (await this.page(i))?.find(position)
+  }
+
+  /** The index entry of a known block; undefined if its page was trimmed. */
+  async at(block: number): Promise<Block | undefined> {
+    const indexPage =
+      [...this.unstoredPages, this.openPage].findLast(page => page.block <= block) ??
+      (await this.page(Math.floor(block / pageBlocks) - this.firstPage))
+    return indexPage?.at(block)
   }
 
   /** The next block with entries, if it is known without a store request. Otherwise prefetches its index page. */

@@ -88,3 +88,8 @@ function numbersOf(key: string, count: number): readonly number[] {
 
 /** Whether the key names a block, which is immutable. */
 export const isBlockKey = (key: string): boolean => /\/b\/\d{16}$/.test(key)
+
+/** The number of a block; undefined for other keys. */
+export function parseBlockKey(key: string): number | undefined {
+  return isBlockKey(key) ? Number(key.slice(key.lastIndexOf('/') + 1)) : undefined
+}

@@ -13,7 +13,8 @@ import { blockPrefix, markerPrefix, parseTrimKey, removedKey, trimKey, trimPrefi
 
 const pendingPrefix = 'removed/'
 const listPageSize = 1000
-const listedMax = 1000
+/** More than the segments of a chain, so that the newest loglets are included. */
+const listedMax = 100_000
 
 /** @throws {LogletExistsError} */
 export async function createLoglet(store: BlockStore, id: string, random: Random): Promise<void> {
@@ -82,6 +83,11 @@ export function isDeletionMarker(key: string): boolean {
   const id = key.slice(0, key.indexOf('/'))
   if (key.startsWith(pendingPrefix) || key === removedKey(id)) return true
   return (parseTrimKey(id, key)?.before ?? 0) > 0
+}
+
+/** Whether the next process that opens the store will delete the loglet. */
+export async function isRemovalPending(store: BlockStore, id: string): Promise<boolean> {
+  return (await store.get(pendingPrefix + id)) !== undefined
 }
 
 /** Resumes interrupted removals. */

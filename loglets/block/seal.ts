@@ -10,7 +10,7 @@ import type { Random } from '../ports/ports.ts'
 import type { BlockStore } from './block-store.ts'
 import type { Blocks } from './blocks.ts'
 import { encodeSealBlock } from './format.ts'
-import { blockKey } from './keys.ts'
+import { blockKey, blockPrefix, parseBlockKey } from './keys.ts'
 
 export interface SealContext {
   readonly id: string
@@ -21,6 +21,7 @@ export interface SealContext {
 }
 
 const keysPerRoundMax = 256
+const listPageSize = 1000
 
 export async function seal(context: SealContext): Promise<void> {
   const { id, store, blocks, random, writesChecksums } = context
@@ -37,4 +38,19 @@ export async function seal(context: SealContext): Promise<void> {
     // A process that was paused may have used keys that were trimmed long ago.
     from = blocks.resumePoint.block
   }
+}
+
+/** Writes a seal block after the last stored key, where a writer that is past a missing block runs into it. */
+export async function sealAfterLastKey(context: Omit<SealContext, 'blocks'>): Promise<void> {
+  const { id, store, random, writesChecksums } = context
+  let next = 0
+  for (let after = blockPrefix(id); ; ) {
+    const keys = await store.list(blockPrefix(id), { after, limit: listPageSize })
+    for (const key of keys) next = Math.max(next, (parseBlockKey(key) ?? -1) + 1)
+    if (keys.length < listPageSize) break
+    after = keys.at(-1) as string
+  }
+  const bytes = [encodeSealBlock(random.hex(8), writesChecksums())]
+  // A busy writer keeps claiming the next keys.
+  for (let step = 1; !(await store.create(blockKey(id, next), bytes)); step *= 2) next += step
 }

@@ -27,6 +27,8 @@ export interface ForkOptions {
   readonly ports: StripedPorts
   /** Spec of the private segment. */
   readonly spec: string
+  /** Where the source's open segment ends, if its own tail cannot be used. */
+  readonly end?: Lsn | undefined
 }
 
 export interface Fork extends MetaStore {
@@ -80,6 +82,7 @@ async function findTail(
   const { readChain, registry, ports } = options
   for (let chain = await readChain(); ; ) {
     const { index, id, spec, placement, start } = lastSegment(chain)
+    if (options.end !== undefined) return { index, tail: options.end }
     try {
       const loglet = await registry.open(id, spec, ports, placement)
       try {

@@ -52,6 +52,11 @@ export class ExtentWriter {
   }
 }
 
+/** The first position after a file. */
+export function extentEnd(extent: Extent): number {
+  return extent.position + Math.ceil(extent.bytes / entryBytes)
+}
+
 /** Reads a file from a loglet whose tail is `tail`. @throws {LogletLostError} if it is missing or corrupt */
 export async function readExtent(
   { id, loglet, tail }: { readonly id: string; readonly loglet: Loglet; readonly tail: number },
@@ -60,7 +65,7 @@ export async function readExtent(
 ): Promise<Uint8Array> {
   const corrupt = (): Error =>
     new LogletLostError(`loglet ${id} is corrupt at position ${extent.position}`, 'unknown')
-  const end = position(extent.position + Math.ceil(extent.bytes / entryBytes))
+  const end = position(extentEnd(extent))
   if (end > tail) throw corrupt()
   const entries: Uint8Array[] = []
   while (extent.position + entries.length < end) {

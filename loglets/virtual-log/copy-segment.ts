@@ -21,7 +21,7 @@ import {
 import type { Clock } from '../ports/ports.ts'
 import { readAhead } from './read-ahead.ts'
 import { sealAndDrain } from './reconfigure.ts'
-import type { LsnItem, SegmentReader } from './segment.ts'
+import { type LsnItem, SegmentReader } from './segment.ts'
 import { EntryDigest, verifyCopy } from './verify-copy.ts'
 import { WriteWindow } from './write-window.ts'
 
@@ -60,14 +60,15 @@ const trimmedPrefixMax = 1000
  * does not record, since such a loss may be temporary
  */
 export async function copySegment(
-  source: SegmentReader,
+  reader: SegmentReader,
   copy: Loglet,
   options: CopyOptions,
 ): Promise<CopyResult> {
   const { clock, signal, pace, trimPoint, isTrimmed, reopen } = options
+  const source = withoutDiscarded(reader)
   const { segment } = source
   const end = segment.end as Lsn
-  if (source.loglet === undefined && !isTrimmed)
+  if (source.loglet === undefined && !isTrimmed && segment.discarded === undefined)
     throw new LogletLostError(
       `segment ${segment.index} is lost: there is nothing to copy`,
       'refused',
@@ -92,12 +93,15 @@ export async function copySegment(
         if (slicer.isOver) await slicer.next(signal)
         continue
       }
-      if (item.gap === 'lost' && item.to > trimPoint()) rejectUnrecordedLoss(source, item)
+      // The segment keeps its accepted losses, so they need no holes.
+      const isAccepted = item.accepted !== undefined
+      if (item.gap === 'lost' && !isAccepted && item.to > trimPoint())
+        rejectUnrecordedLoss(source, item)
       if (item.gap === 'trimmed') {
         // Earlier entries are trimmed too, even if they were read before the trim.
         trimmed = item.to
         digest.crc = 0
-      } else addHole(holes, item.gap, item.from, item.to)
+      } else if (!isAccepted) addHole(holes, item.gap, item.from, item.to)
       for (let at: number = item.from; at < item.to; at++) {
         await writes.add(at - start, placeholder, 1)
         if (slicer.step()) await slicer.next(signal)
@@ -125,6 +129,14 @@ export async function copySegment(
     trimmed = Math.min(Math.max(trimmed, trimPoint(), await sourceTrimPoint(source)), end)
   if (trimmed > start) await stored.prefixTrim(position(trimmed - start))
   return { start, holes, entries, bytes, trimmed: lsn(trimmed) }
+}
+
+/** A discarded range has billions of positions, which are never read from the loglet. */
+function withoutDiscarded(reader: SegmentReader): SegmentReader {
+  const { segment, loglet } = reader
+  if (segment.discarded === undefined) return reader
+  const end = lsn(Math.max(segment.start, segment.discarded.from))
+  return new SegmentReader({ ...segment, end }, loglet)
 }
 
 async function startOfCopy(

@@ -21,7 +21,7 @@ export class AddressOccupiedError extends ChainInvalidError {
 }
 
 /** The ids that `LogletLifecycle` and `striped` generate. */
-const segmentId = /^\d{6,}-[0-9a-f]+(?:\.\d+)*$/
+export const segmentIdPattern = /^\d{6,}-[0-9a-f]+(?:\.\d+)*$/
 /** A broker can start without its tiered storage, so it waits only this long for it. */
 const archiveTimeoutMs = 3000
 
@@ -79,7 +79,13 @@ export async function findLogAt(
   address: string,
 ): Promise<string | undefined> {
   for (const id of await registry.list(address)) {
-    if (!segmentId.test(id)) continue
+    if (!segmentIdPattern.test(id)) continue
+    const found = await registry.inspect({ id, spec: address }, 0)
+    if (found !== undefined) {
+      const isUsed = Number.parseInt(id, 10) > 0 || found.tail > 0 || found.missing.length > 0
+      if (isUsed && found.isRemoved !== true) return id
+      continue
+    }
     let loglet: Loglet | undefined
     try {
       loglet = await registry.open(id, address)

@@ -6,9 +6,10 @@
 //   open, volatile     →  ended at start + 2^32, and followed by a new segment with the same spec
 //   open, durable      →  error: missing storage never opens as empty; like a volatile one if it is declared lost
 
-import { extend, firstChain, lastSegment, type Segment } from '../chain.ts'
+import { extend, firstChain, lastSegment, lostSpan, type Segment } from '../chain.ts'
 import { type Lsn, lsn } from '../contract.ts'
 import { backendOf } from '../durability.ts'
+import { acceptLoss, type Loss } from './accept-loss.ts'
 import type { ChainView } from './chain-view.ts'
 import { type LogletLifecycle, lostTailError } from './loglet-lifecycle.ts'
 import { findOccupied } from './occupied.ts'
@@ -22,10 +23,9 @@ export interface OpenChainOptions {
   readonly location?: string | undefined
   /** Whether an operator has confirmed that the missing store of a durable segment will not come back. */
   readonly isDeclaredLost?: (segment: Segment) => boolean
+  /** A loss of objects that an operator has accepted; it is recorded in the chain. */
+  readonly acceptedLoss?: Loss | undefined
 }
-
-/** Positions reserved for an open segment whose content was lost, so that none of its LSNs is reused. */
-export const lostSpan = 2 ** 32
 
 /**
  * @throws {LogletLostError} if the store of a durable open segment is missing
@@ -34,7 +34,7 @@ export const lostSpan = 2 ** 32
 export async function openChain(
   view: ChainView,
   lifecycle: LogletLifecycle,
-  { initialSpec: spec, archiveSpec, location, isDeclaredLost }: OpenChainOptions,
+  { initialSpec: spec, archiveSpec, location, isDeclaredLost, acceptedLoss }: OpenChainOptions,
 ): Promise<void> {
   let chain = await view.load()
   if (chain === undefined) {
@@ -45,6 +45,7 @@ export async function openChain(
   }
   if (chain === undefined) await firstStart(view, lifecycle, spec, location)
   else await view.adopt(chain)
+  if (acceptedLoss !== undefined) await acceptLoss(view, lifecycle, acceptedLoss)
   await replaceLostSegment(view, lifecycle, isDeclaredLost)
   if (view.options.ownership?.isTakingOver !== true) await lifecycle.collectOrphans()
 }

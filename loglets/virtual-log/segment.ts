@@ -5,7 +5,7 @@
 //
 // Entries that the loglet holds past the chain's `end` are zombies and are never returned.
 
-import { type Hole, lostEndOf, type Segment } from '../chain.ts'
+import { type Hole, type LsnRange, lostEndOf, type Segment } from '../chain.ts'
 import {
   type Entry,
   type GapKind,
@@ -29,6 +29,8 @@ export type LsnItem =
       readonly to: Lsn
       /** The gap is recorded in the chain, so every reader sees it, whatever the loglets contain. */
       readonly isAgreed?: true
+      /** The gap is an accepted loss: see the fields of `Segment` with these names. */
+      readonly accepted?: 'missing' | 'discarded'
     }
 
 /** A piece of one entry: `length` bytes from byte `start` of the entry at `lsn`. */
@@ -98,6 +100,13 @@ export class SegmentReader {
     const trimmedTo = segment.isTrimmed === true ? limit : (segment.trimmedTo ?? from)
     if (from < trimmedTo)
       return [{ kind: 'gap', gap: 'trimmed', from, to: lsn(Math.min(limit, trimmedTo)) }]
+    const loss = nextAcceptedLoss(segment, from)
+    if (loss !== undefined && from >= loss.from) {
+      const accepted = loss === segment.discarded ? 'discarded' : 'missing'
+      return [{ kind: 'gap', gap: 'lost', from, to: loss.to, isAgreed: true, accepted }]
+    }
+    if (loss !== undefined && limit > loss.from)
+      return this.readNext(from, loss.from, maxBytes, signal, headOffset)
     if (loglet === undefined) return [{ kind: 'gap', gap: 'lost', from, to: limit }]
     const lost = lostEndOf(segment)
     if (lost !== undefined && from >= lost.from)
@@ -134,7 +143,8 @@ export class SegmentReader {
         })),
         signal,
       )
-    if (segment.holes === undefined && segment.trimmedTo === undefined) return read(slices)
+    const { holes, trimmedTo, missing, discarded } = segment
+    if ((holes ?? trimmedTo ?? missing ?? discarded) === undefined) return read(slices)
     const gaps = slices.map(s => gapAt(segment, s.lsn))
     const results = await read(slices.filter((_, i) => gaps[i] === undefined))
     let next = 0
@@ -150,9 +160,16 @@ export class SegmentReader {
 }
 
 /** The gap that the chain records at a position, if any. */
-function gapAt({ holes, trimmedTo }: Segment, at: Lsn): GapKind | undefined {
+function gapAt(segment: Segment, at: Lsn): GapKind | undefined {
+  const { holes, trimmedTo } = segment
   if (trimmedTo !== undefined && at < trimmedTo) return 'trimmed'
+  if (at >= (nextAcceptedLoss(segment, at)?.from ?? Infinity)) return 'lost'
   return holeAt(holes, at)?.gap
+}
+
+/** The first one that ends after `at`. */
+function nextAcceptedLoss({ missing, discarded }: Segment, at: Lsn): LsnRange | undefined {
+  return missing?.find(({ to }) => to > at) ?? discarded
 }
 
 function holeAt(holes: readonly Hole[] | undefined, at: Lsn): Hole | undefined {

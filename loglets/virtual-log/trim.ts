@@ -109,7 +109,9 @@ export async function trimSegment(view: ChainView, index: number, target: Lsn): 
       const reached = reader.toLsn(await loglet.prefixTrim(reader.toPosition(end)))
       // A deleted remote loglet accepts any trim, so only the latest chain shows whether a copy has replaced it.
       if (loglet instanceof SealedLoglet) await view.refresh()
-      if (!view.hasLeft(reader)) return reached
+      // A loglet cannot be trimmed into its missing part, which is freed with the segment.
+      const hasLoss = (segment.missing ?? segment.discarded) !== undefined
+      if (!view.hasLeft(reader)) return hasLoss ? end : reached
     } catch (error) {
       await view.refreshAfter(error)
       if (!view.hasLeft(reader)) throw error

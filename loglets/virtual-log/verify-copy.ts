@@ -38,7 +38,7 @@ export async function verifyCopy(
   expected: Expected,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): Promise<void> {
-  const { index, id, end, spec } = source.segment
+  const { index, id, end, spec, missing = [] } = source.segment
   const { start, holes, from: trimmedTo } = expected
   const segment = {
     index,
@@ -46,6 +46,7 @@ export async function verifyCopy(
     start,
     spec,
     holes,
+    missing,
     trimmedTo,
     ...(end === undefined ? {} : { end }),
   }
@@ -55,7 +56,8 @@ export async function verifyCopy(
   for await (const items of readAhead(new SegmentReader(segment, copy), signal))
     for (const item of items) {
       if (item.kind === 'entry') digest.add(item.lsn, item.bytes)
-      else if (item.gap === 'lost') hasLoss ||= !isRecordedAsLost(holes, item)
+      else if (item.gap === 'lost' && item.accepted === undefined)
+        hasLoss ||= !isRecordedAsLost(holes, item)
       if (slicer.isOver) await slicer.next(signal)
     }
   if (hasLoss || digest.crc !== expected.crc)

@@ -39,6 +39,7 @@ import { AppendError } from './append-error.ts'
 import { ChainView } from './chain-view.ts'
 import { CheckpointStore } from './checkpoint-store.ts'
 import { withDraining } from './draining.ts'
+import { type Completeness, checkCompleteness } from './completeness.ts'
 import type { VirtualLogEvent } from './events.ts'
 import { Follower } from './follow.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
@@ -157,7 +158,7 @@ export class VirtualLog {
       const at = await reader.append(reader.loglet, entry)
       const { end } = reader.segment
       // Invariant 4: nothing at or past the chain's end is ever acked, whatever a loglet says.
-      const last = lostEndOf(reader.segment)?.from ?? end
+      const last = reader.segment.discarded?.from ?? lostEndOf(reader.segment)?.from ?? end
       if (last !== undefined && at >= last)
         throw new LogletSealedError(`segment ${index} ends at ${last}, before ${at}`, 'unknown')
       return { lsn: at, segmentIndex: index }
@@ -329,6 +330,21 @@ export class VirtualLog {
   async refreshTrimPoint(): Promise<void> {
     const stored = await this.track(trimPointOf(this.view))
     this.trimmed = lsn(Math.max(this.trimmed, stored))
+  }
+
+  /** Records that another process has trimmed the log. */
+  observeTrim(before: Lsn): void {
+    if (before > this.trimmed) this.trimmed = before
+  }
+
+  /** Looks for missing objects, given a state at `applied`; undefined if no segment is on an object store. */
+  async checkCompleteness(applied: number): Promise<Completeness | undefined> {
+    const { view, isAlone } = this
+    const { registry, clock } = view.options
+    if (!this.chain.segments.some(({ spec }) => registry.canInspect(spec))) return undefined
+    const readChain = (): Promise<Chain> => this.refresh()
+    const checked = checkCompleteness({ readChain, registry, clock, applied, isAlone })
+    return abortable(checked, view.closing.signal)
   }
 
   /** Drops fully trimmed segments from the chain, and deletes their stores. */

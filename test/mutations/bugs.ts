@@ -22,6 +22,13 @@ export const plantedBugs: readonly PlantedBug[] = [
   ...kafkaBugs,
   ...serviceBugs,
   ...zookeeperServerBugs,
+  {
+    name: 'blocks: an absent block counts as the tail although many blocks follow it',
+    file: 'loglets/block/inspect.ts',
+    find: 'for (const next of later) {',
+    replace: 'for (const next of later.slice(0, 0)) {',
+    scenario: 'bucket',
+  },
   ...engineBugs,
   {
     name: 'file: acks before the sync',

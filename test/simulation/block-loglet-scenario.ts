@@ -224,7 +224,22 @@ class LogletRun {
     const users = [this.reader(process, loglet), this.tailChecker(process, loglet)]
     for (let i = rng.int(3); i >= 0; i--) users.push(this.appender(process, loglet))
     if (rng.chance(0.7)) users.push(this.trimmer(process, loglet))
+    if (rng.chance(0.3)) users.push(this.inspector(process, provider))
     await Promise.all(users)
+  }
+
+  /** Nothing that crashes, pauses and late writes leave counts as a missing object. */
+  private async inspector(process: Process, provider: BlockLogletProvider<string>): Promise<void> {
+    while (!this.isRemoving) {
+      const found = await this.attempt('inspect', process, () =>
+        provider.inspect(id, this.params, 0),
+      )
+      const [missing] = found?.missing ?? []
+      // Listings can miss a trim marker that is being replaced, which is why callers repeat the inspection.
+      if (missing !== undefined && !this.isRemoving && !missing.detail.includes('trim marker'))
+        throw new InvariantError(`a healthy loglet: ${missing.detail}`)
+      await process.sleep(this.world.rng.next() * 200)
+    }
   }
 
   private async mischief(): Promise<void> {

@@ -5,6 +5,7 @@
 import { BlockLogletProvider } from '../../loglets/block/block-provider.ts'
 import type { LogletProvider } from '../../loglets/contract.ts'
 import type { Net } from '../../loglets/ports/net.ts'
+import { auditBucket } from './bucket-auditor.ts'
 import { ClusterRun } from './cluster-scenario.ts'
 import { chainChangeErrors } from './expected-errors.ts'
 import type { RunResult } from './log-scenario.ts'
@@ -63,6 +64,10 @@ export async function blocksScenario(seed: number): Promise<RunResult> {
     world,
     options => new SimCluster({ ...options, specs, providers, onHeal }),
     async ({ process, log }, model, strict) => {
+      const audit = { world, strict, process, log, store, isRunning: () => state.isChaotic }
+      auditBucket({ ...audit, reached: name => model.reached(name) }).catch(error => {
+        if (process.alive) world.fail(error)
+      })
       while (state.isChaotic) {
         await process.sleep(rng.next() * 600)
         const sealed = log.chain.segments.filter(({ end }) => end !== undefined)

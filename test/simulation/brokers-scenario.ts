@@ -13,6 +13,7 @@ import { headLength } from '../../loglets/entry-head.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { BrokerClients } from './broker-clients.ts'
 import { brokerErrors, brokerLogLines } from './broker-errors.ts'
+import { auditBucket } from './bucket-auditor.ts'
 import { CheckpointChecker } from './checkpoint-checker.ts'
 import { expectProgress, healMs, stateOfEvent } from './cluster-scenario.ts'
 import { chainChangeErrors, expectEvent, proposeErrors } from './expected-errors.ts'
@@ -22,6 +23,7 @@ import { InvariantError } from './log-model.ts'
 import type { RunResult } from './log-scenario.ts'
 import { RollingUpgrade } from './rolling-upgrade.ts'
 import { ShareClients } from './share-clients.ts'
+import type { SimBlockStore } from './sim-block-store.ts'
 import { checkpointsDir, cleaningSettings, exchangeCheckpoints, openBroker } from './sim-broker.ts'
 import { SimCluster, type SimClusterOptions, type SimNode, type Started } from './sim-cluster.ts'
 import { SimStore } from './sim-store.ts'
@@ -73,6 +75,8 @@ export interface BrokersOptions
   readonly hasTables?: boolean
   /** For a log on a storage backend: whether that holds loglets that the chain does not need. */
   readonly hasGarbage?: (chain: Chain) => boolean
+  /** That backend, for bucket-auditor.ts. */
+  readonly bucket?: SimBlockStore
 }
 
 export async function runBrokers(world: World, options: BrokersOptions = {}): Promise<RunResult> {
@@ -112,6 +116,7 @@ export class BrokersRun {
   /** Consumer groups and share groups, or tables. */
   private readonly groups: readonly (GroupClients | ShareClients | TableClients)[]
   private readonly hasGarbage: BrokersOptions['hasGarbage']
+  private readonly bucket: SimBlockStore | undefined
   private readonly isVolatile: boolean
   private chaotic = true
   private homesMade = 0
@@ -120,6 +125,7 @@ export class BrokersRun {
     const { isVolatile = false, hasTables = false } = options
     this.isVolatile = isVolatile
     this.hasGarbage = options.hasGarbage
+    this.bucket = options.bucket
     this.world = world
     this.strict = new Strict(world, state => this.reached(state))
     this.driver = new Process(world)
@@ -281,6 +287,19 @@ export class BrokersRun {
     const isOnBackend = this.hasGarbage !== undefined
     if (rng.chance(isOnBackend ? 0.8 : 0.3)) go(this.trimmer(process, home.broker))
     if (isOnBackend) go(this.segmentMover(process, home.broker))
+    const { world, strict, bucket } = this
+    if (bucket !== undefined)
+      go(
+        auditBucket({
+          world,
+          strict,
+          process,
+          log,
+          store: bucket,
+          isRunning: () => this.chaotic,
+          reached: state => this.reached(state),
+        }),
+      )
     if (this.checker !== undefined)
       go(this.checkpointer(this.checker, process, home, checkpoints, node.disk))
     const { keyed, tables } = this

@@ -29,6 +29,7 @@ export function bucketScenario(seed: number, hasTables = false): Promise<RunResu
     specs: isDiskless ? bucketSpecs : [...bucketSpecs, 'native'],
     isDiskless,
     hasTables,
+    ...(!hasTables && { bucket: store }),
     providers: (process, net, members) => {
       const { self } = net
       const incarnation = members().find(({ node }) => node === self)?.incarnation ?? ''

@@ -20,6 +20,14 @@ export class SimBlockStore implements BlockStore {
     this.concurrency = parallel
   }
 
+  /** Without the quota. */
+  copy(): SimBlockStore {
+    const copy = new SimBlockStore({ blockBytes: this.blockBytes, parallel: this.concurrency })
+    for (const [key, object] of this.objects) copy.objects.set(key, object)
+    copy.bytes = this.bytes
+    return copy
+  }
+
   create(key: string, bytes: readonly Uint8Array[]): Promise<boolean> {
     if (this.objects.has(key)) return Promise.resolve(false)
     return this.put(key, bytes).then(() => true)

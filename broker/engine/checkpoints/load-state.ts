@@ -1,6 +1,7 @@
 // Loads a broker's initial state (architecture.md 5.2) from its state store. If the store ends before the log begins,
 // or a long replay can be saved, the state comes from a checkpoint: on this disk, the storage backend or another node.
 
+import { resumePosition } from '../../../loglets/chain.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { restoreCheckpoint } from '../../state/checkpoint.ts'
 import { checkpointName, checkpointsIn } from '../../state/checkpoints/files.ts'
@@ -8,6 +9,8 @@ import { baseOf, defaultCheckpointSizes } from '../../state/checkpoints/incremen
 import { readManifest } from '../../state/checkpoints/manifest.ts'
 import { StateMachine } from '../../state/state-machine.ts'
 import { allKeys, metaKey } from '../../state/store/keys.ts'
+import type { StateStore } from '../../state/store/store.ts'
+import { unpackTrusted } from '../../state/trusted-frame.ts'
 import type { EngineOptions } from '../broker-options.ts'
 import { downloadCheckpoint } from './download-checkpoint.ts'
 import { type Progress, progressOf, replayCost, replayCostMin } from './replay-cost.ts'
@@ -16,6 +19,16 @@ import { type Progress, progressOf, replayCost, replayCostMin } from './replay-c
 const rowCost = 1024
 /** Another node has to write a checkpoint first, which an ordinary restart should not cause. */
 const stalePeerCostMin = 64 << 20
+
+/** The position of the newest state on this disk; 0 if there is none. */
+export async function localStatePosition(
+  store: StateStore | undefined,
+  { disk, checkpointsDir }: Pick<EngineOptions, 'disk' | 'checkpointsDir'>,
+): Promise<number> {
+  const meta = store?.get(metaKey)
+  if (meta !== undefined) return unpackTrusted(meta).applied as number
+  return Math.max(0, ...(await checkpointsIn(disk, checkpointsDir)))
+}
 
 /** Fills an empty store from the newest checkpoint, so that the whole log need not be replayed. */
 export async function restoreEmptyStore(options: EngineOptions): Promise<void> {
@@ -46,7 +59,7 @@ export async function loadState(options: EngineOptions, start: number): Promise<
   const local = isBehind() ? await checkpointsIn(disk, checkpointsDir) : []
   if (local.some(applied => applied >= start)) await load('disk')
 
-  let backendProblem = ''
+  let backendError: Error | undefined
   // The trim that overtook this state may rely on checkpoints that the cached chain does not have yet.
   if (isBehind())
     await log.refresh().catch(({ code, message }: NodeJS.ErrnoException) => {
@@ -57,7 +70,7 @@ export async function loadState(options: EngineOptions, start: number): Promise<
     // Failures are logged. Another node or the log itself may do instead.
     const past = Math.max(start, machine.applied + 1)
     const found = await downloadCheckpoint(options, past).catch((error: Error) => {
-      backendProblem = error.message
+      backendError = error
     })
     if (found !== undefined) await load('backend')
   }
@@ -71,16 +84,20 @@ export async function loadState(options: EngineOptions, start: number): Promise<
   const past = written ?? (isBehind() ? start : undefined)
   if (past !== undefined && (await checkpoints?.fetch(past)) !== undefined) await load('node')
 
-  if (!isBehind()) return machine
   const { applied } = machine
+  if (!isBehind()) {
+    const needed = resumePosition(log.chain, applied)
+    return needed > applied ? loadState(options, needed) : machine
+  }
   const remedy =
-    backendProblem === ''
+    backendError === undefined
       ? 'start more nodes'
-      : `restore the checkpoints on ${stored?.spec}, which cannot be read (${backendProblem})`
+      : `restore the checkpoints on ${stored?.spec}, which cannot be read (${backendError.message})`
   throw new LogloomError(
     'STATE_BEHIND',
     `the log begins at position ${start}, but the newest state on the reachable nodes ends at ${applied}: ${remedy}`,
     { applied, start },
+    backendError && { cause: backendError },
   )
 }
 

@@ -135,16 +135,23 @@ export class LogTrimmer {
     await checkpoints?.spread(position)
   }
 
+  /** Tells the other brokers the trim point, unless the state has it. A crash may have prevented that after a trim. */
+  async announce(): Promise<void> {
+    const { log, machine, propose } = this.options
+    if (log.trimPoint > machine.meter.trimPoint)
+      await propose({ type: 'trim', before: log.trimPoint, clean: true })
+  }
+
   /** `choose` gets the position of the first live batch, and returns the new trim point. */
   private async trimTo(choose: (dead: number) => number): Promise<number> {
-    const { log, persister, checkpointer, liveBatches, propose } = this.options
+    const { log, persister, checkpointer, liveBatches } = this.options
     await persister.flush()
     const safe = choose(await liveBatches.lowest(this.stopping.signal))
     if (!this.frees(safe)) return 0
     await this.ensureCheckpoint(safe)
     await log.prefixTrim(safe as Lsn)
     await log.truncate()
-    await propose({ type: 'trim', before: log.trimPoint, clean: true })
+    await this.announce()
     return checkpointer.lastChangedBytes
   }
 

@@ -137,10 +137,10 @@ export class GroupMachine {
 
   /** Handles new partitions, numbered from `from`. */
   partitionsAdded(topic: TopicState, from: number, time: number): void {
-    // Groups that already consume the topic start the new partitions at offset 0, because `latest` would skip records
+    // Groups that already consume the topic read the new partitions from the start, as `latest` would skip records
     // written before the assignment.
     const added = topic.partitions.slice(from).map(({ partition }) => partition)
-    const first = { offset: 0, metadata: '', committedAt: time }
+    const first = { offset: topic.partitions[from]?.start ?? 0, metadata: '', committedAt: time }
     for (const group of this.registry.onTopic(topic)) {
       group.balance = undefined
       this.registry.commitAll(group, topic.id, added, first)

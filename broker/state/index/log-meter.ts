@@ -23,6 +23,8 @@ const marksPerLog = 4096
 export class LogMeter {
   /** Bytes of all entries ever applied. */
   total = 0
+  /** The highest trim point that a broker has announced in the log. */
+  trimPoint = 0
   /** The position after the last applied entry. */
   private end = 0
   private readonly store: StateStore
@@ -76,6 +78,7 @@ export class LogMeter {
 
   /** Drops the marks that only describe positions below `before`. */
   prune(before: number): void {
+    this.trimPoint = Math.max(this.trimPoint, before)
     const kept = this.lastMark(before)
     if (kept <= 0) return
     const { lsn } = this.marks[kept] as Mark

@@ -141,6 +141,7 @@ export class TopicMachine {
       context.time,
       context.effectLsn,
     )
+    this.topics.skipToFirstOffset(topic.partitions)
     this.hash.string(topic.name)
     this.hash.number(topic.id)
     this.deps.groups.topicCreated(topic, context.time)
@@ -194,6 +195,7 @@ export class TopicMachine {
     const tooMany = this.tooManyPartitions(partitions - length)
     if (tooMany !== undefined) return tooMany
     this.topics.addPartitions(topic, partitions, context.effectLsn)
+    this.topics.skipToFirstOffset(topic.partitions.slice(length))
     this.topics.configure(topic, mergeConfig(topic.config, config, unset))
     this.hash.number(topicId)
     this.hash.number(partitions)

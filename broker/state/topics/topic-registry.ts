@@ -48,6 +48,8 @@ export class TopicRegistry {
   /** Topics created by restores, by restore id and index in the archive. */
   readonly restores = new Map<string, Map<number, TopicState>>()
   nextTopicId = 1
+  /** The first offset of a new partition. It is 0 unless the end of the log was once discarded. */
+  firstOffset = 0
   partitionCount = 0
   /** Bytes of all live batches. */
   bytes = 0
@@ -123,6 +125,16 @@ export class TopicRegistry {
     this.add(topic)
     this.dirtyTopics.add(id)
     return topic
+  }
+
+  /** Makes new partitions start at {@link firstOffset}. */
+  skipToFirstOffset(partitions: readonly PartitionState[]): void {
+    if (this.firstOffset === 0) return
+    for (const partition of partitions) {
+      partition.start = this.firstOffset
+      partition.next = this.firstOffset
+      this.dirtyPartitions.add(partition)
+    }
   }
 
   /** Creates a topic that cannot be found by name yet. `lsn` is the effect LSN. */

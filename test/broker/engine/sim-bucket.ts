@@ -2,6 +2,7 @@
 
 import { Broker } from '../../../broker/broker.ts'
 import type { BrokerOptions } from '../../../broker/engine/broker-options.ts'
+import { checkStore } from '../../../broker/engine/check-store.ts'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import { type BlockStore, StoreError } from '../../../loglets/block/block-store.ts'
@@ -35,21 +36,32 @@ export interface SimBrokerOptions extends Partial<BrokerOptions> {
   /** The spec of a new log. */
   readonly spec?: string
   readonly ownership?: OwnershipOptions
+  /** See `Chain.location`. */
+  readonly location?: string
+  /** If present, the start checks for missing objects. */
+  readonly acceptLoss?: string
 }
 
 export const bucketSpec = 's3://bucket'
 
 export class SimBucket {
-  readonly world = new World(1)
-  readonly driver = new Process(this.world)
+  readonly world: World
+  readonly driver: Process
+  /** Each value that the brokers have written to the metastore. */
+  readonly versions: Uint8Array[] = []
   readonly metaStore = new MemoryMetaStore()
   readonly requests: Request[] = []
   /** Called before a request takes effect. It may kill or pause the process, or throw. */
   onRequest: (request: Request) => void = () => {}
   private readonly stores = new Map<string, SimBlockStore>()
 
-  static run(main: (bucket: SimBucket) => Promise<void>): Promise<void> {
-    const bucket = new SimBucket()
+  constructor(seed = 1) {
+    this.world = new World(seed)
+    this.driver = new Process(this.world)
+  }
+
+  static run(main: (bucket: SimBucket) => Promise<void>, seed?: number): Promise<void> {
+    const bucket = new SimBucket(seed)
     return bucket.world.run(() => main(bucket), 300_000)
   }
 
@@ -57,6 +69,13 @@ export class SimBucket {
     const store = this.stores.get(spec) ?? new SimBlockStore()
     this.stores.set(spec, store)
     return store
+  }
+
+  /** Copies all stores, and the metastore as of a version. */
+  async copyFrom(other: SimBucket, version?: number): Promise<void> {
+    for (const [spec, store] of other.stores) this.stores.set(spec, store.copy())
+    for (const [i, value] of other.versions.slice(0, version).entries())
+      await this.metaStore.write(value, i)
   }
 
   async chain(): Promise<Chain> {
@@ -67,6 +86,8 @@ export class SimBucket {
   async start({
     spec = bucketSpec,
     ownership,
+    location,
+    acceptLoss,
     ...options
   }: SimBrokerOptions = {}): Promise<SimBroker> {
     const { world } = this
@@ -87,12 +108,18 @@ export class SimBucket {
       read: () =>
         this.send({ kind: 'read', key: 'metastore', process }, () => this.metaStore.read()),
       write: (value, version) =>
-        this.send({ kind: 'write', key: 'metastore', process }, () =>
-          this.metaStore.write(value, version),
-        ),
+        this.send({ kind: 'write', key: 'metastore', process }, async () => {
+          const result = await this.metaStore.write(value, version)
+          if (result.ok) this.versions.push(value)
+          return result
+        }),
     }
     const registry = new LogletRegistry(providers)
+    const check = { ...ports, registry, readChain: () => this.chain(), applied: 0, isAlone: false }
     const log = await VirtualLog.open({
+      acceptedLoss:
+        acceptLoss === undefined ? undefined : await checkStore({ ...check, acceptLoss }),
+      location,
       ...ports,
       metaStore,
       registry,

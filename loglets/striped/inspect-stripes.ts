@@ -1,0 +1,22 @@
+// Combines the inspections of a striped loglet's stripes. Pure.
+
+import type { Inspection } from '../contract.ts'
+import { globalOf, openTail } from './stripe-map.ts'
+
+/** A missing range includes the positions of the other stripes between its ends. */
+export function combineInspections(stripes: readonly Inspection[]): Inspection {
+  const missing = stripes.flatMap((stripe, i) =>
+    stripe.missing.map(({ from, to, detail }) => ({
+      // Without one of its stripes, the loglet cannot be opened.
+      from: from === 0 && to === Infinity ? 0 : globalOf(i, from, stripes.length),
+      to: globalOf(i, to - 1, stripes.length) + 1,
+      detail,
+    })),
+  )
+  return {
+    trimPoint: openTail(stripes.map(({ trimPoint }) => trimPoint)),
+    tail: openTail(stripes.map(({ tail }) => tail)),
+    sealed: stripes.some(({ sealed }) => sealed),
+    missing: missing.sort((a, b) => a.from - b.from),
+  }
+}
