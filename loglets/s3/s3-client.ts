@@ -43,6 +43,8 @@ export interface S3Options {
   /** PEM certificates of the CAs to trust instead of Node's defaults. */
   readonly ca?: string
   readonly stats?: S3Stats
+  /** By default, the client has its own. */
+  readonly hedger?: Pick<Hedger, 'run'>
 }
 
 export interface S3Request {
@@ -99,7 +101,7 @@ export class S3Client {
   limitsRewrites = false
   private readonly options: S3Options
   private readonly http: HttpClient
-  private readonly hedger: Hedger
+  private readonly hedger: Pick<Hedger, 'run'>
   private readonly inFlight = new Set<AbortController>()
   private isClosed = false
   private region: string | undefined
@@ -115,7 +117,7 @@ export class S3Client {
     const { bucket, prefix, endpoint, region } = address
     this.name = `s3://${bucket}/${prefix}${endpoint === undefined ? '' : ` at ${endpoint}`}`
     this.region = region
-    this.hedger = new Hedger(options.clock)
+    this.hedger = options.hedger ?? new Hedger(options.clock)
     this.http = new HttpClient(targetOf(address, 'us-east-1').isSecure, options.ca)
   }
 

@@ -1,5 +1,6 @@
 // A minimal in-memory S3 server on 127.0.0.1. Tests can override its responses or drop requests.
 
+import type { Hedger } from '../../../loglets/s3/hedging.ts'
 import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
@@ -42,6 +43,11 @@ export const fakeS3Env = {
   AWS_SECRET_ACCESS_KEY: 'made-up-secret',
   AWS_EC2_METADATA_DISABLED: 'true',
 } as const
+
+/** For clients whose requests are counted, or whose clock runs faster than the server. */
+export const noHedging: Pick<Hedger, 'run'> = {
+  run: ({ attempt, signal }) => attempt({ signal, isHedge: false, onProgress: () => {} }),
+}
 
 export function errorResponse(status: number, code: string, more = ''): FakeResponse {
   return { status, body: `<Error><Code>${code}</Code><Message>said</Message>${more}</Error>` }

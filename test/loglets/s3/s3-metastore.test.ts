@@ -5,7 +5,7 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import { S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
 import { said, testMetaStoreContract, text } from '../metastore-contract.ts'
-import { errorResponse, type FakeRequest, type FakeS3, startFakeS3 } from './fake-s3.ts'
+import { errorResponse, noHedging, type FakeRequest, type FakeS3, startFakeS3 } from './fake-s3.ts'
 
 const key = 'here/metastore'
 let fake: FakeS3
@@ -32,6 +32,7 @@ function open(): S3MetaStore {
       },
     },
     random: nodeRandom,
+    hedger: noHedging,
   })
   onTestFinished(() => store.close())
   return store

@@ -9,7 +9,7 @@ import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../../loglets/s3/s3-client.ts'
 import { openS3Store, type S3Store } from '../../../loglets/s3/s3-store.ts'
 import {
-  errorResponse,
+  errorResponse, noHedging,
   type FakeRequest,
   type FakeS3,
   type InjectedFault,
@@ -44,6 +44,7 @@ function open(options: Partial<S3Options> = {}, more = ''): S3Store {
     credentials,
     clock: nodeClock,
     random: nodeRandom,
+    hedger: noHedging,
     ...options,
   })
   stores.push(store)
