@@ -94,7 +94,7 @@ import type { Claim } from './state/groups/claim.ts'
 import type { Group } from './state/groups/group.ts'
 import type { GroupConfig } from './state/groups/group-configs.ts'
 import { type MemberView, memberViewOf } from './state/groups/member-view.ts'
-import type { Producer } from './state/producers/producers.ts'
+import type { Producer, Producers } from './state/producers/producers.ts'
 import type { SecurityView } from './state/security/security-registry.ts'
 import type { Session } from './state/sessions.ts'
 import { addTo, removeFrom } from './state/set-map.ts'
@@ -543,6 +543,11 @@ export class Broker {
   /** The producer with this id, unless it has expired. */
   producer(id: number): Producer | undefined {
     return this.machine.producers.get(id)
+  }
+
+  /** The sequence state of each producer in the partitions that it has written to. */
+  producerLanes(): ReturnType<Producers['allLanes']> {
+    return this.machine.producers.allLanes()
   }
 
   topicByName(name: string): TopicState | undefined {

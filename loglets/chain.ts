@@ -80,6 +80,8 @@ export interface Chain {
   readonly location?: string
   /** Present once a loss was accepted: the loglets that had continued the log, but are not in the chain. */
   readonly abandoned?: readonly string[]
+  /** The ids by which Kafka clients know the nodes. */
+  readonly kafkaNodeIds?: readonly (readonly [node: string, id: number])[]
   /** The Kafka cluster id that the log had before it moved to a bucket. */
   readonly kafkaClusterId?: string
   /** Nodes that get no new replicas: those being decommissioned, and the last ones that were removed. */

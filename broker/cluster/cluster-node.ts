@@ -168,6 +168,7 @@ export class ClusterNode {
       node: config.self,
       incarnation,
       level: featureLevel,
+      uniqueName: config.uniqueName,
       ...(peerUrl && { peerUrl }),
     }
     const discovering = { self, previousIncarnation, net, clock, logger }

@@ -1,5 +1,6 @@
 // Reads and validates a node's cluster settings, before anything is opened.
 
+import { createHash } from 'node:crypto'
 import { hostname } from 'node:os'
 import { type NodeId, nodeIdPattern } from '../../loglets/ports/net.ts'
 import { nodeRandom } from '../../loglets/ports/node-clock.ts'
@@ -25,6 +26,8 @@ export interface ClusterConfig {
   /** Where the metastore is: `paxos`, or a storage backend as `KIND://ADDRESS`. */
   readonly metastore: string
   readonly clusterId: string
+  /** Set if `self` is a default: the name to use if another host has that one. */
+  readonly uniqueName?: NodeId
   /** Empty without a peer listener. */
   readonly clusterSecret: string
   /** Also accepted during a rolling secret rotation: the previous or the next secret. */
@@ -100,7 +103,8 @@ function storageConfigOf(settings: Settings): ClusterConfig {
     const self = node || defaultNodeId(hostname(), settings.port)
     const url =
       peerUrl || socketUrlOf(routableAddress(peerHost), 0, settings.peerTlsCertFile !== '')
-    return configWithPeers(settings, self, new Map([[self, url]]))
+    const config = configWithPeers(settings, self, new Map([[self, url]]))
+    return node === '' ? { ...config, uniqueName: uniqueNodeId(self, hostname()) } : config
   }
   for (const name of ['peerHost', 'peerUrl', 'otherClusterSecretFile', 'peerTlsCertFile'] as const)
     if (settings[name] !== settingsTable[name].default)
@@ -135,6 +139,12 @@ export function defaultNodeId(host: string, port: number): NodeId {
     .slice(-32)
     .replace(/^-*$/, singleNodeId)
     .replace(/^-+/, '')
+}
+
+/** A default name with a hash of the whole host name. */
+export function uniqueNodeId(name: NodeId, host: string): NodeId {
+  const hash = createHash('sha256').update(`${host.toLowerCase()} ${name}`).digest('hex')
+  return `${name.slice(0, 23)}-${hash.slice(0, 8)}`
 }
 
 function checkNodeId(node: string): void {

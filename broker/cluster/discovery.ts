@@ -39,6 +39,17 @@ export interface DiscoveryOptions {
   readonly logger: BrokerLogger
 }
 
+/** The default node name is not this host's. Nothing was changed. */
+export class NodeNameTakenError extends Error {
+  override readonly name = 'NodeNameTakenError'
+  readonly uniqueName: NodeId
+
+  constructor(node: NodeId, uniqueName: NodeId) {
+    super(`another host has the default node name ${node} too, so this node is named ${uniqueName}`)
+    this.uniqueName = uniqueName
+  }
+}
+
 /** Another registered broker. */
 interface Member {
   registration: Registration
@@ -76,12 +87,13 @@ export class Discovery {
   /**
    * Registers this process, which fences an earlier one with its name. Retry it after an error. Until
    * {@link markStarted}, it claims only the current feature level, so that a failed upgrade can be rolled back.
-   * @throws UNSUPPORTED_VERSION, NODE_FENCED, {MetaStoreUnavailableError}
+   * @throws UNSUPPORTED_VERSION, NODE_FENCED, {MetaStoreUnavailableError}, {NodeNameTakenError}
    */
   async register(): Promise<void> {
     const { self, previousIncarnation, metaStore, net, logger } = this.options
     await metaStore.changeRegistry(registry => {
       const { brokers = [], level = 0 } = registry ?? {}
+      if (previousIncarnation === undefined) rejectSharedName(self, brokers)
       const { incarnation = self.incarnation } = brokers.find(b => b.node === self.node) ?? {}
       const isOwn = incarnation === self.incarnation || incarnation === previousIncarnation
       // A process that registered during the restart is the successor, and must not be fenced.
@@ -296,4 +308,16 @@ export class Discovery {
   private isConnected(node: NodeId): boolean {
     return this.options.net.peers().some(peer => peer.node === node && peer.connected)
   }
+}
+
+/** A host must fence its own previous process, and no other host's. @throws {NodeNameTakenError} */
+function rejectSharedName(
+  { node, uniqueName }: DiscoveryOptions['self'],
+  brokers: readonly Registration[],
+): void {
+  if (uniqueName === undefined) return
+  const isTaken = (other: Registration): boolean =>
+    other.node === uniqueName ||
+    (other.node === node && (other.uniqueName ?? uniqueName) !== uniqueName)
+  if (brokers.some(isTaken)) throw new NodeNameTakenError(node, uniqueName)
 }

@@ -3,6 +3,7 @@
 
 import type { IncomingMessage, Server, ServerResponse } from 'node:http'
 import type { Server as NetServer, Socket } from 'node:net'
+import type { Chain } from '../../loglets/chain.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { type CancelTimer, runEvery } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
@@ -81,6 +82,7 @@ export interface GatewayOptions {
   readonly nodes?: () => readonly ClusterNodeStatus[]
   readonly cluster?: ClusterChanges
   readonly kafkaClusterId?: string | undefined
+  readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
   readonly logDirs?: GatewayContext['logDirs']
 }
 
@@ -180,6 +182,7 @@ export class Gateway {
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
       kafkaClusterId: options.kafkaClusterId,
+      kafkaNodeIds: options.kafkaNodeIds,
       logDirs: options.logDirs ?? (() => []),
       startedAt: this.clock.now(),
       connections: () => this.connections,

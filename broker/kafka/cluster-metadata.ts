@@ -8,6 +8,7 @@ import { createHash } from 'node:crypto'
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { TopicState } from '../state/topics/topics.ts'
+import { assignNodeIds, hashNodeId } from './node-ids.ts'
 
 export interface Endpoint {
   readonly host: string
@@ -132,22 +133,8 @@ export class ClusterMetadata {
   /** The Kafka node ids of all nodes in the cluster, up or down. */
   private nodeIds(): ReadonlyMap<string, number> {
     const nodes = this.context.nodes().map(({ node }) => node)
-    const suffixes = nodes.map(numericSuffix)
-    const areUnique = !suffixes.includes(undefined) && new Set(suffixes).size === suffixes.length
-    return new Map(
-      nodes.map((node, i) => [node, areUnique ? (suffixes[i] as number) : hashNodeId(node)]),
-    )
+    return assignNodeIds(nodes, this.context.kafkaNodeIds?.())
   }
-}
-
-/** The trailing number of a node name, such as 2 for `node-2`. */
-function numericSuffix(node: string): number | undefined {
-  const digits = /\d{1,6}$/.exec(node)?.[0]
-  return digits === undefined ? undefined : Number(digits)
-}
-
-function hashNodeId(node: string): number {
-  return createHash('sha1').update(node).digest().readUInt32BE() >>> 1
 }
 
 function endpointOf(url: string): Endpoint {

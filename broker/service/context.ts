@@ -1,6 +1,6 @@
 // The dependencies that all request handlers share.
 
-import type { Segment } from '../../loglets/chain.ts'
+import type { Chain, Segment } from '../../loglets/chain.ts'
 import type { Net } from '../../loglets/ports/net.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
@@ -119,6 +119,7 @@ export interface GatewayContext {
   readonly cluster: ClusterChanges | undefined
   /** Overrides the cluster id that Kafka clients see. */
   readonly kafkaClusterId?: string | undefined
+  readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
   /** Monotonic time in ms. */
   readonly startedAt: number
   /** Oldest first. */

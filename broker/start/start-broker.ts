@@ -10,6 +10,8 @@ import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
+import { NodeNameTakenError } from '../cluster/discovery.ts'
+import { quorumLossSignal } from '../cluster/quorum-loss.ts'
 import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { resolveSettings, type Settings } from '../config/settings.ts'
@@ -35,6 +37,7 @@ import { resetReadOnlyDirectory } from './read-only-log.ts'
 import { startWithRestarts } from './restart.ts'
 import { toLogloomError } from './startup-errors.ts'
 import { stopBroker } from './stop-broker.ts'
+import { storeNodeIds } from './store-node-ids.ts'
 
 export interface StartBrokerOptions extends Partial<Settings> {
   readonly logger?: BrokerLogger
@@ -99,6 +102,8 @@ export function startBrokerWith(
 /** What a restart within the process knows about the run before it. */
 interface LastRun {
   incarnation?: string
+  /** Replaces the default node name, which another host uses. */
+  node?: string
 }
 
 async function startOnce(
@@ -115,7 +120,7 @@ async function startOnce(
     ...flags
   } = options
   const onFatal = (error: Error): void => report(toLogloomError(error) as Error)
-  const given = resolveSettings({ flags })
+  const given = resolveSettings({ flags: lastRun.node ? { ...flags, node: lastRun.node } : flags })
   const settings = given.storage === '' ? given : withoutOldLog(given)
   checkBind(settings)
   for (const application of applications) application.checkSettings?.(settings)
@@ -155,7 +160,11 @@ async function startOnce(
     for (const close of cleanups.reverse()) await close().catch(() => {})
     directory?.release()
     if (hasFreedSpace) return startOnce(options, applications, lastRun)
-    throw toLogloomError(error)
+    if (!(error instanceof NodeNameTakenError)) throw toLogloomError(error)
+    logger.warn({ node: error.uniqueName }, error.message)
+    lastRun.node = error.uniqueName
+    delete lastRun.incarnation
+    return startOnce(options, applications, lastRun)
   }
 }
 
@@ -254,6 +263,7 @@ async function start(
     directory: directory && { path: directory.path, copyId: directory.origin.copyId },
     logDirs: logDirStatus,
     kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
+    kafkaNodeIds: () => log.chain.kafkaNodeIds,
     openKafka: async context => {
       const { KafkaAdapter } = await import('../kafka/adapter.ts')
       return new KafkaAdapter(context)
@@ -296,6 +306,7 @@ async function start(
   gatewayStats.history = history
   log.onChain(chain => history.onChain(chain))
   void history.run(stopping.signal)
+  if (config?.listen !== undefined) void storeNodeIds(core, logger, stopping.signal)
   const { canaryIntervalMs: intervalMs } = settings
   if (intervalMs > 0 && !settings.readOnly) {
     void runCanary(

@@ -18,6 +18,6 @@ ENV LOGLOOM_DATA=/data LOGLOOM_HOST=0.0.0.0
 USER 10001:0
 VOLUME /data
 EXPOSE 5640
-HEALTHCHECK --start-period=60s CMD ["logloom", "health", "--serving"]
+HEALTHCHECK --start-period=60s CMD logloom health --serving --url "${LOGLOOM_URL:-ws://127.0.0.1:${LOGLOOM_PORT:-5640}}"
 ENTRYPOINT ["logloom"]
 CMD ["start"]

@@ -20,7 +20,7 @@ export async function validateTopic(
   name: string,
   partitions = 1,
 ): Promise<Connection> {
-  const { topics, via } = await cluster.sendToAny(
+  const { topics, via } = await cluster.sendToController(
     createTopics,
     createRequest(cluster, name, partitions, true),
   )
@@ -51,7 +51,10 @@ export async function createTopic(
 /** Asks the controller, because the metadata of other nodes may lag. False if this user may not ask. */
 export async function topicExists(cluster: KafkaCluster, name: string): Promise<boolean> {
   try {
-    const { topics } = await cluster.sendToAny(createTopics, createRequest(cluster, name, 1, true))
+    const { topics } = await cluster.sendToController(
+      createTopics,
+      createRequest(cluster, name, 1, true),
+    )
     checked(`looking for the topic ${name}`, topics[0])
     return false
   } catch (error) {
@@ -69,7 +72,7 @@ export async function topicExists(cluster: KafkaCluster, name: string): Promise<
 
 /** Idempotent. */
 export async function deleteTopic(cluster: KafkaCluster, name: string): Promise<void> {
-  const { topics } = await cluster.sendToAny(deleteTopics, {
+  const { topics } = await cluster.sendToController(deleteTopics, {
     names: [name],
     topics: [{ name, topicId: zeroUuid }],
     timeoutMs,

@@ -7,7 +7,7 @@ import { metadata } from '../../wire/kafka/messages/cluster.ts'
 import { LogletClosedError } from '../contract.ts'
 import type { Clock } from '../ports/ports.ts'
 import type { KafkaAddress } from './address.ts'
-import { isTransient, KafkaError } from './errors.ts'
+import { checked, codeOf, isTransient, KafkaError } from './errors.ts'
 import type { ClientApi, Connect, Connection, Received } from './port.ts'
 
 export type Metadata = Received<typeof metadata>
@@ -42,6 +42,8 @@ export class KafkaCluster {
   readonly name: string
   readonly address: KafkaAddress
   readonly clock: Clock
+  /** Kafka's cluster id in the latest response; empty before the first. */
+  id = ''
   private readonly connect: Connect
   private readonly channels = new Map<Channel, Map<string, Connection>>()
   /** By node id. Includes nodes that are down. */
@@ -101,6 +103,7 @@ export class KafkaCluster {
     })
     for (const { nodeId, host, port } of response.brokers)
       this.nodes.set(nodeId, `${host.includes(':') ? `[${host}]` : host}:${port}`)
+    this.id = response.clusterId ?? ''
     this.liveHosts = response.brokers.map(({ nodeId }) => this.nodes.get(nodeId) as string)
     return response
   }
@@ -111,14 +114,30 @@ export class KafkaCluster {
     return this.fromFirstHost(host => this.metadataFrom(this.connectionAt(host, channel), names))
   }
 
+  /** The first response to an idempotent request. */
+  sendToAny<Q, R>(api: ClientApi<Q, R>, request: Q): Promise<R> {
+    return this.fromFirstHost(host => this.connectionAt(host, 'admin').send(api, request))
+  }
+
   /**
-   * The first response to an idempotent request, and the connection that it came from. A node that is cut off from the
-   * controller accepts requests that it must forward, but never responds.
+   * The controller's first response to an idempotent request, and the connection that it came from. With KRaft, any
+   * node forwards it, but one that is cut off from the controller never responds. In ZooKeeper mode, none forwards it.
    */
-  sendToAny<Q, R>(api: ClientApi<Q, R>, request: Q): Promise<R & { readonly via: Connection }> {
+  sendToController<Q, R extends { readonly topics: readonly { readonly errorCode: number }[] }>(
+    api: ClientApi<Q, R>,
+    request: Q,
+  ): Promise<R & { readonly via: Connection }> {
     return this.fromFirstHost(async host => {
-      const via = this.connectionAt(host, 'admin')
-      return { ...(await via.send(api, request)), via }
+      let via = this.connectionAt(host, 'admin')
+      let response = await via.send(api, request)
+      const isMisdirected = (): boolean =>
+        response.topics[0]?.errorCode === codeOf('NOT_CONTROLLER')
+      if (isMisdirected()) {
+        via = this.connectionTo((await this.metadataFrom(via, [])).controllerId, 'admin')
+        response = await via.send(api, request)
+      }
+      if (isMisdirected()) checked(`the controller of ${this.name}`, response.topics[0])
+      return { ...response, via }
     })
   }
 

@@ -69,9 +69,10 @@ const meanings = {
   INVALID_REPLICATION_FACTOR: {
     code: 38,
     remedy:
-      'add Kafka nodes, or accept fewer copies of the log, as in ?replicas=1 for a single node',
+      'start or add Kafka nodes, or accept fewer copies of the log, as in ?replicas=1 for a single node',
   },
   INVALID_CONFIG: { code: 40, remedy: 'upgrade Kafka, or allow this topic setting' },
+  NOT_CONTROLLER: { code: 41, isRefusal: true },
   POLICY_VIOLATION: { code: 44, remedy: "exempt the topic prefix from the cluster's topic policy" },
   OUT_OF_ORDER_SEQUENCE_NUMBER: { code: 45, isRefusal: true },
   KAFKA_STORAGE_ERROR: { code: 56 },

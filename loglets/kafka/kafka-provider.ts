@@ -73,14 +73,21 @@ export class KafkaLogletProvider implements LogletProvider {
   }
 
   /** Uses new connections, so that it tests the current credentials. */
-  async prove({ address = '' }: LogletParams): Promise<void> {
+  async prove(params: LogletParams): Promise<void> {
+    const { address = '' } = params
     const { connect, clock, random } = this.options
     const cluster = new KafkaCluster(parseKafkaAddress(address), connect, clock)
     try {
       await probe(cluster, topicOf(cluster, `probe-${random.hex(4)}`))
+      this.clientOf(params).cluster.id = cluster.id
     } finally {
       cluster.close()
     }
+  }
+
+  /** The placement is Kafka's cluster id, if it is known. It only serves to explain a missing topic. */
+  place({ address = '' }: LogletParams): string {
+    return this.clientsByAddress.get(address)?.cluster.id ?? ''
   }
 
   async list(params: LogletParams): Promise<readonly string[]> {
@@ -112,7 +119,13 @@ export class KafkaLogletProvider implements LogletProvider {
   async open(id: string, params: LogletParams): Promise<Loglet> {
     const client = this.clientOf(params)
     const { cluster } = client
-    const topic = await loadTopic(cluster, topicOf(cluster, id))
+    const topic = await loadTopic(cluster, topicOf(cluster, id)).catch((error: unknown) => {
+      const { placement = '' } = params
+      if (!(error instanceof LogletLostError) || placement === '' || placement === cluster.id)
+        throw error
+      const message = `${error.message}, which has the cluster id ${cluster.id} instead of ${placement}`
+      throw new LogletLostError(message, 'unknown', error)
+    })
     const control = await ControlLog.open(topic)
     if (control === undefined)
       throw new LogletLostError(

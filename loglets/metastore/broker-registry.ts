@@ -3,6 +3,8 @@
 
 export interface Registration {
   readonly node: string
+  /** If `node` is a default, which other hosts may share: the name that only this host would get. */
+  readonly uniqueName?: string | undefined
   /** Identifies the process. A node name has one registration at a time. */
   readonly incarnation: string
   /** The highest feature level that it supports; while it is starting, the registry's level. */

@@ -7,7 +7,7 @@
 //   open, durable      →  error: missing storage never opens as empty; like a volatile one if it is declared lost
 
 import { extend, firstChain, lastSegment, lostSpan, type Segment } from '../chain.ts'
-import { type Lsn, lsn } from '../contract.ts'
+import { LogletLostError, LogletUnavailableError, type Lsn, lsn } from '../contract.ts'
 import { backendOf } from '../durability.ts'
 import { acceptLoss, type Loss } from './accept-loss.ts'
 import type { ChainView } from './chain-view.ts'
@@ -83,7 +83,9 @@ async function replaceLostSegment(
     const { segment } = view.last
     const { index, id, spec } = segment
     if (!registry.volatile(spec) && isDeclaredLost?.(segment) !== true)
-      throw lostTailError(index, id, spec)
+      throw backendOf(spec) === undefined
+        ? lostTailError(index, id, spec)
+        : await explainLoss(view, segment)
     const end = lsn(segment.start + lostSpan) satisfies Lsn
     const created = await lifecycle.create(index + 1, spec, { expectedIndex: index })
     const { source } = created
@@ -97,5 +99,24 @@ async function replaceLostSegment(
       onEvent({ type: 'lost', segment: { ...segment, end }, from: segment.start, to: end })
     } else await lifecycle.discard(source)
     if (lastSegment(chain).index === index) throw lostTailError(index, id, spec)
+  }
+}
+
+/** Opens a missing loglet on a storage backend again, for the reason. The data directory is not at fault. */
+async function explainLoss(
+  { options }: ChainView,
+  { index, id, spec, placement }: Segment,
+): Promise<Error> {
+  try {
+    await (await options.registry.open(id, spec, options, placement)).close()
+    return new LogletUnavailableError(`${spec} did not find loglet ${id} at first`)
+  } catch (error) {
+    if (!(error instanceof LogletLostError)) throw error
+    return new LogletLostError(
+      `the open segment ${index} is not on ${spec}: ${error.message}. Make that address lead to the original ` +
+        'storage, or restore it, and keep the data directory; nothing was changed',
+      'refused',
+      error,
+    )
   }
 }

@@ -332,6 +332,11 @@ export class VirtualLog {
     this.trimmed = lsn(Math.max(this.trimmed, stored))
   }
 
+  /** Changes fields of the chain that the log does not use. `step` increments the version, or returns its argument. */
+  async annotate(step: (chain: Chain) => Chain): Promise<void> {
+    await this.track(this.view.change(step, () => false, await this.refresh()))
+  }
+
   /** Records that another process has trimmed the log. */
   observeTrim(before: Lsn): void {
     if (before > this.trimmed) this.trimmed = before

@@ -27,6 +27,7 @@ export const runList: TestList = {
       'broker/schemas': 'decoder-process',
       'broker/security': 'authentication tls',
       'broker/snapshot': 'round-trip',
+      'broker/start': 'incomplete-store',
       browser: 'browser console',
       client: 'producer/retries reader/as-of',
       docs: 'samples',

@@ -27,5 +27,5 @@ it('examples/docker sets valid variables and has a health check', () => {
   const known = Object.keys(settingsTable).map(environmentName)
   expect(variables.length).toBeGreaterThan(0)
   expect(variables.filter(name => !known.includes(name ?? ''))).toEqual([])
-  expect(text).toContain('CMD ["logloom", "health", "--serving"]')
+  expect(text).toMatch(/CMD logloom health --serving .*LOGLOOM_URL.*LOGLOOM_PORT/)
 })

@@ -67,7 +67,16 @@ export const otherSeeds: SeedTable = {
       'switch',
     ],
   },
-  bucket: { seeds: 11, states: ['checkpoints', 'fault: all disks', 'no garbage', 'trimmed'] },
+  bucket: {
+    seeds: 11,
+    states: [
+      'checkpoints',
+      'fault: all disks',
+      'incomplete copy rejected',
+      'no garbage',
+      'trimmed',
+    ],
+  },
   register: {
     seeds: 100,
     states: [

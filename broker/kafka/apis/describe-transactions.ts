@@ -1,7 +1,7 @@
 // ListTransactions, DescribeTransactions, DescribeProducers (KIP-664). Principals see their own transactional ids, and
 // the shared ones that they may describe. The describe permission on the cluster lists all of them.
 
-import { mapSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
+import { mapSliced, runSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf, ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import {
@@ -19,6 +19,8 @@ import {
   sharedTransactionalId,
 } from '../../service/producer-owner.ts'
 import { checkPattern, matchesPattern } from '../../state/groups/pattern.ts'
+import { sequenceModulus } from '../../state/producers/producers.ts'
+import type { Steps } from '../../state/steps.ts'
 import {
   isOpen,
   type Transaction,
@@ -123,8 +125,11 @@ export const describeProducers = defineHandler({
   category: 'admin',
   async handle(ctx, { topics }) {
     await ctx.context.broker.fresh()
+    const writers = await runSliced(findWriters(ctx, topics))
     return {
-      topics: await mapPartitionsAsync(topics, (name, index) => producersOf(ctx, name, index)),
+      topics: await mapPartitionsAsync(topics, (name, index) =>
+        producersOf(ctx, writers, name, index),
+      ),
     }
   },
   errorResponse: ({ topics }: RequestOf<typeof producersApi>, errorCode) => ({
@@ -132,9 +137,42 @@ export const describeProducers = defineHandler({
   }),
 })
 
-/** Lists only producers with an open transaction in the partition. */
+/** By `TOPIC-ID/PARTITION`, then by producer id. */
+type Writers = Map<string, Map<number, NonNullable<PartitionProducers['producers']>[number]>>
+
+/** The state is ordered by producer, so one scan serves all partitions of a request. */
+function* findWriters(
+  { caller, context: { broker } }: RequestContext,
+  topics: RequestOf<typeof producersApi>['topics'],
+): Steps<Writers> {
+  const writers: Writers = new Map()
+  for (const { name, partitions } of topics) {
+    const topic = broker.topicByName(name)
+    if (topic === undefined || caller.access?.may('topic', name, 'read') === false) continue
+    for (const index of partitions)
+      if (topic.partitions[index] !== undefined) writers.set(`${topic.id}/${index}`, new Map())
+    yield
+  }
+  if (writers.size === 0) return writers
+  for (const lanes of broker.producerLanes()) {
+    for (const lane of lanes) {
+      const { topicId, partition, producerId, epoch, next, size } = lane
+      if (size === 0) continue
+      writers.get(`${topicId}/${partition}`)?.set(producerId, {
+        producerId,
+        producerEpoch: epoch,
+        lastSequence: (next + sequenceModulus - 1) % sequenceModulus,
+        lastTimestamp: lane.appendedAt(size - 1)?.timestamp ?? -1,
+      })
+    }
+    yield
+  }
+  return writers
+}
+
 async function producersOf(
   ctx: RequestContext,
+  writers: Writers,
   name: string,
   index: number,
 ): Promise<PartitionProducers> {
@@ -144,17 +182,16 @@ async function producersOf(
     caller.access?.require('topic', name, 'read')
     const topic = await ctx.topics.find(name)
     const partition = await ctx.topics.findPartition(topic, index)
-    const open = [...broker.transactions.openAt(partition)]
-    return {
-      index,
-      errorCode: 0,
-      producers: open.map(([producerId, transactionStartOffset]) => ({
+    const producers = new Map(writers.get(`${topic.id}/${index}`))
+    for (const [producerId, transactionStartOffset] of broker.transactions.openAt(partition))
+      producers.set(producerId, {
+        ...producers.get(producerId),
         producerId,
         producerEpoch: broker.producer(producerId)?.epoch ?? 0,
         lastTimestamp: broker.producer(producerId)?.lastSeen ?? -1,
         transactionStartOffset,
-      })),
-    }
+      })
+    return { index, errorCode: 0, producers: [...producers.values()] }
   } catch (error) {
     reportError(ctx, 'DescribeProducers', error)
     const errorMessage = error instanceof LogloomError ? error.message : null

@@ -3,6 +3,7 @@
 // Guarantees: a lookup gives the same lane whenever commits happen and whatever was evicted, so all brokers decide
 // alike. Memory holds the lanes with uncommitted changes, and evicts others beyond `cachedLanesMax`.
 
+import { viewOf } from '../../../wire/bytes/view.ts'
 import { packFrame } from '../../../wire/frames/frame.ts'
 import type { PendingCommit, Steps } from '../steps.ts'
 import { laneKey } from '../store/keys.ts'
@@ -64,6 +65,25 @@ export class PartitionLanes {
     childOf(childOf(this.index, producerId), topicId).set(partition, lane)
     this.cached.add(lane)
     return lane
+  }
+
+  /** A producer's lanes, for reading. It leaves the cache unchanged. */
+  list(producerId: number, epoch: number): readonly Lane[] {
+    const cached = this.index.get(producerId)
+    const lanes = [...(cached?.values() ?? [])].flatMap(byPartition => [...byPartition.values()])
+    const range = {
+      low: laneKey(producerId, 0, 0),
+      high: laneKey(producerId, 0xffff_ffff, 0xffff_ffff),
+    }
+    for (const [key, value] of this.deleted.has(producerId) ? [] : this.store.range(range)) {
+      const partition = viewOf(key).getUint32(key.length - 4)
+      const topicId = viewOf(key).getUint32(key.length - 8)
+      if (cached?.get(topicId)?.has(partition) === true) continue
+      const lane = new Lane(producerId, epoch, topicId, partition)
+      loadLane(lane, value)
+      lanes.push(lane)
+    }
+    return lanes
   }
 
   markDirty(lane: Lane): void {

@@ -79,6 +79,11 @@ export class Producers {
     }
   }
 
+  /** The produce lanes, one producer at a time. Entries may be applied in between. */
+  *allLanes(): Iterable<readonly Readonly<Lane>[]> {
+    for (const { id, epoch } of this.producers.values()) yield this.lanes.list(id, epoch)
+  }
+
   /** Number of transactional ids of an owner. */
   namedCountOf(owner: string): number {
     return this.byOwner.get(owner)?.named ?? 0

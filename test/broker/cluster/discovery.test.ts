@@ -1,6 +1,7 @@
 // Registration, failure detection and fencing, in simulated time.
 
 import { describe, expect, it } from 'vitest'
+import { uniqueNodeId } from '../../../broker/cluster/cluster-settings.ts'
 import { Discovery, evictAfterMs } from '../../../broker/cluster/discovery.ts'
 import { BackendMetaStore } from '../../../loglets/metastore/backend-metastore.ts'
 import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
@@ -33,7 +34,7 @@ class Cluster {
     return new Process(this.world).sleep(ms)
   }
 
-  async start(node: string, level = 16, previous?: Node): Promise<Node> {
+  async start(node: string, level = 16, previous?: Node, uniqueName?: string): Promise<Node> {
     const { world, store, reachable } = this
     const process = new Process(world)
     const request = async <T>(kind: 'reads' | 'writes', work: () => Promise<T>): Promise<T> => {
@@ -47,7 +48,7 @@ class Cluster {
     const peers = new Set<string>()
     const incarnation = world.rng.hex(8)
     const discovery = new Discovery({
-      self: { node, incarnation, level, peerUrl: `ws://${node}:1` },
+      self: { node, uniqueName, incarnation, level, peerUrl: `ws://${node}:1` },
       previousIncarnation: previous?.incarnation,
       metaStore: new BackendMetaStore({
         store: {
@@ -88,6 +89,22 @@ function simulate(test: (cluster: Cluster) => Promise<void>): () => Promise<void
 const isFenced = ({ discovery }: Node): boolean => discovery.fence.signal.aborted
 
 describe('discovery', () => {
+  it(
+    'lets a default name fence only a process of the same host',
+    simulate(async cluster => {
+      const [a, b] = [uniqueNodeId('n', 'n.zone-a'), uniqueNodeId('n', 'n.zone-b')]
+      const olderRelease = await cluster.start('n')
+      const first = await cluster.start('n', 16, undefined, a)
+      const second = await cluster.start('n', 16, undefined, a)
+      await expect(cluster.start('n', 16, undefined, b)).rejects.toMatchObject({ uniqueName: b })
+      await cluster.start(b)
+      await cluster.sleep(6000)
+      expect([olderRelease, first, second].map(isFenced)).toEqual([true, true, false])
+      await second.discovery.close()
+      await expect(cluster.start('n', 16, undefined, b)).rejects.toMatchObject({ uniqueName: b })
+    }),
+  )
+
   it(
     'connects brokers that start together, and then only reads, every five seconds',
     simulate(async cluster => {

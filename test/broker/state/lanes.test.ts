@@ -107,6 +107,16 @@ it('the lanes of an expired producer are gone before their deletion is stored', 
   }
 })
 
+it('lists each lane once, whether it is cached, stored or both', async () => {
+  const { world, topicId, send } = withProducer()
+  send(0)
+  await world.commit()
+  const { producers } = await world.rebuilt()
+  expect([...producers.allLanes()]).toMatchObject([[{ topicId, partition: 0, next: 1 }]])
+  send(1)
+  expect([...world.machine.producers.allLanes()]).toMatchObject([[{ topicId, next: 2 }]])
+})
+
 it('the cache evicts only lanes whose changes are stored', () => {
   const rows = new Map<string, Uint8Array>()
   const store = { get: (key: Uint8Array) => (rows.size === 0 ? undefined : rows.get(key.join())) }

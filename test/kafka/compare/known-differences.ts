@@ -308,13 +308,6 @@ export const knownDifferences: readonly KnownDifference[] = [
     ],
   },
   {
-    reason: 'Only producers with an open transaction are listed, without their sequence numbers.',
-    rows: [
-      ['DescribeProducers: an open transaction', '*.lastSequence', 0, -1],
-      ['DescribeProducers: a producer without a transaction', '*.producers[*]', there, missing],
-    ],
-  },
-  {
     reason: 'Only an open transaction has a start time.',
     rows: [
       ['DescribeTransactions: an open one', '*.startTimeMs', 'some', -1],

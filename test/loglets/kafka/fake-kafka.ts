@@ -55,6 +55,9 @@ export class FakeKafka {
   /** Requests that fail without being sent, as on a new connection after a password was changed. */
   readonly refused = new Set<string>()
   canDeleteTopics = true
+  clusterId = 'first'
+  /** In ZooKeeper mode: the only node that creates and deletes topics. */
+  controllerId: number | undefined
   onProduce: () => ProduceFault | undefined = () => undefined
   private readonly clock: Clock
   private readonly random: Random
@@ -131,6 +134,8 @@ export class FakeKafka {
     // An isolated node cannot forward these to the controller.
     if (this.viewOf(node) !== this.topics && /Topics|InitProducerId/.test(name))
       return this.clock.sleep(60_000)
+    if (name.endsWith('Topics') && node !== (this.controllerId ?? node))
+      return { topics: [{ errorCode: codeOf('NOT_CONTROLLER') }] }
     const handlers: Record<string, () => unknown> = {
       Metadata: () => this.metadata(node, request),
       Produce: () => this.produce(node, request),
@@ -172,6 +177,8 @@ export class FakeKafka {
     const view = this.viewOf(node)
     const names = topics?.map(({ name }) => name as string) ?? [...view.keys()]
     return {
+      clusterId: this.clusterId,
+      controllerId: this.controllerId ?? node,
       brokers: nodeIds.map(nodeId => ({ nodeId, host: `k${nodeId}`, port: 9092 })),
       topics: names.map(name => ({
         name,

@@ -10,6 +10,9 @@ import {
 } from '../../../loglets/conformance/suite.ts'
 import { position } from '../../../loglets/contract.ts'
 import { parseKafkaAddress } from '../../../loglets/kafka/address.ts'
+import { MemoryMetaStore } from '../../../loglets/metastore/memory.ts'
+import { LogletRegistry } from '../../../loglets/registry.ts'
+import { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { FakePartition } from './fake-partition.ts'
 import { paramsOf } from './fixture.ts'
 import { address, simulate } from './simulate.ts'
@@ -42,6 +45,36 @@ describe('a topic', () => {
       for (const id of ['000001-ab', 'owner-log-1', 'checkpoint-1-ab'])
         await provider().create(id, paramsOf(`${address}?partitions=8`))
       expect([...kafka.topics.values()].map(each => each.partitions.length)).toEqual([9, 2, 2])
+    }))
+
+  it.each([0, 1, 2])(
+    'is created and deleted in ZooKeeper mode, where node %i is the controller',
+    id =>
+      simulate(async ({ kafka, provider }) => {
+        kafka.controllerId = id
+        const bootstrap = paramsOf('k0-service/log')
+        await provider().prove(bootstrap)
+        await provider().create('000001-ab', bootstrap)
+        await provider().remove('000001-ab', bootstrap)
+        expect(kafka.topics.size).toBe(0)
+      }),
+  )
+
+  it('is missing on another Kafka cluster, which the error names', () =>
+    simulate(async ({ kafka, provider, clock, random }) => {
+      const options = {
+        clock,
+        random,
+        metaStore: new MemoryMetaStore(),
+        initialSpec: `kafka://${address}`,
+      }
+      const open = () => VirtualLog.open({ ...options, registry: new LogletRegistry([provider()]) })
+      await (await open()).close()
+      kafka.topics.clear()
+      kafka.clusterId = 'second'
+      await expect(open()).rejects.toThrow(
+        /cluster id second instead of first.*keep the data directory/,
+      )
     }))
 
   it('is not created on a cluster that cannot delete it', () =>

@@ -1,9 +1,9 @@
 // A minimal in-memory S3 server on 127.0.0.1. Tests can override its responses or drop requests.
 
-import type { Hedger } from '../../../loglets/s3/hedging.ts'
 import { createHash } from 'node:crypto'
 import { createServer, type IncomingMessage, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
+import type { Hedger } from '../../../loglets/s3/hedging.ts'
 import '../../no-instance-metadata.ts'
 
 export interface FakeRequest {

@@ -5,7 +5,7 @@ import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import { S3MetaStore } from '../../../loglets/s3/s3-metastore.ts'
 import { said, testMetaStoreContract, text } from '../metastore-contract.ts'
-import { errorResponse, noHedging, type FakeRequest, type FakeS3, startFakeS3 } from './fake-s3.ts'
+import { errorResponse, type FakeRequest, type FakeS3, noHedging, startFakeS3 } from './fake-s3.ts'
 
 const key = 'here/metastore'
 let fake: FakeS3
@@ -107,6 +107,27 @@ describe('the S3 metastore', () => {
     fake.objects.delete(key)
     expect(await store.write(text('two'), 1)).toMatchObject({ ok: false, version: 0 })
     expect([...fake.objects.keys()]).toEqual([])
+  })
+
+  it('works on a store that wants ETags without quotes', async () => {
+    fake.before = ({ headers }) => {
+      if (headers['if-match'] !== undefined) headers['if-match'] = `"${headers['if-match']}"`
+      return undefined
+    }
+    const [one, other] = [open(), open()]
+    await one.write(text('one'), 0)
+    expect(await other.write(text('two'), 1)).toEqual({ ok: true, version: 2 })
+    expect(await one.write(text('stale'), 1)).toMatchObject({ ok: false, version: 2 })
+  })
+
+  it('expects a delay between writes once the store has limited them', async () => {
+    const store = open()
+    await store.write(text('one'), 0)
+    expect(store.writeDelayMs).toBe(0)
+    const responses = [errorResponse(429, 'TooManyRequests')]
+    fake.before = () => responses.pop()
+    await store.write(text('two'), 1)
+    expect(store.writeDelayMs).toBe(1000)
   })
 
   it('detects a flipped bit anywhere in the object', async () => {

@@ -5,14 +5,16 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { StoreError } from '../../../loglets/block/block-store.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
+import { Hedger } from '../../../loglets/s3/hedging.ts'
 import { parseS3Address } from '../../../loglets/s3/s3-address.ts'
 import type { S3Options } from '../../../loglets/s3/s3-client.ts'
 import { openS3Store, type S3Store } from '../../../loglets/s3/s3-store.ts'
 import {
-  errorResponse, noHedging,
+  errorResponse,
   type FakeRequest,
   type FakeS3,
   type InjectedFault,
+  noHedging,
   startFakeS3,
 } from './fake-s3.ts'
 
@@ -56,6 +58,25 @@ function first<T>(...responses: readonly T[]): () => T | undefined {
   const left = [...responses]
   return () => left.shift()
 }
+
+describe('an unanswered request', () => {
+  it('is hedged on a new connection', async () => {
+    const store = open({ hedger: new Hedger(nodeClock) })
+    fake.before = ({ headers }) => (headers.connection === 'close' ? undefined : 'silence')
+    expect(await store.create('a', bytes)).toBe(true)
+    expect(await store.get('a')).toEqual(Buffer.concat(bytes))
+    expect(await store.list('', { limit: 9 })).toEqual(['a'])
+  })
+
+  it('is not mistaken for the write of another process', async () => {
+    fake.after = first<InjectedFault>('silence')
+    const created = open({ hedger: new Hedger(nodeClock) }).create('a', bytes)
+    await expect(created).rejects.toMatchObject({
+      outcome: 'unknown',
+      message: expect.stringContaining('was lost'),
+    })
+  })
+})
 
 describe('creating an object', () => {
   it('is retried after a conflict, an overload and a closed connection', async () => {
