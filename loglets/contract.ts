@@ -265,6 +265,10 @@ export interface LogletProvider {
     written: number,
     signal?: AbortSignal,
   ): Promise<Inspection>
+  /** With `inspect`: records next to a sealed loglet that the chain continues with a loglet in another store. */
+  markSuccessor?(id: string, params: LogletParams, successor: string): Promise<void>
+  /** The id that `markSuccessor` has recorded, if any. MUST NOT write. */
+  readSuccessor?(id: string, params: LogletParams): Promise<string | undefined>
   /** With `inspect`: stops the writers of a loglet that cannot be sealed because objects are missing. */
   fence?(id: string, params: LogletParams): Promise<void>
   /** Deletes the store of a loglet that is no longer in a chain. Idempotent. */

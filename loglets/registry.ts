@@ -164,6 +164,20 @@ export class LogletRegistry {
     )
   }
 
+  /** See {@link LogletProvider.markSuccessor}. The first leaf has the marker. */
+  async markSuccessor(
+    { id, spec, placement = [] }: LogletSource,
+    successor: string,
+  ): Promise<void> {
+    const [leaf, [leafId = id]] = [leafOf(parseSpec(spec)), leafIdsOf(id, spec, placement)]
+    await this.providerOf(leaf).markSuccessor?.(leafId, paramsOf(leaf, undefined), successor)
+  }
+
+  async readSuccessor({ id, spec, placement = [] }: LogletSource): Promise<string | undefined> {
+    const [leaf, [leafId = id]] = [leafOf(parseSpec(spec)), leafIdsOf(id, spec, placement)]
+    return this.providerOf(leaf).readSuccessor?.(leafId, paramsOf(leaf, undefined))
+  }
+
   /** See {@link LogletProvider.fence}. */
   async fence({ id, spec, placement = [] }: LogletSource): Promise<void> {
     const leaf = leafOf(this.validated(spec))

@@ -43,6 +43,11 @@ export function reportEvent(
       },
       'log reconfigured',
     )
+  else if (event.type === 'unmarked')
+    logger.warn(
+      { index: event.segment.index, error: event.error.message },
+      'cannot record the switch in the previous store, so a rollback of the metastore may go undetected',
+    )
   else if (event.type === 'lost')
     logger.error({ from: event.from, to: event.to }, 'log positions are lost')
   else if (event.type === 'stuck')

@@ -16,6 +16,7 @@ import type { Clock, Random } from '../ports/ports.ts'
 import { BlockLoglet } from './block-loglet.ts'
 import { type BlockStore, StoreError } from './block-store.ts'
 import { inspectLoglet } from './inspect.ts'
+import { successorPrefix } from './keys.ts'
 import { graceMsDefault } from './markers.ts'
 import { PartCache } from './part-cache.ts'
 import { EntryRing } from './recent-entries.ts'
@@ -138,6 +139,21 @@ export class BlockLogletProvider<T> implements LogletProvider {
       const found = await abortable(inspected, signal)
       await release()
       return found
+    })
+  }
+
+  markSuccessor(id: string, params: LogletParams, successor: string): Promise<void> {
+    return this.withStore(params, async (store, release) => {
+      await store.create(successorPrefix(id) + successor, [])
+      await release()
+    })
+  }
+
+  readSuccessor(id: string, params: LogletParams): Promise<string | undefined> {
+    return this.withReadOnlyStore(params, async (store, release) => {
+      const [key] = await this.retrying(store).list(successorPrefix(id), { limit: 1 })
+      await release()
+      return key?.slice(successorPrefix(id).length)
     })
   }
 

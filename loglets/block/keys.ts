@@ -5,6 +5,7 @@
 //   ID/m/0                           removal marker; never deleted
 //   ID/m/1.TAIL.BLOCK                seal marker: BLOCK sealed the log at TAIL; holds the last index page
 //   ID/m/2.TRIM.BLOCK.FIRST.NONCE    trim marker: [0, TRIM) is trimmed, and blocks before BLOCK may be deleted
+//   ID/m/3.NEXT                      successor marker: the log continues in loglet NEXT, in another store
 //
 // Numbers have 16 digits. Trim markers store TRIM and BLOCK inverted, so that the newest sorts first. `create` stores a
 // marker for trim point 0: a loglet without a trim marker does not exist.
@@ -38,6 +39,7 @@ export const blockPrefix = (id: string): string => `${id}/b/`
 export const pagePrefix = (id: string): string => `${id}/i/`
 export const markerPrefix = (id: string): string => `${id}/m/`
 const sealPrefix = (id: string): string => `${markerPrefix(id)}1.`
+export const successorPrefix = (id: string): string => `${markerPrefix(id)}3.`
 export const trimPrefix = (id: string): string => `${markerPrefix(id)}2.`
 
 export const blockKey = (id: string, block: number): string => blockPrefix(id) + digits(block)

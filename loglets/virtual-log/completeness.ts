@@ -22,7 +22,7 @@ import { leafSpecOf, locationOf } from '../durability.ts'
 import type { Clock } from '../ports/ports.ts'
 import { type LogletRegistry, segmentIdOf } from '../registry.ts'
 import { extentEnd } from './checkpoint-loglet.ts'
-import { segmentIdPattern } from './occupied.ts'
+import { hasEntries, segmentIdPattern } from './occupied.ts'
 
 export interface CompletenessOptions {
   readonly readChain: () => Promise<Chain>
@@ -164,23 +164,23 @@ class Pass {
     const { registry, isAlone } = this.options
     // A standalone broker recognizes another process's seal (foreign-seal.ts).
     if (isAlone) return []
+    // While the segment is open, unknown loglets at its address can only belong to another log.
+    const isEnded = open.sealed || this.missing.some(({ to }) => to === Infinity)
     const { notes = [], abandoned = [] } = this.chain
     const segment = lastSegment(this.chain)
     const spec = leafSpecOf(segment.spec)
-    // While the segment is open, unknown loglets at its address can only belong to another log.
-    const isEnded = open.sealed || this.missing.some(({ to }) => to === Infinity)
     const candidates: readonly LogletSource[] = [
-      ...notes.filter(
-        note => note.expectedIndex === segment.index && (isEnded || this.isPrimary(note)),
-      ),
+      ...notes.filter(note => note.expectedIndex === segment.index && this.isPrimary(note)),
       ...(isEnded ? await registry.list(spec) : []).map(id => ({ id, spec })),
     ]
-    const successors = new Set<string>()
+    const marked = isEnded ? await registry.readSuccessor(segment) : undefined
+    const successors = new Set(marked === undefined ? [] : [marked])
     for (const source of candidates) {
       const id = segmentIdOf(source.id)
       const isLater = segmentIdPattern.test(id) && Number.parseInt(id, 10) > segment.index
       if (!isLater || abandoned.includes(id)) continue
-      if (((await this.inspectSuccessor(source))?.tail ?? 0) > 0) successors.add(id)
+      const found = await registry.inspect(source, 0)
+      if (found !== undefined && hasEntries(found)) successors.add(id)
     }
     const [first] = successors
     if (first === undefined) return []
@@ -192,17 +192,6 @@ class Pass {
   /** Whether the loglet is in the store of the open segment. */
   private isPrimary({ spec }: LogletSource): boolean {
     return locationOf(spec) === locationOf(lastSegment(this.chain).spec)
-  }
-
-  /** A failed switch may have left a reservation on a backend that no longer exists. */
-  private async inspectSuccessor(source: LogletSource): Promise<Inspection | undefined> {
-    try {
-      return await this.options.registry.inspect(source, 0)
-    } catch (error) {
-      if (!(error instanceof LogletUnavailableError) || this.isPrimary(source)) throw error
-      this.unchecked.push({ segment: lastSegment(this.chain), error })
-      return undefined
-    }
   }
 
   private async findState(): Promise<number> {

@@ -5,6 +5,7 @@ import { withTimeout } from '../../wire/async/abortable.ts'
 import { StoreError } from '../block/block-store.ts'
 import { ChainInvalidError } from '../chain.ts'
 import {
+  type Inspection,
   type Loglet,
   LogletLostError,
   LogletSpecError,
@@ -82,8 +83,7 @@ export async function findLogAt(
     if (!segmentIdPattern.test(id)) continue
     const found = await registry.inspect({ id, spec: address }, 0)
     if (found !== undefined) {
-      const isUsed = Number.parseInt(id, 10) > 0 || found.tail > 0 || found.missing.length > 0
-      if (isUsed && found.isRemoved !== true) return id
+      if (hasEntries(found) || (Number.parseInt(id, 10) > 0 && found.isRemoved !== true)) return id
       continue
     }
     let loglet: Loglet | undefined
@@ -98,4 +98,9 @@ export async function findLogAt(
     }
   }
   return undefined
+}
+
+/** Whether entries were appended to the loglet, even if its first objects are missing. */
+export function hasEntries({ tail, missing, isRemoved }: Inspection): boolean {
+  return tail > 0 || (missing.length > 0 && isRemoved !== true)
 }

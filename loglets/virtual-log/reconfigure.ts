@@ -17,6 +17,7 @@ import {
   segmentByIndex,
 } from '../chain.ts'
 import { type Loglet, LogletLostError, type Lsn, type Scope, type TailState } from '../contract.ts'
+import { locationOf } from '../durability.ts'
 import type { ChainView } from './chain-view.ts'
 import { assertNoForeignSeal, isRemote } from './foreign-seal.ts'
 import type { LogletLifecycle, NewLoglet } from './loglet-lifecycle.ts'
@@ -89,6 +90,15 @@ export async function reconfigure(
       totalMs,
       outcome: 'installed',
     })
+    // Otherwise nothing in the old store would show that an older chain is outdated (completeness.ts).
+    if (
+      !request.isAlone &&
+      registry.canInspect(last.spec) &&
+      locationOf(last.spec) !== locationOf(spec)
+    )
+      await registry
+        .markSuccessor(last, created.source.id)
+        .catch((error: Error) => onEvent({ type: 'unmarked', segment: from, error }))
     return { installed: true, sealed: from, opened: to, chain, sealMs, totalMs }
   }
   await lifecycle.discard(created.source)

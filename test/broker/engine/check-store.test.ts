@@ -140,6 +140,23 @@ it('rejects a trimmed log without checkpoints', async () => {
   expect(message).toMatch(/checkpoint-\S+\/b\/0+ is missing/)
 })
 
+it.each([bucketSpec, `striped:2:${bucketSpec}`])(
+  'rejects a metastore from before the log left %s',
+  async spec => {
+    let history: History | undefined
+    await SimBucket.run(async bucket => {
+      const running = await bucket.start({ spec })
+      await produce(running, 'a')
+      await running.broker.switchLog('etcd://other')
+      await produce(running, 'b')
+      history = { bucket, records: await readAll(running), next: nextOffset(running) }
+    })
+    expect(await startOnCopy(history as History, async () => {}, 1)).toContain(
+      'metastore is outdated',
+    )
+  },
+)
+
 it('needs no index page, and takes one as evidence', async () => {
   let history: History | undefined
   await SimBucket.run(async bucket => {
