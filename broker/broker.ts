@@ -4,7 +4,7 @@
 // A write's result comes from apply. Reads that follow `sync` are linearizable.
 
 import { setMaxListeners } from 'node:events'
-import { lastSegment, missingEndOf } from '../loglets/chain.ts'
+import { acceptedLossEndOf, lastSegment } from '../loglets/chain.ts'
 import type { Lsn } from '../loglets/contract.ts'
 import { backendOf } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
@@ -1086,7 +1086,7 @@ export class Broker {
   private async checkpointAfterLoss(): Promise<void> {
     const { log, logger } = this.options
     const lost = log.lostSegments().findLast(segment => segment.end !== undefined)
-    const end = Math.max(lost?.end ?? 0, missingEndOf(log.chain))
+    const end = Math.max(lost?.end ?? 0, acceptedLossEndOf(log.chain))
     if (end === 0) return
     if ((await this.checkpointer.newest()) >= end) return
     const { bytes } = await this.checkpointer.write()

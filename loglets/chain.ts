@@ -188,6 +188,12 @@ export function missingEndOf({ segments }: Chain): number {
   return segments.flatMap(({ missing = [] }) => missing).at(-1)?.to ?? 0
 }
 
+/** The end of the last accepted loss; 0 if there is none. Other brokers may need a checkpoint after it. */
+export function acceptedLossEndOf(chain: Chain): number {
+  const discarded = chain.segments.findLast(segment => segment.discarded)
+  return Math.max(discarded?.end ?? 0, missingEndOf(chain))
+}
+
 /** The position that a state must have, given the accepted losses. A state with discarded entries is unusable. */
 export function resumePosition(chain: Chain, applied: number): number {
   const { discarded } = segmentAt(chain, lsn(applied)) ?? {}
@@ -429,7 +435,7 @@ export function decodeChain(value: Uint8Array): Chain {
       `the chain has format ${found.format}, this version reads up to ${lossFormat}: upgrade logloom`,
     )
   if (found.format !== baseFormat && found.format !== lossFormat)
-    throw new ChainInvalidError(`the chain has the unknown format ${found.format}`)
+    throw new ChainInvalidError(`the chain has the unknown format ${found.format}: upgrade logloom`)
   if (
     !Array.isArray(found.segments) ||
     found.segments.some(s => typeof s !== 'object' || s === null)

@@ -3,6 +3,7 @@
 import { lastSegment } from '../../loglets/chain.ts'
 import type { MissingObjects } from '../../loglets/contract.ts'
 import { leafSpecOf } from '../../loglets/durability.ts'
+import { MetaStoreCorruptError } from '../../loglets/metastore/metastore.ts'
 import { type Loss, planLoss } from '../../loglets/virtual-log/accept-loss.ts'
 import {
   type Completeness,
@@ -86,8 +87,9 @@ export async function findMissingObjects(
       })),
     ].sort((a, b) => a.from - b.from)
   } catch (error) {
-    if (!isTransient(error)) throw error
-    return [{ from: applied, to: applied, kind: 'unreachable', detail: (error as Error).message }]
+    const kind = error instanceof MetaStoreCorruptError ? 'missing' : 'unreachable'
+    if (kind === 'unreachable' && !isTransient(error)) throw error
+    return [{ from: applied, to: applied, kind, detail: (error as Error).message }]
   }
 }
 

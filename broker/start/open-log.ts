@@ -75,6 +75,7 @@ export interface OpenLog {
 type StoreCheck = () => Promise<Loss | undefined>
 
 const openRetryMs = 100
+const lossRetryMs = 1000
 
 /** Waits, with periodic warnings, until the nodes or the backend that store the log are available. */
 export function openLog(options: OpenLogOptions): Promise<OpenLog> {
@@ -268,14 +269,13 @@ function storeCheck(
   return async () => {
     if (isComplete || (await metaStore.read()).value === undefined) return undefined
     const [{ acceptLoss }, isAlone] = [settings, cluster === undefined]
-    const loss = await checkStore({
-      readChain,
-      registry,
-      clock,
-      applied,
-      isAlone,
-      acceptLoss,
-      logger,
+    const check = { readChain, registry, clock, applied, isAlone, acceptLoss, logger }
+    const loss = await checkStore(check).catch(async (error: unknown) => {
+      // The node that the id is meant for needs this one's vote to record the loss.
+      const isVoter = cluster?.metaStore.isVoted === true && acceptLoss !== ''
+      if (!isVoter || !(error instanceof LogloomError)) throw error
+      await clock.sleep(lossRetryMs)
+      throw new LogletUnavailableError(`${error.message}; ${error.hint}`, error)
     })
     isComplete = loss === undefined
     return loss

@@ -4,7 +4,7 @@
 // The job leader uploads as the log grows, and any broker does for a trim. The checkpoints follow the open segment. If
 // that has no backend for them, they are dropped once enough brokers have a later one.
 
-import { lastSegment, missingEndOf } from '../../../loglets/chain.ts'
+import { acceptedLossEndOf, lastSegment } from '../../../loglets/chain.ts'
 import { keptCheckpoints, trimLimitOf } from '../../../loglets/checkpoint-record.ts'
 import { LogletLostError, lsn } from '../../../loglets/contract.ts'
 import { backendOf, leafSpecOf } from '../../../loglets/durability.ts'
@@ -205,10 +205,8 @@ export class CheckpointUploader {
     const { log, replayStart = 0 } = this.options
     const trimmed = log.chain.segments.findLast(({ isTrimmed }) => isTrimmed)
     const lost = log.lostSegments().at(-1)
-    // Brokers that had applied discarded entries need a checkpoint after them.
-    const discarded = log.chain.segments.findLast(segment => segment.discarded)
-    const ends = [trimmed, lost, discarded].map(segment => segment?.end ?? 0)
-    return Math.max(log.trimPoint, replayStart, missingEndOf(log.chain), ...ends)
+    const ends = [trimmed, lost].map(segment => segment?.end ?? 0)
+    return Math.max(log.trimPoint, replayStart, acceptedLossEndOf(log.chain), ...ends)
   }
 
   private covers(spec: string, position: number): boolean {

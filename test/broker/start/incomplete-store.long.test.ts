@@ -3,6 +3,7 @@
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
+import { freePort } from '../../../bench/free-port.ts'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
 import { isBlockKey } from '../../../loglets/block/keys.ts'
 import { parseEtcdAddress } from '../../../loglets/etcd/address.ts'
@@ -12,6 +13,7 @@ import type { LogloomError } from '../../../wire/errors.ts'
 import { FakeEtcd } from '../../loglets/etcd/fake-etcd.ts'
 import { errorResponse } from '../../loglets/s3/fake-s3.ts'
 import {
+  clusterSecret,
   copyPrefix,
   readAll,
   send,
@@ -124,6 +126,49 @@ it.each([
   await (await startBroker({ ...options, acceptLoss })).close()
   await using restarted = await startBroker(options)
   expect(await send(restarted, 'new')).toMatchObject({ offset })
+})
+
+it('a cluster with its metastore on the nodes accepts a loss, whatever their states', async () => {
+  const { root, s3, spec, start } = await storageBrokers()
+  const nodes = ['n1', 'n2', 'n3']
+  const peers = await Promise.all(
+    nodes.map(async node => `${node}=ws://127.0.0.1:${await freePort()}`),
+  )
+  const startNode = (node: string, acceptLoss = '') =>
+    start({
+      storage: '',
+      loglet: spec(),
+      node,
+      peers,
+      clusterSecret,
+      data: join(root, node),
+      acceptLoss,
+    })
+  const [behind, middle, ahead] = await Promise.all([
+    startNode('n1'),
+    startNode('n2'),
+    startNode('n3'),
+  ])
+  await behind.close()
+  await sendAll(middle)
+  await middle.close()
+  const [key = ''] = [...s3.objects].find(([, bytes]) => bytes.includes('value-2')) ?? []
+  s3.objects.delete(key)
+  const acceptLoss = await lossOf(startNode('n2'), key.slice('log/'.length))
+  await send(ahead, 'discarded')
+  await ahead.close()
+  for (const [i, broker] of (
+    await Promise.all(nodes.map(node => startNode(node, acceptLoss)))
+  ).entries())
+    expect(await send(broker, 'new')).toMatchObject({ offset: 2 ** 32 + values.length + i })
+})
+
+it('log verify reports a metastore that has disappeared', async () => {
+  const { s3, start } = await storageBrokers()
+  const { broker } = await start()
+  s3.objects.delete('log/metastore')
+  const damaged = [{ kind: 'missing', detail: expect.stringContaining('metastore') }]
+  expect(await broker.verifyLog()).toMatchObject({ ok: false, damaged })
 })
 
 it('accepting the loss of a tiered block keeps the later records and offsets', async () => {
