@@ -63,9 +63,9 @@ export class HttpClient {
     this.isSecure = isSecure
     // With `ca` itself as an option, each connection would parse all certificates again.
     const tls = isSecure && ca !== undefined ? { secureContext: createSecureContext({ ca }) } : {}
-    const options = { maxSockets: socketsMax, timeout: idleTimeoutMs, ...tls }
+    const options = { timeout: idleTimeoutMs, ...tls }
     const { Agent } = isSecure ? https : http
-    this.agent = new Agent({ ...options, keepAlive: true })
+    this.agent = new Agent({ ...options, keepAlive: true, maxSockets: socketsMax })
     this.unpooled = new Agent(options)
   }
 

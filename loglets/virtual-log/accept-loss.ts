@@ -1,4 +1,4 @@
-// Records a loss that an operator has accepted (architecture.md 4.5).
+// Records a loss that an operator has accepted (architecture.md 4.6).
 //
 //   lsn   |-------|--missing--|-------|--------|--missing--|---------|·········|--new segment-->
 //                                newest state   |------------discarded----------|
