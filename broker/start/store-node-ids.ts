@@ -17,7 +17,8 @@ export async function storeNodeIds(
   signal: AbortSignal,
 ): Promise<void> {
   const logThrottle = new LogThrottle(broker.clock)
-  while (cluster !== undefined && !signal.aborted) {
+  if (cluster === undefined) return
+  while (!signal.aborted) {
     const nodes = cluster.nodes().map(({ node }) => node)
     const others = cluster.memberLevels().filter(({ node }) => node !== cluster.self)
     // Older brokers ignore the stored ids, and all brokers must report the same ones.

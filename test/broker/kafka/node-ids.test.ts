@@ -1,6 +1,6 @@
 // Kafka node ids do not change when other nodes join or leave.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import { assignNodeIds, withNodeIds } from '../../../broker/kafka/node-ids.ts'
 import { decodeChain, encodeChain, firstChain } from '../../../loglets/chain.ts'
