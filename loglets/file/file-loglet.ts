@@ -113,6 +113,11 @@ export class FileLoglet implements Loglet {
     return this.parts
   }
 
+  /** The names of the segment files that it reads from. */
+  get fileNames(): readonly string[] {
+    return this.parts.segments.map(({ path }) => path.slice(path.lastIndexOf('/') + 1))
+  }
+
   get trimPoint(): number {
     return this.trimmed
   }

@@ -52,7 +52,10 @@ export async function findTail(
     target ??= Math.max(...responses.map(response => response.value.tail))
     if (isCommitted(context, responses, target)) return { tail: position(target), sealed: false }
     if (hasMoved(seen, responses)) movedAt = clock.now()
-    else if (clock.now() - movedAt > stalledMs)
+    else if (
+      clock.now() - movedAt >
+      context.timeouts.forQuorum(context.placement.servers, stalledMs)
+    )
       throw new LogletUnavailableError(
         `the log servers of loglet ${context.id} end at different positions up to ${target} and make no progress: ` +
           `its sequencer appears to be down`,

@@ -47,7 +47,7 @@ interface InFlight {
   readonly reject: (error: Error) => void
 }
 
-/** Timeout for an append whose sequencer does not respond or cannot reach a quorum. */
+/** Least timeout for an append whose sequencer does not respond or cannot reach a quorum. */
 const appendTimeoutMs = 2000
 const stallCheckMs = 250
 const waitTimeoutMs = 2000
@@ -78,11 +78,22 @@ export class NativeLoglet implements Loglet {
 
   constructor(options: NativeLogletOptions) {
     this.options = options
-    const { id, placement, net, clock, random, readOrder } = options
+    const { id, placement, net, clock, random, readOrder, timeouts } = options
     const knownTail = (): number => this.committed
     const closing = this.closer.signal
     const undecided = { since: undefined }
-    this.context = { id, placement, net, clock, random, readOrder, knownTail, closing, undecided }
+    this.context = {
+      id,
+      placement,
+      net,
+      clock,
+      random,
+      readOrder,
+      timeouts,
+      knownTail,
+      closing,
+      undecided,
+    }
     // One listener per request.
     setMaxListeners(0, closing)
   }
@@ -265,13 +276,19 @@ export class NativeLoglet implements Loglet {
       this.watching ??= this.watchSequencer(sequencer)
       return sequencer.appendBelow(entry, limit)
     }
-    const { id, net, placement } = this.context
+    const { id, net, placement, clock, timeouts } = this.context
     const [settled = request] = this.inFlight.keys()
     const { incarnation, node } = placement.sequencer
     const fields = { id, incarnation, client, request, settled, entry, limit }
     try {
-      const options = { timeoutMs: appendTimeoutMs, signal: this.closer.signal }
+      const timeoutMs = timeouts.forNode(
+        node,
+        timeouts.forQuorum(placement.servers, appendTimeoutMs),
+      )
+      const options = { timeoutMs, signal: this.closer.signal }
+      const sentAt = clock.now()
       const reply = await net.call(node, verbs.append, fields, options)
+      timeouts.observe(node, sentAt)
       if (reply.next !== undefined) return { next: position(countField(reply, 'next')) }
       return position(countField(reply, 'position'))
     } catch (error) {
@@ -288,17 +305,18 @@ export class NativeLoglet implements Loglet {
    * because it is queued after others does not time out.
    */
   private async watchSequencer(sequencer: Sequencer): Promise<void> {
-    const { clock, id } = this.context
+    const { clock, id, placement, timeouts } = this.context
     let tail = sequencer.knownTail
     let movedAt = clock.now()
     while (this.inFlight.size > 0 && this.closed === undefined) {
       await clock.sleep(stallCheckMs, this.closer.signal).catch(() => {})
+      const timeoutMs = timeouts.forQuorum(placement.servers, appendTimeoutMs)
       if (sequencer.knownTail !== tail || this.inFlight.size === 0) {
         tail = sequencer.knownTail
         movedAt = clock.now()
-      } else if (clock.now() - movedAt >= appendTimeoutMs) {
+      } else if (clock.now() - movedAt >= timeoutMs) {
         const error = new LogletUnavailableError(
-          `the sequencer of loglet ${id} has had no quorum for ${appendTimeoutMs} ms`,
+          `the sequencer of loglet ${id} has had no quorum for ${timeoutMs} ms`,
         )
         for (const { reject } of this.inFlight.values()) reject(error)
         this.inFlight.clear()

@@ -174,6 +174,7 @@ export class NativeLogletProvider implements LogletProvider {
       clock,
       random,
       readOrder: new ReadOrder(placement, net.self, this.suspected),
+      timeouts: sequencers.timeouts,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
       client: `${net.self}.${random.hex(6)}`,
       acksEarly: syncIntervalOf(params) !== undefined,
@@ -197,7 +198,19 @@ export class NativeLogletProvider implements LogletProvider {
     const { signal: closing } = new AbortController()
     const undecided = { since: undefined }
     const readOrder = new ReadOrder(placement, net.self, this.suspected)
-    return { id, placement, net, clock, random, readOrder, knownTail: () => 0, closing, undecided }
+    const { timeouts } = this.options.sequencers
+    return {
+      id,
+      placement,
+      net,
+      clock,
+      random,
+      readOrder,
+      timeouts,
+      knownTail: () => 0,
+      closing,
+      undecided,
+    }
   }
 
   private async startSequencer(
@@ -208,7 +221,8 @@ export class NativeLogletProvider implements LogletProvider {
     const { sequencers, net } = this.options
     if (isLocalSequencer(placement, sequencers)) sequencers.start(id, text, options)
     else
-      await net.call(
+      await sequencers.timeouts.call(
+        net,
         placement.sequencer.node,
         verbs.sequence,
         { id, placement: text, options },

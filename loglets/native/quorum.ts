@@ -1,5 +1,6 @@
 // Sends a request to all log servers of one loglet in parallel, and waits until enough have responded.
 
+import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import { LogletUnavailableError } from '../contract.ts'
 import { majority } from '../majority.ts'
 import type { Message, Net } from '../ports/net.ts'
@@ -15,6 +16,7 @@ export interface LogletContext {
   readonly clock: Clock
   readonly random: Random
   readonly readOrder: ReadOrder
+  readonly timeouts: AdaptiveTimeouts
   /** Lower bound on the global tail that this client knows. */
   readonly knownTail: () => number
   /** Aborted when the loglet is closed. */
@@ -37,7 +39,19 @@ export interface QuorumOptions {
   readonly graceMs?: number
 }
 
-/** A request to one server. */
+/** A request to one server that no other can serve instead, so its timeout grows while the server is slow. */
+export function callRequired(
+  { id, net, knownTail, closing, timeouts }: LogletContext,
+  { node, store }: LogServerId,
+  verb: string,
+  fields: Message,
+  { timeoutMs, signal = closing }: Pick<QuorumOptions, 'timeoutMs' | 'signal'>,
+): Promise<Message> {
+  const request = { id, store, knownTail: knownTail(), ...fields }
+  return timeouts.call(net, node, verb, request, { timeoutMs, signal })
+}
+
+/** A request to one server, with a fixed timeout. */
 export function callServer(
   { id, net, knownTail, closing }: LogletContext,
   { node, store }: LogServerId,
@@ -94,7 +108,7 @@ export async function callQuorum<T>(
         done(() => reject(noQuorumError(context, failures)))
     }
     for (const server of servers)
-      callServer(context, server, verb, fields, options).then(
+      callRequired(context, server, verb, fields, options).then(
         reply => {
           try {
             responses.push({ server, value: parse(reply) })

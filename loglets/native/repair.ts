@@ -3,7 +3,7 @@
 
 import { LogletUnavailableError } from '../contract.ts'
 import { listField, parseItems, type ReplicaState, verbs } from './messages.ts'
-import { callServer, type LogletContext, type ServerResponse } from './quorum.ts'
+import { callRequired, type LogletContext, type ServerResponse } from './quorum.ts'
 
 const chunkBytes = 1 << 20
 const repairTimeoutMs = 5000
@@ -42,7 +42,7 @@ async function catchUp(
   const send = async (at: number, entries: readonly (readonly Uint8Array[])[]): Promise<void> => {
     const fields = { incarnation: context.placement.sequencer.incarnation, at, entries }
     const request = { ...fields, repair: true, knownTail: known }
-    const { status } = await callServer(context, target.server, verbs.store, request, options)
+    const { status } = await callRequired(context, target.server, verbs.store, request, options)
     if (status !== 'stored')
       throw new LogletUnavailableError(
         `${target.server.node} rejected the repair of loglet ${context.id}: ${JSON.stringify(status)}`,
@@ -73,7 +73,7 @@ async function fetch(
     const range = { from: at, to: Math.min(tail, value.tail), maxBytes: chunkBytes }
     const options = { timeoutMs: repairTimeoutMs, signal }
     try {
-      const reply = await callServer(context, server, verbs.read, range, options)
+      const reply = await callRequired(context, server, verbs.read, range, options)
       const items = parseItems(listField(reply, 'items'), at, range.to)
       const gap = items.findIndex(item => item.kind === 'gap')
       const entries = gap < 0 ? items : items.slice(0, gap)

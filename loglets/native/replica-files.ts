@@ -103,7 +103,7 @@ export class ReplicaFiles {
   /** Estimates the size of the untrimmed entries. */
   get bytes(): number {
     let bytes = this.unindexedBytes
-    for (const [name, [from, to]] of fileRanges(this.sizes, this.log.to)) {
+    for (const [name, [from, to]] of fileRanges(Object.keys(this.sizes), this.log.to)) {
       const kept = to - Math.max(from, this.loglet.trimPoint)
       if (kept > 0) bytes += ((this.sizes[name] ?? 0) * kept) / (to - from)
     }
@@ -193,12 +193,14 @@ export class ReplicaFiles {
     return this.indexing.run(async () => {
       if (this.isClosed) return
       const before = this.sizes
+      const open = new Set([...this.loglet.fileNames, ...this.backfills.map(({ name }) => name)])
       const sizes = await measureFiles(this.location, all || !this.isMeasured ? {} : before)
-      for (const [name, [from, to]] of fileRanges({ ...before, ...sizes }, this.log.to)) {
+      const names = new Set([...open, ...Object.keys(before), ...Object.keys(sizes)])
+      for (const [name, [from, to]] of fileRanges([...names], this.log.to)) {
         const affected = this.untrimmed(span(from, to))
         if ((sizes[name] ?? -1) >= (before[name] ?? 0) || affected.length === 0) continue
         this.unread = union([this.unread, affected])
-        this.isStale ||= this.isMeasured && sizes[name] === undefined
+        this.isStale ||= open.has(name) && sizes[name] === undefined
       }
       this.isStale ||= Object.keys(sizes).length === 0
       const isUnchanged = !this.isStale && JSON.stringify(sizes) === JSON.stringify(before)

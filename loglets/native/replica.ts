@@ -48,6 +48,8 @@ export class Replica {
   readonly files: ReplicaFiles
   /** See {@link ReplicaState.end}. */
   end: number | undefined
+  /** The end of the last entries that it could not write, or that the sequencer has skipped. */
+  missed = 0
   private readonly loglet: FileLoglet
   private readonly incarnation: string
   /** Kept in memory only: after a restart, only trimmed positions are known to be committed. */
@@ -132,6 +134,7 @@ export class Replica {
       await this.seal()
       return 'sealed'
     }
+    if (at > this.staged && !repair) this.missed = Math.max(this.missed, at)
     const end = at + entries.length
     const writes = this.stage(at, entries, repair)
     try {
@@ -268,6 +271,7 @@ export class Replica {
       this.local.merge(tail, false)
     } catch (error) {
       this.full = true
+      this.missed = Math.max(this.missed, tail)
       throw error
     } finally {
       this.writing--

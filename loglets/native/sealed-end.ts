@@ -15,7 +15,7 @@ import { unsyncedPositionsMax } from '../file/sync-interval.ts'
 import { majority } from '../majority.ts'
 import { isUnknownLoglet, parseState, type ReplicaState, verbs } from './messages.ts'
 import { encodePlacement, type LogServerId } from './placement.ts'
-import { callServer, type LogletContext, type ServerResponse } from './quorum.ts'
+import { callRequired, type LogletContext, type ServerResponse } from './quorum.ts'
 import { repair } from './repair.ts'
 
 /** How long to wait for an unreachable server that may be the only one with the last acked entries. */
@@ -69,7 +69,7 @@ async function sealOne(
   const fields = { placement: encodePlacement(context.placement) }
   const options = { timeoutMs: requestTimeoutMs, signal }
   try {
-    const value = parseState(await callServer(context, server, verbs.seal, fields, options))
+    const value = parseState(await callRequired(context, server, verbs.seal, fields, options))
     return { server, value }
   } catch (error) {
     return isUnknownLoglet(error) ? 'gone' : 'silent'

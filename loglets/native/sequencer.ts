@@ -6,6 +6,7 @@
 // sequencer runs once, in one incarnation of one process, and is never restarted (sequencers.ts ensures that). There is
 // no election and no successor.
 
+import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import {
   type Conflict,
   type Entry,
@@ -27,6 +28,7 @@ export interface SequencerOptions {
   readonly placement: NativePlacement
   readonly net: Net
   readonly clock: Clock
+  readonly timeouts: AdaptiveTimeouts
   /** Creates the loglet on a server that was unreachable when it was created. */
   readonly create: (server: LogServerId) => Promise<void>
   /** Called when a quorum has stored an entry, with the time since it arrived, ms. Runs on the hot path. */
@@ -66,14 +68,16 @@ export class Sequencer implements StreamSource {
   private readonly clock: Clock
   private readonly onReplicated: ((ms: number) => void) | undefined
 
-  constructor({ id, placement, net, clock, create, onReplicated }: SequencerOptions) {
+  constructor({ id, placement, net, clock, timeouts, create, onReplicated }: SequencerOptions) {
     this.id = id
     this.clock = clock
     this.onReplicated = onReplicated
     this.incarnation = placement.sequencer.incarnation
     this.quorum = majority(placement.servers.length)
     this.create = create
-    this.streams = placement.servers.map(server => new ServerStream(server, this, net, clock))
+    this.streams = placement.servers.map(
+      server => new ServerStream(server, this, net, clock, timeouts),
+    )
   }
 
   get next(): number {

@@ -4,6 +4,7 @@
 //   log.sequence   starts a sequencer whose placement names this node and this incarnation
 //   log.append     an append from another node; duplicate requests are executed once. With `limit` it is conditional
 
+import { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import {
   type Conflict,
   type Entry,
@@ -34,6 +35,8 @@ interface Running {
 
 export class Sequencers {
   readonly self: SequencerId
+  /** Shared with this process's loglet handles, which call the same servers. */
+  readonly timeouts: AdaptiveTimeouts
   private readonly net: Net
   private readonly clock: Clock
   private readonly running = new Map<string, Running>()
@@ -47,6 +50,7 @@ export class Sequencers {
   constructor(net: Net, clock: Clock, incarnation: string, onReplicated?: (ms: number) => void) {
     this.onReplicated = onReplicated
     this.net = net
+    this.timeouts = new AdaptiveTimeouts(clock)
     this.clock = clock
     this.self = { node: net.self, incarnation }
     this.unregisters = [
@@ -85,13 +89,13 @@ export class Sequencers {
           `but this is ${this.self.node}@${this.self.incarnation}`,
       )
     this.started.add(id)
-    const { net, clock, onReplicated } = this
+    const { net, clock, timeouts, onReplicated } = this
     const create = async (server: LogServerId): Promise<void> => {
       const { store } = server
       const request = { id, store, options, placement: placementText }
-      await net.call(server.node, verbs.create, request, { timeoutMs: createTimeoutMs })
+      await timeouts.call(net, server.node, verbs.create, request, { timeoutMs: createTimeoutMs })
     }
-    const sequencer = new Sequencer({ id, placement, net, clock, create, onReplicated })
+    const sequencer = new Sequencer({ id, placement, net, clock, timeouts, create, onReplicated })
     // Client requests are remembered after the sequencer ends: a duplicate must not be refused when the original may
     // have taken effect.
     this.running.set(id, { sequencer, requests: new RequestDeduplicator() })

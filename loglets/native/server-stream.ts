@@ -8,6 +8,7 @@
 // server accepts the gap because `knownTail` shows that those positions are committed.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
+import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import type { Entry } from '../contract.ts'
 import type { Message, Net } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
@@ -45,6 +46,7 @@ export class ServerStream {
   private readonly source: StreamSource
   private readonly net: Net
   private readonly clock: Clock
+  private readonly timeouts: AdaptiveTimeouts
   private readonly stopping = new AbortController()
   private sent = 0
   private sentKnownTail = 0
@@ -54,7 +56,14 @@ export class ServerStream {
   private missing = false
   private retries = 0
 
-  constructor(server: LogServerId, source: StreamSource, net: Net, clock: Clock) {
+  constructor(
+    server: LogServerId,
+    source: StreamSource,
+    net: Net,
+    clock: Clock,
+    timeouts: AdaptiveTimeouts,
+  ) {
+    this.timeouts = timeouts
     this.server = server
     this.source = source
     this.net = net
@@ -88,10 +97,12 @@ export class ServerStream {
     let outcome: StoreStatus | 'failed' | 'gone'
     try {
       const request: Message = { id, store, incarnation, at, entries, knownTail }
+      const sentAt = this.clock.now()
       const reply = await this.net.call(node, verbs.store, request, {
-        timeoutMs: storeTimeoutMs,
+        timeoutMs: this.timeouts.forNode(node, storeTimeoutMs),
         signal: this.stopping.signal,
       })
+      this.timeouts.observe(node, sentAt)
       outcome = reply.status as StoreStatus
       // Durable entries there that are not below the global tail came from this sequencer.
       if (outcome === 'stored') this.acked = Math.max(this.acked, countField(reply, 'tail'))

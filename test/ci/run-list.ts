@@ -19,7 +19,7 @@ export const runList: TestList = {
       'broker/applications':
         'leases/faults tables/table-model verifiable/proof zookeeper/differential',
       'broker/cli': 'admin/health',
-      'broker/cluster': 'members storage',
+      'broker/cluster': 'members repair/repair storage',
       'broker/engine': 'checkpoint-crash',
       'broker/gateway': 'bad-input',
       'broker/kafka': 'groups-failover share/share-consumers',

@@ -255,6 +255,7 @@ export class Replication {
       const log = this.log as VirtualLog
       const { chain } = log
       const at = clock.now()
+      const up = new Map(members().map(({ node, incarnation }) => [node, incarnation]))
       const servers = members().flatMap(({ node, store }) =>
         store === undefined || !this.isTracking ? [] : [{ node, store }],
       )
@@ -272,7 +273,7 @@ export class Replication {
       const isOutdated = [...reports.values()].some(({ version }) => version > log.chain.version)
       const isRefreshed = (isMissing || isOutdated) && (await this.refreshChain(log))
       if (isRefreshed || !isOutdated)
-        this.tracker.observe(leaves, lastSegment(chain).index, reports, at)
+        this.tracker.observe(leaves, { lastIndex: lastSegment(chain).index, reports, up, at })
       this.measureLoad(observation, at)
       this.last = observation
       return observation

@@ -8,6 +8,7 @@
 
 import { setMaxListeners } from 'node:events'
 import { backoffMs } from '../../../wire/async/backoff.ts'
+import { AdaptiveTimeouts } from '../../adaptive-timeouts.ts'
 import { majority } from '../../majority.ts'
 import type { Message, Net } from '../../ports/net.ts'
 import type { Clock, Random } from '../../ports/ports.ts'
@@ -72,11 +73,13 @@ export class PaxosMetaStore implements ClusterMetaStore {
   readonly trouble = undefined
   private readonly options: PaxosMetaStoreOptions
   private readonly closing = new AbortController()
+  private readonly timeouts: AdaptiveTimeouts
   private round = 0
   private proposals = 0
 
   constructor(options: PaxosMetaStoreOptions) {
     this.options = options
+    this.timeouts = new AdaptiveTimeouts(options.clock)
     // One listener per call.
     setMaxListeners(0, this.closing.signal)
     if (options.notes !== undefined) this.notes = options.notes
@@ -164,12 +167,17 @@ export class PaxosMetaStore implements ClusterMetaStore {
     let proposedAt = Number.POSITIVE_INFINITY
     for (let attempts = 0; attempts < attemptsMax; ) {
       this.closing.signal.throwIfAborted()
+      const startedAt = clock.now()
+      let delayMs = backoffMs(backoff, attempts)
       try {
         const proposal = step(known)
         if (proposal !== undefined) proposedAt = proposal.instance
         const outcome = await this.tryOnce(known, proposal)
-        if (outcome.kind === 'outbid') this.round = Math.max(this.round, outcome.ballot.round)
-        else {
+        if (outcome.kind === 'outbid') {
+          this.round = Math.max(this.round, outcome.ballot.round)
+          // The other proposer needs as long as this one to finish, which on slow disks exceeds the backoff.
+          delayMs = Math.max(delayMs, 2 * (clock.now() - startedAt))
+        } else {
           const isNewer = outcome.record.instance > known.instance
           if (isNewer) await this.announce(known, outcome.record)
           known = outcome.record
@@ -188,7 +196,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
           throw error
         failure = error.message
       }
-      await clock.sleep(backoffMs(backoff, attempts++) * (0.5 + random.next()), this.closing.signal)
+      attempts++
+      await clock.sleep(delayMs * (0.5 + random.next()), this.closing.signal)
     }
     throw new MetaStoreUnavailableError(
       `the metastore could not be ${failure === '' ? 'changed: too many concurrent writers' : `reached: ${failure}`}`,
@@ -256,8 +265,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
       }
       for (const member of members) {
         const options = { timeoutMs: callTimeoutMs, signal: this.closing.signal }
-        net
-          .call(nodeOf(member), verb, request, options)
+        this.timeouts
+          .call(net, nodeOf(member), verb, request, options)
           .then(reply => parseReply(reply, member, known))
           .then(
             reply => {

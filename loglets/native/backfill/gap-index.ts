@@ -70,10 +70,10 @@ export async function measureFiles(
 }
 
 /** The positions that each file is for. The last segment file ends at `tail`, and may be empty. */
-export function fileRanges(sizes: FileSizes, tail: number): ReadonlyMap<string, Range> {
+export function fileRanges(names: readonly string[], tail: number): ReadonlyMap<string, Range> {
   const ranges = new Map<string, Range>()
   let next = tail
-  for (const name of Object.keys(sizes).sort().reverse()) {
+  for (const name of names.toSorted().reverse()) {
     const [, from, to] = dataFilePattern.exec(name) ?? []
     ranges.set(name, [Number(from), Number(to ?? next)])
     if (to === undefined) next = Number(from)

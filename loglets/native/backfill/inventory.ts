@@ -53,7 +53,16 @@ export class Inventory {
     const { tail, sealed, trimmed } = replica.state
     const { held, unchecked, bytes } = replica.files
     const condition = unchecked.length > 0 ? 'checking' : 'ready'
-    return { ...listed, condition, held: held.slice(0, rangesMax), tail, sealed, trimmed, bytes }
+    return {
+      ...listed,
+      condition,
+      held: held.slice(0, rangesMax),
+      missed: replica.missed,
+      tail,
+      sealed,
+      trimmed,
+      bytes,
+    }
   }
 
   changesSince(since: number): Pick<InventoryPage, 'replicas' | 'revision' | 'isFirst' | 'isLast'> {
@@ -95,6 +104,7 @@ export class Inventory {
       stored,
       this.replicas.isLost(id),
       replica?.files.changes,
+      replica?.missed,
       tail,
       sealed,
       trimmed,

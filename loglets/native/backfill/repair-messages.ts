@@ -29,6 +29,8 @@ export type ReplicaStatus = {
   /** The untrimmed positions that are known to be intact. */
   readonly held: Ranges
   readonly tail: number
+  /** See `Replica.missed`. */
+  readonly missed: number
   readonly sealed: boolean
   readonly trimmed: number
   /** An estimate of its size. */
@@ -97,7 +99,7 @@ export type VerifyPage = {
 }
 
 export function absentStatus(id: string): ReplicaStatus {
-  const empty = { held: [], tail: 0, sealed: false, trimmed: 0, bytes: 0, version: 0 }
+  const empty = { held: [], tail: 0, missed: 0, sealed: false, trimmed: 0, bytes: 0, version: 0 }
   return { id, condition: 'absent', ...empty, dir: '', problem: '' }
 }
 
@@ -108,6 +110,7 @@ export function parseStatus(message: Message): ReplicaStatus {
     condition: conditions.find(known => known === message.condition) ?? 'failed',
     held: rangesField(message, 'held'),
     tail: countField(message, 'tail'),
+    missed: countField(message, 'missed'),
     sealed: message.sealed === true,
     trimmed: countField(message, 'trimmed'),
     bytes: countField(message, 'bytes'),
