@@ -13,6 +13,7 @@ import { Rng } from '../simulation/world.ts'
 import { withDirectory } from './broker-process.ts'
 import { CheckedLoad, type LoadReport } from './checked-load.ts'
 import { ClusterOfProcesses } from './cluster.ts'
+import { emptyDisk, fillDisk } from './fill-disk.ts'
 import type { Findings, Operation } from './kafka-checker.ts'
 
 export interface ChaosReport extends LoadReport {
@@ -136,9 +137,9 @@ class ChaosRun {
       return
     }
     if (kind === 'disk full') {
-      cluster.fillDisk()
+      fillDisk(cluster.smallDisk as string)
       await sleep(rng.pick([500, 5000]) * rng.next())
-      cluster.emptyDisk()
+      emptyDisk(cluster.smallDisk as string)
       return
     }
     for (let other = 0; other < cluster.names.length; other++) {

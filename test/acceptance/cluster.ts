@@ -1,7 +1,6 @@
 // Three local node processes, with a proxy on each link so that each direction can be cut separately.
 
 import { execFileSync, spawn } from 'node:child_process'
-import { appendFileSync, rmSync, statfsSync } from 'node:fs'
 import { mkdir, writeFile } from 'node:fs/promises'
 import type { AddressInfo } from 'node:net'
 import { createConnection, createServer, type Server, type Socket } from 'node:net'
@@ -164,26 +163,6 @@ export class ClusterOfProcesses {
     if (code === undefined) return undefined
     this.processes[i] = undefined
     return code
-  }
-
-  /** Fills the last node's small disk. Requires `smallDisk`. */
-  fillDisk(): void {
-    const mount = this.smallDisk as string
-    const ballast = join(mount, 'ballast')
-    const { bavail, bsize } = statfsSync(mount)
-    // The node keeps writing concurrently, so the last part is filled in small steps.
-    const bulkBytes = Math.max(bsize, bavail * bsize - (64 << 20))
-    execFileSync('fallocate', ['-l', String(bulkBytes), ballast])
-    for (const bytes of [64 << 10, 4096])
-      try {
-        for (;;) appendFileSync(ballast, Buffer.alloc(bytes))
-      } catch (error) {
-        if ((error as { code?: string }).code !== 'ENOSPC') throw error
-      }
-  }
-
-  emptyDisk(): void {
-    rmSync(join(this.smallDisk as string, 'ballast'), { force: true })
   }
 
   /** Whether a node that should be running has exited. */

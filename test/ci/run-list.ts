@@ -19,7 +19,7 @@ export const runList: TestList = {
       'broker/applications':
         'leases/faults tables/table-model verifiable/proof zookeeper/differential',
       'broker/cli': 'admin/health',
-      'broker/cluster': 'members repair/repair storage',
+      'broker/cluster': 'decommission handover members repair/repair storage',
       'broker/engine': 'checkpoint-crash',
       'broker/gateway': 'bad-input',
       'broker/kafka': 'groups-failover share/share-consumers',
@@ -37,7 +37,13 @@ export const runList: TestList = {
       sql: 'clients/node-postgres writes',
     }),
   },
-  chaos: { workers: 1, programs: [['acceptance/chaos', '30', '--nodes', '4', '--seed', '1']] },
+  chaos: {
+    workers: 1,
+    programs: [
+      ['acceptance/chaos', '30', '--nodes', '4', '--seed', '1'],
+      ['acceptance/operator-chaos', '--tasks', '0'],
+    ],
+  },
   upgrade: {
     workers: 1,
     files: longFiles({

@@ -3,6 +3,7 @@
 
 import { engineBugs } from './engine-bugs.ts'
 import { kafkaBugs } from './kafka-bugs.ts'
+import { operatorBugs } from './operator-bugs.ts'
 import { serviceBugs } from './service-bugs.ts'
 import { zookeeperServerBugs } from './zookeeper-server-bugs.ts'
 
@@ -30,6 +31,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'bucket',
   },
   ...engineBugs,
+  ...operatorBugs,
   {
     name: 'file: acks before the sync',
     file: 'loglets/file/appender.ts',

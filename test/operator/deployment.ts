@@ -40,7 +40,7 @@ export interface Deployment {
   /** Has another program take the free space of the node's disk. Returns a function that frees it. */
   fillDisk(node: string): Promise<() => Promise<void>>
   /** Cuts a node off from its peers for a while, and checks that its clients continue elsewhere. */
-  isolate(node: string): Promise<void>
+  isolate?(node: string): Promise<void>
   /** Runs the oracle; see disk-oracle.ts. */
   checkDisks(nodes: readonly string[]): Promise<void>
 }

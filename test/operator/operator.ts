@@ -48,8 +48,11 @@ export class Operator {
     const { deployment } = this
     let problems: readonly string[] = []
     const isOk = async (): Promise<boolean> => {
-      problems = (await Promise.all(this.nodes.map(node => deployment.problems(node)))).flat()
-      return problems.length === 0
+      for (const node of this.nodes) {
+        problems = await deployment.problems(node)
+        if (problems.length > 0) return false
+      }
+      return true
     }
     await this.until(isOk, () => `health is not ok: ${problems.join(' | ')}`)
     await deployment.checkDisks(this.nodes)
@@ -177,7 +180,7 @@ export class Operator {
 
   private async isolate(): Promise<void> {
     await this.untilHealthy()
-    if (this.isReplicated) await this.deployment.isolate(this.pick())
+    if (this.isReplicated) await this.deployment.isolate?.(this.pick())
   }
 
   /** With a single replica, the operator knows that no node may fail. */

@@ -22,6 +22,17 @@ export const otherSeeds: SeedTable = {
       'gap lost',
     ],
   },
+  operator: {
+    seeds: 18,
+    states: [
+      'remove succeeded',
+      'removeAtOnce succeeded',
+      'disk replaced',
+      'the log is full',
+      'a client left an isolated node',
+      'all replicas found while health is ok',
+    ],
+  },
   moves: {
     seeds: 40,
     states: [

@@ -86,6 +86,8 @@ export class Decommission {
       throw new LogloomError('INVALID_REQUEST', message, { node })
     }
     await this.check(await this.refresh(node), node, force)
+    const isUp = this.options.members().some(member => member.node === node)
+    if (isUp && !force) this.checkRemaining(node, this.options.log.chain.draining ?? [])
     const wasDraining = this.isDraining(node)
     let losses: readonly SegmentLoss[]
     try {
@@ -187,13 +189,16 @@ export class Decommission {
         `without ${node} and the other draining nodes, the cluster has ${pluralize(nodes.length, role)}, ` +
           `of which ${actual} are up and ${limit} are needed`,
         { node, limit, actual },
-        { hint: 'start or add a node first' },
+        { hint: 'start or add a node first, or switch the log to a spec that needs fewer' },
       )
     }
     check('broker', roster.brokerNodes().filter(stays), 1)
     const servers = roster.logServerNodes().filter(stays)
+    // Otherwise no failover could place a new segment.
+    const open = lastSegment(log.chain)
+    const disjoint = open.spec.includes('servers=disjoint') ? nativeLeaves(open).length : 0
     if (log.chain.segments.some(segment => nativeLeaves(segment).length > 0))
-      check('log server', servers, majority(servers.length))
+      check('log server', servers, Math.max(majority(servers.length), disjoint))
   }
 
   private checkVotes(voters: readonly MetaStoreMember[], node: NodeId): void {

@@ -1,6 +1,7 @@
 // Brokers whose log and metastore are on a storage backend do not depend on each other.
 
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { PeerNet } from '../../../broker/cluster/rpc/peer-net.ts'
 import type { StartBrokerOptions } from '../../../broker/index.ts'
 import { remoteStateLevel } from '../../../broker/state/feature-level.ts'
 import type { Client } from '../../../client/index.ts'
@@ -94,8 +95,17 @@ it('a node joins once it is added, and leaves while the others are down', async 
 it('a removed node learns of it from the metastore, even if no other node is up', async () => {
   await nodes.startAll(() => options)
   await nodes.stop('n2')
+  // The notice that would stop it is lost.
+  const { call } = PeerNet.prototype
+  const spy = vi.spyOn(PeerNet.prototype, 'call').mockImplementation(function (
+    this: PeerNet,
+    ...args
+  ) {
+    return args[1] === 'cluster.leave' ? Promise.reject(new Error('lost')) : call.apply(this, args)
+  })
   const client = await nodes.connect('n1')
   await client.admin().removeNode('n3')
+  spy.mockRestore()
   await client.close()
   await nodes.stop('n1')
   await until(() => healthOf('n3')?.status === 'unavailable')

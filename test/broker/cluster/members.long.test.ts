@@ -18,6 +18,7 @@ const peerUrls = new Map<string, string>()
 const running = new Map<string, RunningBroker>()
 /** Codes of the errors that each node logged. */
 const loggedErrors = new Map<string, unknown[]>()
+const removed: string[] = []
 let client: Client
 let sent = 0
 
@@ -31,6 +32,7 @@ async function start(node: Name, peers: readonly Name[], join_ = false): Promise
       clusterSecret: 'a secret that the tests share',
       data: join(directory, node),
       port: 0,
+      onRemoved: () => void removed.push(node),
       logger: {
         info: () => {},
         warn: () => {},
@@ -77,11 +79,15 @@ const adminOf = async <T>(node: Name, use: (client: Client) => Promise<T>): Prom
   }
 }
 
-/** Resolves once no segment of the log names `text` in its placement. */
+/** Resolves once no segment of the log names `text` among its log servers. */
 const untilUnplaced = (text: string): Promise<true> =>
   until(async () => {
     const { segments } = await client.admin().describeLog()
-    return segments.some(({ placement = [] }) => placement.join().includes(text)) ? undefined : true
+    return segments.some(({ placement = [] }) =>
+      placement.some(leaf => leaf.split(';')[1]?.includes(text)),
+    )
+      ? undefined
+      : true
   })
 
 beforeAll(async () => {
@@ -139,15 +145,10 @@ describe('a cluster of three nodes', () => {
     })
   })
 
-  it('removes a node, notifies it, and moves the log off it, including sealed segments', async () => {
+  it('removes a node, which stops, and moves the log off it, including sealed segments', async () => {
     await adminOf('n1', one => one.admin().removeNode('n3'))
-    await until(async () => (loggedErrors.get('n3')?.includes('NODE_REMOVED') ? true : undefined))
-    expect(healthOf('n3')).toMatchObject({
-      status: 'unavailable',
-      problems: [expect.stringMatching(/n3 was removed/)],
-    })
-    await stop('n3')
-    expect(loggedErrors.get('n3')?.filter(code => code === 'NODE_REMOVED')).toHaveLength(1)
+    await until(() => removed.includes('n3'))
+    running.delete('n3')
     await untilUnplaced('n3@')
     await until(async () => (healthOf('n1').status === 'ok' ? true : undefined))
     await produce(50)

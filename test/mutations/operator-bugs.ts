@@ -1,0 +1,27 @@
+// Planted bugs that only an operator's work brings out.
+
+import type { PlantedBug } from './bugs.ts'
+
+export const operatorBugs: readonly PlantedBug[] = [
+  {
+    name: 'operator: a removal ignores what it loses',
+    file: 'broker/cluster/decommission/decommission.ts',
+    find: `replication.isTracking }, node)`,
+    replace: `replication.isTracking }, '')`,
+    scenario: 'operator',
+  },
+  {
+    name: 'operator: a replica is in sync as soon as its node is up',
+    file: 'broker/cluster/repair/replica-tracker.ts',
+    find: `< replicaLagMsMax`,
+    replace: `<= Infinity`,
+    scenario: 'operator',
+  },
+  {
+    name: 'operator: an isolated broker keeps its clients',
+    file: 'broker/cluster/availability.ts',
+    find: `isServed ||= isInMinority() && (await probe())`,
+    replace: ``,
+    scenario: 'operator',
+  },
+]
