@@ -17,17 +17,22 @@ const firstStartWaitMs = 3000
 
 /** Resolves when this node may open the log, or create it if there is none. */
 export async function awaitLog(cluster: Membership, clock: Clock): Promise<void> {
-  const { config, metaStore, members, logger } = cluster
-  const deadline = clock.now() + firstStartWaitMs
+  const { config, metaStore, members, peers, logger } = cluster
+  // The members accept a joining node one by one. Until then, it would take their sequencer for failed.
+  const isJoining = config.join && (await metaStore.known()).version === 0
+  let deadline = clock.now() + firstStartWaitMs
   const reminder = new LogThrottle(clock)
   for (;;) {
     const outage = await checkMetaStore(cluster)
     const known = await metaStore.known()
     const blocker = outage ?? findBlocker(cluster, known)
     if (blocker === undefined) {
-      const isComplete = members().length >= config.peers.size || clock.now() >= deadline
-      if (known.version > 0 || isComplete) return
+      const isComplete =
+        members().length >= Math.max(peers.all.size, known.members.length) ||
+        clock.now() >= deadline
+      if ((known.version > 0 && !isJoining) || isComplete) return
     } else if (reminder.isDue) logger.warn({ self: config.self }, blocker)
+    if (isJoining && blocker !== undefined) deadline = clock.now() + firstStartWaitMs
     await clock.sleep(blocker === undefined ? pollMs : blockedPollMs)
   }
 }

@@ -1,5 +1,6 @@
 // An operator who does routine work at random, and trusts exit codes and health and nothing else: a machine is wiped as
-// soon as its removal has succeeded, or, for a new disk, as soon as health is `ok`. Health must return to `ok` by itself.
+// soon as its removal has succeeded, or, for a new disk, as soon as health is `ok`. Health must return to `ok` by
+// itself.
 
 import { StalledError } from '../simulation/world.ts'
 import type { Deployment } from './deployment.ts'

@@ -45,6 +45,7 @@ export const programs: readonly Program[] = [
   acceptance('kill-nine', '50'),
   acceptance('chaos', '1800', '--seed', '1'),
   acceptance('kafka-chaos', '120', '--seed', '1'),
+  acceptance('operator-chaos', '--tasks', '40'),
   acceptance('groups-chaos', '180'),
   acceptance('queue-chaos', '120'),
   acceptance('table-chaos', '--seconds', '300'),
