@@ -162,6 +162,9 @@ export class Broker {
   private opened = false
   private failure: Error | undefined
   private closing: Promise<void> | undefined
+  private isWithdrawn = false
+  /** When the running tail check began. */
+  private tailCheckAt: number | undefined
   private runningSync: Promise<void> | undefined
   private queuedSync: Promise<void> | undefined
 
@@ -392,9 +395,22 @@ export class Broker {
     return this.proposer.backlogBytes
   }
 
-  /** See {@link Proposer.stalledMs}. Infinite while the state cannot be stored. */
+  /** How long writes or a tail check have made no progress. Infinite while the state cannot be stored. */
   get stalledMs(): number {
-    return this.persister.stalled ? Number.POSITIVE_INFINITY : this.proposer.stalledMs
+    if (this.persister.stalled) return Number.POSITIVE_INFINITY
+    return Math.max(this.proposer.stalledMs, this.tailCheckMs)
+  }
+
+  /** A broker that refuses clients must not be a coordinator or the job leader, so it ends its session. */
+  setWithdrawn(isWithdrawn: boolean): void {
+    this.isWithdrawn = isWithdrawn
+    // Other brokers expire the session of one that cannot append.
+    if (!isWithdrawn || this.proposer.backlogBytes > 0) return
+    void this.endSession()
+  }
+
+  private get tailCheckMs(): number {
+    return this.tailCheckAt === undefined ? 0 : this.options.clock.now() - this.tailCheckAt
   }
 
   /** The bytes in flight that saturate the open segment; 0 if unknown. */
@@ -987,11 +1003,12 @@ export class Broker {
     if (outvoted) this.fail(error)
   }
 
-  /** A session makes this broker a coordinator, so it gets none while it must reject writes. */
+  /** A withdrawn broker opens a new session only once that is all that it lacks. */
   private async beforeReopen(): Promise<void> {
     const { clock, fence } = this.options
     const { signal } = this.stopping
-    while (this.persister.stalled && !signal.aborted)
+    const isStuck = (): boolean => this.persister.stalled || this.tailCheckMs > tailTimeoutMs
+    while (this.isWithdrawn && isStuck() && !signal.aborted)
       await sleepUnless(clock, storeRetryAfterMs, signal)
     await fence?.confirm()
   }
@@ -1095,7 +1112,13 @@ export class Broker {
 
   private async syncOnce(): Promise<void> {
     if (this.failure !== undefined) throw new LogloomError('SHUTTING_DOWN', this.failure.message)
-    const tail = await this.checkTail()
+    this.tailCheckAt = this.options.clock.now()
+    let tail: Lsn
+    try {
+      tail = await this.checkTail()
+    } finally {
+      this.tailCheckAt = undefined
+    }
     this.applier.advance(tail)
     await this.applier.appliedUpTo(tail)
   }

@@ -10,6 +10,7 @@
 import type { NodeId } from '../../loglets/ports/net.ts'
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { sleepUnless } from '../../wire/async/abortable.ts'
+import type { Broker } from '../broker.ts'
 import type { Handover } from '../gateway/handover.ts'
 import { type Finding, unavailable } from '../host/health.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -19,8 +20,7 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  /** See `Broker.stalledMs`. */
-  readonly stalledMs: () => number
+  readonly broker: Pick<Broker, 'stalledMs' | 'setWithdrawn'>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
   /** Whether the other nodes say that this one is not a member. */
@@ -84,12 +84,13 @@ export class Availability {
   }
 
   findings(): readonly Finding[] {
-    if (this.stall === undefined) return []
+    // A full state store has its own finding.
+    if (this.stall === undefined || !Number.isFinite(this.options.broker.stalledMs)) return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
     return [
       unavailable(
         `check this node's disks, and its connections to the other nodes and the storage: ` +
-          `its writes make no progress${action}`,
+          `its writes or reads make no progress${action}`,
       ),
     ]
   }
@@ -105,8 +106,8 @@ export class Availability {
   }
 
   private check(): void {
-    const { clients, clock, isInMinority, isRejected, stalledMs } = this.options
-    const waitedMs = stalledMs()
+    const { broker, clients, clock, isInMinority, isRejected } = this.options
+    const waitedMs = broker.stalledMs
     const isStalled = waitedMs >= stallMs || (waitedMs >= minorityStallMs && isInMinority())
     if (!isStalled && !isRejected()) {
       this.stall = undefined
@@ -136,7 +137,8 @@ export class Availability {
   }
 
   private enter(state: AvailabilityState): void {
-    const { broadcast, clients, logger } = this.options
+    const { broadcast, broker, clients, logger } = this.options
+    broker.setWithdrawn(state === 'withdrawn')
     if (state === this.state) return
     if (state === 'withdrawn') {
       const message = 'this broker cannot write: its clients are sent to the other brokers'

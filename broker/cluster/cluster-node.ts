@@ -614,7 +614,7 @@ export class ClusterNode {
     this.availability = new Availability({
       clock: ports.clock,
       logger,
-      stalledMs: () => broker.stalledMs,
+      broker,
       isInMinority: () => brokers.isInMinority,
       isRejected: () => this.notMemberError !== undefined,
       positions: () => this.appliedPositions(serving()),

@@ -4,6 +4,7 @@ import { existsSync } from 'node:fs'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
+import { abortable } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { LogDirStatus } from '../../wire/responses/log.ts'
@@ -28,6 +29,7 @@ import type { BrokerOptions } from '../engine/broker-options.ts'
 import { localStatePosition } from '../engine/checkpoints/load-state.ts'
 import type { Application } from '../gateway/application.ts'
 import { checkAddress } from '../gateway/listen-on.ts'
+import type { Job } from '../host/background-jobs.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import { diskFindings, diskSpace } from '../host/disk-space.ts'
@@ -92,6 +94,7 @@ const storeDir = 'state/store'
 const durableSpec = 'file'
 const startBytesMin = 256 << 10
 const stateRetryMs = 500
+const backendCheckMs = 1000
 
 /** Whether a broker on this directory has ever reached its log. */
 export function hasState({ path }: DataDirectory): boolean {
@@ -199,6 +202,7 @@ export async function openCore(
   await bootClock?.save(broker.time, broker.doubtMs).catch(() => {})
   // The broker closes its own log and store.
   cleanups.splice(-2, 2, () => broker.close())
+  if (cluster !== undefined) broker.startJob(backendCheck(broker, backends))
   await cluster?.finishImport(broker)
   void cluster?.endDeadSessions(broker)
   if (config?.isDiscovered === true) await applyStorageOptions(broker, settings.storage, logger)
@@ -216,6 +220,19 @@ export function clusterOptionsOf(
     members: () => cluster.memberLevels(),
     isGone: node => cluster.isGone(node),
     ...(fence && { fence }),
+  }
+}
+
+/** A broker without access to the backend may still append through another one. A tail check then shows the stall. */
+function backendCheck(broker: Broker, backends: OpenBackends): Job {
+  return {
+    name: 'backend-check',
+    consequence: 'clients may stay on this broker although it cannot read the log',
+    intervalMs: backendCheckMs,
+    run: async signal => {
+      if (backends.unresponsiveTimes().some(({ ms }) => ms >= backendCheckMs))
+        await abortable(broker.sync(), signal)
+    },
   }
 }
 

@@ -119,15 +119,15 @@ export class ProcessDeployment implements Deployment {
   /** One at a time, since each pauses the nodes while it reads their disks. */
   checkDisks(nodes: readonly string[]): Promise<void> {
     return this.checks.run(async () => {
-      const at = this.clock.now()
+      const now = this.clock.now()
       const problems = await Promise.all(nodes.map(node => this.problems(node)))
       const acked = new Map(this.load?.acked)
       const children = [...this.machines.values()].map(({ child }) => child)
       const disks = new Map([...this.machines].map(([node, { data }]) => [node, nodeDisk(data)]))
       for (const child of children) pauseProcess(child)
       try {
-        const okAt = problems.flat().length === 0 ? at : undefined
-        if ((await checkDisks({ disks, acked, okAt })) > 0)
+        const isOk = problems.flat().length === 0
+        if ((await checkDisks({ disks, acked, now, isOk })) > 0)
           this.count('all replicas found while health is ok')
       } finally {
         for (const child of children) child?.kill('SIGCONT')

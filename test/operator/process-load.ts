@@ -4,14 +4,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Client, connect, type LogloomError } from '../../client/index.ts'
 import { checkEqual } from '../simulation/service/checks.ts'
 import { until } from '../until.ts'
-import { recordValue } from './disk-oracle.ts'
+import { recordValue, type Write } from './disk-oracle.ts'
 
 const topic = 'records'
 const pauseMs = 20
 
 export class ProcessLoad {
-  /** The time of the acknowledgment of each value that was not deleted, in offset order. */
-  readonly acked = new Map<string, number>()
+  /** Each acknowledged value that was not deleted, in offset order. */
+  readonly acked = new Map<string, Write>()
   /** The errors that reached the application, by code. */
   readonly errors: Record<string, number> = {}
   count = 0
@@ -76,7 +76,7 @@ export class ProcessLoad {
       const now = performance.now()
       this.longestGapMs = Math.max(this.longestGapMs, Math.round(now - lastAt))
       lastAt = now
-      this.acked.set(value, now)
+      this.acked.set(value, { lsn: ack.lsn, at: now })
       this.count = this.lsns.push(ack.lsn)
     }
   }

@@ -67,7 +67,7 @@ function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Pro
 
 async function remove(node: string, force: boolean, { url, format }: GlobalOptions): Promise<void> {
   const { removeNode } = await import('./remove-node.ts')
-  const losses = await removeNode({
+  const { wasDrained, losses } = await removeNode({
     node,
     force,
     urls: url.split(','),
@@ -75,9 +75,8 @@ async function remove(node: string, force: boolean, { url, format }: GlobalOptio
     clock: { now: () => performance.now(), sleep: ms => sleep(ms) },
     onProgress: createDrainReporter(format),
   })
-  const lines = force
-    ? [`removed ${node} by force`, ...losses.map(describeLoss)]
-    : [`removed ${node}; its disks can be wiped once it has stopped`]
+  const advice = wasDrained ? 'its machine can be wiped' : 'stop it if it is still running'
+  const lines = [`removed ${node}; ${advice}`, ...losses.map(describeLoss)]
   await writeResult(format, force ? { node, losses } : { node }, `${lines.join('\n')}\n`)
 }
 

@@ -27,16 +27,23 @@ const retryMs = 1000
 /** How long it waits for a cluster that stops responding during a drain. */
 const outageMsMax = 300_000
 
-/** Returns what was lost, which is nothing without `force`. */
-export function removeNode(options: RemovalOptions): Promise<readonly SegmentLoss[]> {
-  return new Removal(options).run()
+export interface RemovalResult {
+  readonly wasDrained: boolean
+  /** Empty without `force`. */
+  readonly losses: readonly SegmentLoss[]
+}
+
+export async function removeNode(options: RemovalOptions): Promise<RemovalResult> {
+  const removal = new Removal(options)
+  const losses = await removal.run()
+  return { wasDrained: removal.status?.state === 'drained', losses }
 }
 
 class Removal {
   private readonly options: RemovalOptions
   private readonly urls: Set<string>
   /** Undefined until the drain has started. */
-  private status: DrainStatus | undefined
+  status: DrainStatus | undefined
   private respondedAt = 0
   private wasMember = false
 
@@ -76,10 +83,13 @@ class Removal {
   }
 
   private async runOn(admin: ClusterAdmin): Promise<readonly SegmentLoss[]> {
-    const { node, force } = this.options
+    const { node, force, urls } = this.options
     const { nodes } = await admin.describeCluster()
     const target = nodes.find(each => each.node === node)
-    for (const each of nodes) if (each !== target && each.url !== undefined) this.urls.add(each.url)
+    // Like the SDK, never send the token without TLS if the given URLs use it.
+    const scheme = urls.every(url => url.startsWith('wss:')) ? 'wss:' : 'ws'
+    for (const each of nodes)
+      if (each !== target && each.url?.startsWith(scheme)) this.urls.add(each.url)
     this.wasMember ||= target !== undefined && !target.joining
     if (force) return admin.removeNode(node, { force })
     if (this.status !== undefined || target?.up || target?.draining) await this.drain(admin)

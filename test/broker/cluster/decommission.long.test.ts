@@ -77,7 +77,7 @@ it('a drain needs enough other nodes, survives a restart of all nodes, and can b
   await untilOk()
 }, 120_000)
 
-it('removing a dead node with the last copy needs --force, which names the loss, and readers get an error', async () => {
+it('removing a dead node with the last copy needs --force, which names the loss', async () => {
   const { nodes, at, cli, switchOn } = await startNodes({ tailCacheBytes: 0 })
   await switchOn('n1', 'native,replicas=1')
   await send(at('n2'), 'only on n1')

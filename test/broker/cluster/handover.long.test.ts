@@ -9,13 +9,13 @@ import { expect, it, onTestFinished } from 'vitest'
 import type { BrokerHealth } from '../../../broker/index.ts'
 import { connect } from '../../../client/index.ts'
 import { openSocket, RequestChannel } from '../../../wire/index.ts'
-import { metadata } from '../../../wire/kafka/messages/cluster.ts'
+import { findCoordinator, metadata } from '../../../wire/kafka/messages/cluster.ts'
 import { startBrokerProcess } from '../../acceptance/broker-process.ts'
 import { ClusterOfProcesses } from '../../acceptance/cluster.ts'
 import { errorResponse, fakeS3Env } from '../../loglets/s3/fake-s3.ts'
 import { kafkaFrame, kafkaRequest } from '../../reliability/kafka-request.ts'
 import { until } from '../../until.ts'
-import { clusterSecret, storageBrokers } from './storage-brokers.ts'
+import { clusterSecret, storageBrokers, withClient } from './storage-brokers.ts'
 
 const get = (url: string, path: string): Promise<Response> =>
   fetch(url.replace('ws', 'http') + path)
@@ -178,4 +178,20 @@ it('a broker that loses its bucket hands over its clients and the sequencer, unl
   await onA.client.admin().listTopics()
   expect([onA.opened, onB.opened]).toEqual([[a, b], [b]])
   await until(async () => (await countKafkaBrokers(b)) === 1)
+
+  // Now b can still append, through the sequencer on a, but it cannot read.
+  deny('nobody')
+  await until(async () => (await countKafkaBrokers(b)) === 2)
+  await withClient({ url: a }, client => client.admin().sealLog())
+  await onB.client.producer().send('t', { value: 'y' })
+  deny('key-b')
+  await onB.client.admin().listTopics()
+  expect(onB.opened).toEqual([b, a])
+  // Both brokers would coordinate some of these groups. The error code follows the size and the correlation id.
+  for (const key of 'abcdefgh') {
+    const request = kafkaRequest(findCoordinator, 0, { key })
+    await until(async () => (await greet(portOf(a), request)).response?.readInt16BE(8) === 0)
+  }
+  deny('nobody')
+  await until(async () => (await healthOf(b)).status === 'ok')
 }, 120_000)

@@ -204,7 +204,8 @@ export class SimDeployment implements Deployment {
     const checked = await checkDisks({
       disks: new Map([...this.machines].map(([name, { disk }]) => [name, disk])),
       acked: new Map(this.load.acked),
-      okAt: problems.flat().length === 0 ? this.clock.now() : undefined,
+      now: this.clock.now(),
+      isOk: problems.flat().length === 0,
     })
     if (checked > 0) this.count('all replicas found while health is ok')
   }

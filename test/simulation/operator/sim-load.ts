@@ -2,7 +2,7 @@
 
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { recordValue } from '../../operator/disk-oracle.ts'
+import { recordValue, type Write } from '../../operator/disk-oracle.ts'
 import { checkEqual } from '../service/checks.ts'
 import { recordsOf } from '../service/record-model.ts'
 import type { Response } from '../service/responses.ts'
@@ -14,8 +14,8 @@ const partition = { topic: 'records', partition: 0 }
 const pauseMsMax = 1000
 
 export class SimLoad {
-  /** The time of the acknowledgment of each value that was not deleted. The offset is its serial number. */
-  readonly acked = new Map<string, number>()
+  /** Each acknowledged value that was not deleted. The offset is its serial number. */
+  readonly acked = new Map<string, Write>()
   isStopped = false
   private readonly deployment: SimDeployment
   private readonly lsns: number[] = []
@@ -42,7 +42,7 @@ export class SimLoad {
       const { offset, lsn } = await this.send('produce', { ...partition, batch })
       checkEqual(`the offset of ${value}`, offset, this.count)
       this.lsns.push(lsn)
-      this.acked.set(value, clock.now())
+      this.acked.set(value, { lsn, at: clock.now() })
       await clock.latency(pauseMsMax)
     }
   }
