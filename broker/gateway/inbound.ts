@@ -182,7 +182,8 @@ export class InboundFlow {
     if (closed || account === undefined || this.mutedUntil === undefined) return
     this.context.load.accounts.refresh(account)
     const now = this.context.broker.clock.now()
-    // The throttle ends early if the quota was raised, and is extended by the principal's other connections.
+    // The throttle ends early if the quota was raised. Later debt of other connections does not extend it, or they
+    // could starve this one.
     const accountMs = account.isUnthrottled
       ? 0
       : Math.max(
@@ -190,7 +191,8 @@ export class InboundFlow {
           account.debtMs('produce', now),
           account.debtMs('consume', now),
         )
-    const remainingMs = Math.max(accountMs, this.handler.clientDebtMs?.() ?? 0)
+    const debtMs = Math.max(accountMs, this.handler.clientDebtMs?.() ?? 0)
+    const remainingMs = Math.min(debtMs, this.mutedUntil - now)
     this.mutedUntil = undefined
     if (remainingMs > 0) this.mute(remainingMs)
     else this.resumeIfPossible()

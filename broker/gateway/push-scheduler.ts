@@ -5,6 +5,7 @@
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
+import { type ReadQuota, withinQuota } from '../load/read-quota.ts'
 import type { GatewayContext } from '../service/context.ts'
 import { Replay } from '../service/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
@@ -41,6 +42,8 @@ export class PushScheduler {
   /** Expected size of the in-flight log reads. */
   private readingBytes = 0
   private ended = false
+  /** When the quota has repaid the last push, and what was charged before it. */
+  private resumeAt: number | undefined
 
   constructor(context: GatewayContext, output: { readonly isFull: boolean }, account: Account) {
     this.context = context
@@ -50,6 +53,10 @@ export class PushScheduler {
 
   get size(): number {
     return this.subscriptions?.size ?? 0
+  }
+
+  get quota(): ReadQuota | undefined {
+    return this.account.readQuota
   }
 
   get replay(): Replay {
@@ -102,7 +109,10 @@ export class PushScheduler {
   /** In-flight reads count too, so that they cannot overflow the send buffer by completing together. */
   private isFull({ isAtTail }: PushSource): boolean {
     const share = isAtTail ? readingShare : catchUpReadingShare
-    return this.output.isFull || this.readingBytes >= this.context.settings.outputBytesMax * share
+    return (
+      this.output.isFull ||
+      this.readingBytes >= withinQuota(this.quota, this.context.settings.outputBytesMax * share)
+    )
   }
 
   /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
@@ -118,15 +128,20 @@ export class PushScheduler {
 
   /** Charges pushed bytes to the quota. @returns the throttle time in ms */
   charge(bytes: number): number {
-    return this.account.isUnthrottled
-      ? 0
-      : chargeQuota(this.context, this.account, 'consume', bytes)
+    if (this.account.isUnthrottled) return 0
+    const ms = chargeQuota(this.context, this.account, 'consume', bytes)
+    this.resumeAt = this.context.broker.clock.now() + ms
+    return ms
   }
 
   private get throttleMs(): number {
     if (this.account.isUnthrottled) return 0
     this.context.load.accounts.refresh(this.account)
-    return this.account.debtMs('consume', this.context.broker.clock.now())
+    const now = this.context.broker.clock.now()
+    const debtMs = this.account.debtMs('consume', now)
+    // The principal's other connections can keep it in debt forever.
+    this.resumeAt ??= now + debtMs
+    return Math.max(0, Math.min(debtMs, this.resumeAt - now))
   }
 
   /** Runs the subscription at the end of this event loop iteration. */

@@ -4,6 +4,7 @@
 import { LogloomError } from '../../wire/errors.ts'
 import { type Frame, packField } from '../../wire/frames/frame.ts'
 import { asUnavailable } from '../engine/unavailable.ts'
+import { withinQuota } from '../load/read-quota.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { ReadFormat } from '../service/items.ts'
@@ -222,7 +223,8 @@ export class Subscription implements PushSource {
    */
   private get pushBytes(): number {
     const { outputShare } = this.context.load.budget
-    return Math.max(pushBytesMin, pushBytesMax * 2 ** Math.round(Math.log2(outputShare)))
+    const bytes = Math.max(pushBytesMin, pushBytesMax * 2 ** Math.round(Math.log2(outputShare)))
+    return withinQuota(this.scheduler.quota, bytes)
   }
 
   /** Notifies the client of added partitions, before any record written afterwards. Uses no credit. */

@@ -19,6 +19,7 @@ import {
 import { KafkaFormatError } from '../../wire/kafka/codec/reader.ts'
 import { type InboundFlow } from '../gateway/inbound.ts'
 import type { Output } from '../gateway/output.ts'
+import { readQuota } from '../load/read-quota.ts'
 import { enqueueBurst, isSliceOver } from '../load/request-scheduler.ts'
 import type { Call } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -241,6 +242,7 @@ export class RequestQueue {
     }
     const handle = async (call: Call): Promise<Frame> => {
       activeCall = call
+      if (handler.category === 'fetch') this.limitToClientQuota(call, header.clientId ?? '')
       const { fetchSessions, groups, metadata, shareSessions } = this.shared
       const { caller, connection, context } = this
       const ctx: RequestContext = {
@@ -277,13 +279,23 @@ export class RequestQueue {
     this.pipeline.run({ op, operation, parse, bytes: request.bytes.length }, done)
   }
 
+  private limitToClientQuota(call: Call, clientId: string): void {
+    const quota = readQuota(
+      this.context.load.clients.consumeRate(this.caller.principal.name, clientId),
+    )
+    if (quota !== undefined && quota.bytesMax < (call.quota?.bytesMax ?? Infinity))
+      call.quota = quota
+  }
+
   /** `call` is undefined if the request was rejected before it ran. @returns the throttle time in ms */
   private chargeClient({ bytes, handler, header }: QueuedRequest, call: Call | undefined): number {
     if (call === undefined) return 0
     const clientId = header.clientId ?? ''
     if (handler.category === 'produce')
       return this.caller.chargeClient(clientId, 'produce', bytes.length)
-    return call.readBytes === 0 ? 0 : this.caller.chargeClient(clientId, 'consume', call.readBytes)
+    if (call.readBytes === 0) return 0
+    const ms = this.caller.chargeClient(clientId, 'consume', call.readBytes)
+    return call.onThrottle?.(ms) ?? ms
   }
 
   /** Runs a handler without metering, for APIs whose service operations are counted and charged individually. */

@@ -5,6 +5,7 @@
 // Without a quota, the hot path only updates two counters. Quotas apply per broker, as in Kafka.
 
 import type { Quota, QuotaKind } from '../security/quota.ts'
+import { type ReadQuota, readQuota } from './read-quota.ts'
 import { TokenBucket } from './token-bucket.ts'
 
 export const throttleKinds = ['produce', 'consume', 'request'] as const
@@ -38,6 +39,10 @@ export class Account {
 
   get quota(): Quota {
     return this.limits
+  }
+
+  get readQuota(): ReadQuota | undefined {
+    return readQuota(this.limits.consumerByteRate, this.connections)
   }
 
   /** True if no rate quota applies. */

@@ -57,6 +57,13 @@ export class ClientThrottle {
     return bucket.take(bytes, now)
   }
 
+  /** The client id's consume rate, if it has a quota. */
+  consumeRate(principal: string, clientId: string): number | undefined {
+    if (this.source.clientQuotaCount === 0) return undefined
+    return this.find(principal, clientId.slice(0, quotaClientIdLengthMax + 1), 'consumerByteRate')
+      ?.rate
+  }
+
   /** Removes the buckets that are as good as new. */
   sweep(now: number): void {
     for (const [key, bucket] of this.buckets) if (bucket.isFull(now)) this.buckets.delete(key)

@@ -3,6 +3,7 @@
 import type { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { KafkaCodec } from '../../wire/kafka/kafka-batch.ts'
+import type { ReadQuota } from '../load/read-quota.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
 import type { LaneSlot } from './lanes.ts'
@@ -19,6 +20,10 @@ export interface Call extends Reservation {
   parkedMs: number
   /** Bytes of batches in the response. */
   readBytes: number
+  /** Limits `readBytes`, if the caller has a consume quota. */
+  quota?: ReadQuota | undefined
+  /** Gets the throttle time for `readBytes`, and returns the part of it for which the connection is muted. */
+  onThrottle?: (ms: number) => number
   /** Monotonic time at which the state machine applied a produce request. */
   decidedAt?: number
   /** Set if a write reports an error inside its response, as Kafka's does for each partition. */

@@ -5,6 +5,7 @@ import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { checkTopicName, sourceTopicName } from '../../wire/topic-name.ts'
 import type { PastResult } from '../engine/read/past-read.ts'
 import { detachFromCache, type OffsetSpec } from '../engine/read/reader.ts'
+import { withinQuota } from '../load/read-quota.ts'
 import type { PastRange } from '../state/topics/past.ts'
 import type { TopicState } from '../state/topics/topics.ts'
 import { asOfPosition } from './as-of.ts'
@@ -46,7 +47,11 @@ export async function fetch(
   const { partition } = await context.topics.findPartition(topic, request.partition)
   const past = asOf === undefined ? undefined : broker.past(topic.id, partition, asOf)
   const format = forTopic(context, topic, readFormat(request, caller.kafkaCodecs))
-  const maxBytes = Math.min(request.maxBytes ?? maxBytesDefault, settings.fetchBytesMax)
+  const maxBytes = withinQuota(
+    call.quota,
+    request.maxBytes ?? maxBytesDefault,
+    settings.fetchBytesMax,
+  )
   const minBytes = Math.min(request.minBytes ?? 1, maxBytes)
   const maxWaitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const from = await startOffset(context, request.from, topic, partition, past)

@@ -65,16 +65,14 @@ export class RequestPipeline<C extends Caller> {
     budget.add('requests', heldBytes)
     const { clock } = context.broker
     const start = clock.now()
-    const call: Call = { parkedMs: 0, reservedBytes: 0, readBytes: 0 }
+    const call: Call = { parkedMs: 0, reservedBytes: 0, readBytes: 0, quota: account.readQuota }
     let isAdmitted = false
     let audit: ReturnType<typeof this.auditOf>
     const done = (reply: Frame | undefined, cause: unknown): void => {
       account.release(bytes)
       budget.add('requests', -heldBytes)
       const throttleMs =
-        account.isUnthrottled || op === 'ping'
-          ? 0
-          : this.chargeQuotas(isAdmitted ? bytes : 0, call.readBytes)
+        account.isUnthrottled || op === 'ping' ? 0 : this.chargeQuotas(isAdmitted ? bytes : 0, call)
       const error = cause === undefined ? undefined : toClientError(context, cause, op)
       if (error?.code !== 'AUTHORIZATION_FAILED') audit?.(error, reply)
       else if (call.reportsDenials !== true) caller.reportDenied(op, error)
@@ -134,13 +132,13 @@ export class RequestPipeline<C extends Caller> {
   }
 
   /** Charges the principal's quotas. @returns the longest resulting throttle time in ms */
-  private chargeQuotas(writtenBytes: number, readBytes: number): number {
+  private chargeQuotas(writtenBytes: number, { readBytes, onThrottle }: Call): number {
     const requestMs = chargeQuota(this.context, this.account, 'request', 1)
     const produceMs =
       writtenBytes === 0 ? 0 : chargeQuota(this.context, this.account, 'produce', writtenBytes)
     const consumeMs =
       readBytes === 0 ? 0 : chargeQuota(this.context, this.account, 'consume', readBytes)
-    return Math.max(requestMs, produceMs, consumeMs)
+    return Math.max(requestMs, produceMs, onThrottle?.(consumeMs) ?? consumeMs)
   }
 
   /** Returns the audit callback. It is a separate method so that unaudited requests are not retained by a closure. */

@@ -1,6 +1,7 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
+import { withinQuota } from '../load/read-quota.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../state/share-limits.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -35,7 +36,11 @@ export async function shareFetch(
   checkTopicNames(topics)
   const maxRecords = checkRange(request, 'maxRecords', maxRecordsDefault, shareRecordsPerFetchMax)
   const lockMs = lockMsOf(request)
-  const maxBytes = Math.min(request.maxBytes ?? maxBytesDefault, settings.fetchBytesMax)
+  const maxBytes = withinQuota(
+    call.quota,
+    request.maxBytes ?? maxBytesDefault,
+    settings.fetchBytesMax,
+  )
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const format = readFormat(request, caller.kafkaCodecs)
   const abort = registerFetch(caller, memberKey(name, memberId))

@@ -21,6 +21,7 @@ import type { AcquiredRun } from './share-delivery.ts'
 import { demandOf } from './share-demand.ts'
 import { keepAlive, msUntilKeepalive } from './share-keepalive.ts'
 import { watchLosses } from './share-losses.ts'
+import { throttleAcquisitions } from './share-throttle.ts'
 
 /** Backoff before polling again when records looked available but none could be acquired. */
 const emptyPauseMs = 20
@@ -70,6 +71,7 @@ export async function pollShareGroup(
   const demand = demandOf(broker)
   const startMs = context.broker.clock.now()
   const deadline = startMs + waitMs
+  const resumeAt = throttleAcquisitions(broker.clock, caller, call, lease.lockMs)
   if (broker.shareGroup(name) === undefined) await broker.fresh()
   for (;;) {
     caller.access?.require('group', name, 'read')
@@ -87,7 +89,7 @@ export async function pollShareGroup(
     // In-flight acquisitions may take everything that is available.
     const hasUnclaimed = (): boolean =>
       found.reduce((sum, state) => sum + available(state), 0) > demand.pending(name)
-    if (hasUnclaimed()) {
+    if (broker.clock.now() >= resumeAt && hasUnclaimed()) {
       const reservation = caller.output.reserve(call, Math.max(maxBytes, 1))
       if (reservation !== undefined) await reservation
       // A departing member must not lock records that it will never receive.
@@ -113,7 +115,8 @@ export async function pollShareGroup(
       msUntilNextExpiry(context, group, active()),
       Math.max(emptyPauseMs, msUntilKeepalive(context, group)),
     )
-    const pauseMs = found.length > 0 ? emptyPauseMs : waitMsMax
+    const pauseMs =
+      found.length > 0 ? Math.max(emptyPauseMs, Math.min(waitMsMax, resumeAt - now)) : waitMsMax
     await appendOrTimeout(context, caller, [], pauseMs, wake => {
       signal.addEventListener('abort', wake)
       const stopAbort = (): void => signal.removeEventListener('abort', wake)

@@ -2,6 +2,7 @@
 // control, metrics and the audit log apply as if the client had sent them.
 
 import { abortable } from '../../../wire/async/abortable.ts'
+import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
 import { responseBudgetOf } from '../../gateway/http/http-caller.ts'
 import { throttleCheckMs } from '../../gateway/inbound.ts'
@@ -52,15 +53,23 @@ export function requesterFor(
     return Math.max(...throttleKinds.map(kind => account.debtMs(kind, clock.now())))
   }
 
-  return async (op, fields, signal) => {
+  const request: Requester = async (op, fields, signal) => {
+    // Later debt of the principal's other connections must not starve the statement.
+    const resumeAt = clock.now() + throttleMs()
     for (;;) {
       signal?.throwIfAborted()
       check()
-      const waitMs = throttleMs()
+      const waitMs = Math.min(throttleMs(), resumeAt - clock.now())
       if (waitMs <= 0) return abortable(send(op, fields), signal)
       await clock.sleep(Math.min(waitMs, throttleCheckMs), signal)
     }
   }
+  // Concurrent reads of many partitions would each take seconds of the quota at once.
+  const reads = new SerialQueue()
+  return (op, fields, signal) =>
+    op === 'fetch' && account.readQuota !== undefined
+      ? reads.run(() => request(op, fields, signal))
+      : request(op, fields, signal)
 }
 
 /** It has its own lanes and response budget: those of the connection may be waiting for the statement's result. */

@@ -2,6 +2,7 @@
 
 import { type KeyRange, rangeOfKey, tableLimits } from '../../../wire/tables.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
+import { withinQuota } from '../../load/read-quota.ts'
 import type { Call, Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { checkListLimit } from '../../service/validation.ts'
@@ -59,7 +60,11 @@ export async function lookup(
   const read = (keys: KeyRange): Page | undefined =>
     unexpired.filter(
       key === undefined
-        ? machine.range(topic.id, keys, { reverse, limit, bytesMax })
+        ? machine.range(topic.id, keys, {
+            reverse,
+            limit,
+            bytesMax: withinQuota(call.quota, bytesMax),
+          })
         : pageOf(machine.get(topic.id, key)),
     )
   let found = read(range)

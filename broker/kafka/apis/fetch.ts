@@ -7,6 +7,7 @@ import type { ResponseOf } from '../../../wire/kafka/codec/api.ts'
 import { fetch as api } from '../../../wire/kafka/messages/records.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { visibleEnd } from '../../engine/read/read-plan.ts'
+import { withinQuota } from '../../load/read-quota.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { lastStableOffset, type PartitionState } from '../../state/topics/topics.ts'
 import { defineHandler, type RequestContext, reportError } from '../api-handler.ts'
@@ -74,7 +75,7 @@ class Fetch {
 
   constructor(ctx: RequestContext, request: FetchRequest, session: FetchSession, now: number) {
     const { fetchBytesMax, fetchWaitMsMax } = ctx.context.settings
-    const maxBytes = Math.min(request.maxBytes, fetchBytesMax)
+    const maxBytes = withinQuota(ctx.call.quota, request.maxBytes, fetchBytesMax)
     const waitMs = Math.min(request.maxWaitMs, fetchWaitMsMax)
     this.ctx = ctx
     this.clock = ctx.context.broker.clock

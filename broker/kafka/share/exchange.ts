@@ -7,6 +7,7 @@ import { allSliced, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { RequestOf } from '../../../wire/kafka/codec/api.ts'
 import type { shareFetch } from '../../../wire/kafka/messages/share.ts'
+import { withinQuota } from '../../load/read-quota.ts'
 import { appendOrTimeout } from '../../service/fetch.ts'
 import { groupSettings } from '../../service/group-config.ts'
 import { toClientError } from '../../service/request-pipeline.ts'
@@ -195,7 +196,7 @@ export class ShareExchange {
         group,
         memberId,
         maxRecords: Math.min(request.maxRecords, shareRecordsPerFetchMax),
-        maxBytes: Math.min(request.maxBytes, context.settings.fetchBytesMax),
+        maxBytes: withinQuota(call.quota, request.maxBytes, context.settings.fetchBytesMax),
         lockMs,
         kafka: { wholeBatches: request.acquireMode === batchOptimizedMode, locksMax, uncommitted },
       },

@@ -14,6 +14,7 @@ import type { BatchWindow, OffsetRange } from '../../engine/read/batch-window.ts
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
 import { sizeOf } from '../../engine/read/read-plan.ts'
 import { readPage } from '../../engine/read/read-range.ts'
+import { withinQuota } from '../../load/read-quota.ts'
 import {
   endOf,
   type IndexEntry,
@@ -141,7 +142,7 @@ async function scanWindow(
   const window = await runSliced(
     broker.plannedReads.window(scans, {
       isReverse,
-      bytesMax: windowBytesMax,
+      bytesMax: withinQuota(call.quota, windowBytesMax),
       batchesMax: windowBatchesMax,
       recordsMax: matcher === undefined ? matchesMax : Number.POSITIVE_INFINITY,
       rangeRecordsMax: matcher === undefined ? limit : Number.POSITIVE_INFINITY,

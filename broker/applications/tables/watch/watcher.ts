@@ -75,6 +75,8 @@ export class Watcher implements PushSource, ChangeListener {
   private queuedBytes = 0
   /** Undefined from an overflow until the watcher can push again. */
   private queueFrom: number | undefined
+  /** The changes that the quota has kept out of the last push. */
+  private rest: Pick<Push, 'changes' | 'position'> | undefined
   private isReading = false
   private isEnded = false
 
@@ -129,10 +131,16 @@ export class Watcher implements PushSource, ChangeListener {
   pump(): void {
     this.boundQueue()
     const isIdle = this.isAtTail && this.queue.length === 0 && !this.owesPosition
-    if (this.isReading || isIdle || this.credit <= 0) return
+    if (this.isReading || (isIdle && this.rest === undefined) || this.credit <= 0) return
     this.guard(() => {
       if (!this.mayPush) {
         this.options.scheduler.pumpLater(this)
+        return
+      }
+      if (this.rest !== undefined) {
+        const bytes = this.push({ ...this.rest, reset: false })
+        this.watchers.context.stats.fetched(this.options.topic.name, 0, bytes)
+        this.options.scheduler.pumpSoon(this)
         return
       }
       // Queueing starts before the reads do, or a watcher of a busy table would never reach the end of the log.
@@ -176,7 +184,12 @@ export class Watcher implements PushSource, ChangeListener {
     const { topic, caller } = this.options
     const keys = unsent instanceof Uint8Array ? { key: unsent } : { range: unsent }
     const request = { table: topic.name, topicId: topic.id, ...keys }
-    const call: Call = { parkedMs: 0, readBytes: 0, reservedBytes: 0 }
+    const call: Call = {
+      parkedMs: 0,
+      readBytes: 0,
+      reservedBytes: 0,
+      quota: this.options.scheduler.quota,
+    }
     try {
       const { rows, end, more } = await lookup(this.watchers.context, request, caller, call)
       const reset = unsent === this.rows
@@ -223,11 +236,22 @@ export class Watcher implements PushSource, ChangeListener {
   }
 
   private send(changes: readonly Change[], isComplete: boolean, reset: boolean): number {
-    const { topic, send } = this.options
+    const { topic } = this.options
     if (isComplete) this.reported = this.next
     this.owesPosition = !isComplete
     const position = isComplete ? positionOf(topic, this.next) : undefined
-    const bytes = send({ reset, changes, position })
+    return this.push({ reset, changes, position })
+  }
+
+  private push(all: Push): number {
+    const { scheduler, send } = this.options
+    const { changes, position } = all
+    const count = countWithin(changes, scheduler.quota?.bytesMax)
+    this.rest = count < changes.length ? { changes: changes.slice(count), position } : undefined
+    if (this.rest !== undefined) scheduler.pumpSoon(this)
+    const bytes = send(
+      this.rest ? { ...all, changes: changes.slice(0, count), position: undefined } : all,
+    )
     this.credit -= bytes
     return bytes
   }
@@ -257,4 +281,15 @@ export class Watcher implements PushSource, ChangeListener {
     if (error.code === 'AUTHORIZATION_FAILED') caller.reportDenied('watch', error)
     onError(error)
   }
+}
+
+/** How many of the first changes fit, but at least one. */
+function countWithin(changes: readonly Change[], bytesMax: number | undefined): number {
+  if (bytesMax === undefined) return changes.length
+  let bytes = 0
+  for (const [i, change] of changes.entries()) {
+    bytes += sizeOf(change)
+    if (bytes > bytesMax && i > 0) return i
+  }
+  return changes.length
 }
