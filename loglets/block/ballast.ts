@@ -1,7 +1,8 @@
 // Reserves headroom in an object store with a quota. The S3 API does not report free space, so the space is taken in
 // advance by objects without meaning, which can be deleted when the store rejects writes.
 //
-//   reserve/NN   256 KiB to 8 MiB each, growing with NN; 64 MiB in total
+//   reserve/NN     256 KiB to 8 MiB each, growing with NN; 64 MiB in total
+//   reserve/full   tells other processes that the missing ballast was released
 //
 // Any process may create and delete them at any time.
 
@@ -9,6 +10,7 @@ import { type BlockStore, StoreError } from './block-store.ts'
 
 const prefix = 'reserve/'
 const probeKey = `${prefix}probe`
+const fullKey = `${prefix}full`
 const pieces = Array.from({ length: 16 }, (_, i) => ({
   key: prefix + String(i).padStart(2, '0'),
   bytes: Math.min(8 << 20, (256 << 10) << (i >> 1)),
@@ -27,31 +29,37 @@ export function isStoreFull(error: unknown): boolean {
 }
 
 /**
- * Grows or shrinks the ballast to `bytes`. With `spareBytes`, it first tests in one request that the store has space
- * for the missing part and that much more, so that a failed attempt takes no headroom.
+ * Grows or shrinks the ballast to `bytes`. If the store was full, for this process or another, one request first tests
+ * that the missing part and `spareBytes` fit, so that a failed attempt takes no headroom.
  * @returns false if the store is full
  */
 export async function resizeBallast(
   store: BlockStore,
   bytes: number,
-  spareBytes = 0,
+  { spareBytes, wasFull }: { readonly spareBytes: number; readonly wasFull: boolean },
 ): Promise<boolean> {
-  const stored = await store.list(prefix, { limit: pieces.length + 1 })
+  const stored = await storedKeys(store)
   const wanted = piecesWithin(bytes)
-  const surplus = stored.filter(key => !wanted.some(piece => piece.key === key))
+  const surplus = stored.filter(key => key !== fullKey && !wanted.some(piece => piece.key === key))
   if (surplus.length > 0) await store.remove(surplus)
   const missing = wanted.filter(({ key }) => !stored.includes(key))
-  try {
-    if (spareBytes > 0) {
-      await store.create(probeKey, zeros(totalBytes(missing) + spareBytes))
-      await store.remove([probeKey])
+  if (wasFull || stored.includes(fullKey)) {
+    if (!(await tryCreate(store, probeKey, totalBytes(missing) + spareBytes))) {
+      if (!stored.includes(fullKey)) await tryCreate(store, fullKey, 0)
+      return false
     }
-    for (const piece of missing) await store.create(piece.key, zeros(piece.bytes))
-    return true
-  } catch (error) {
-    if (isStoreFull(error)) return false
-    throw error
+    await store.remove([probeKey, fullKey])
   }
+  for (const piece of missing) {
+    if (await tryCreate(store, piece.key, piece.bytes)) continue
+    await releaseBallast(store)
+    return false
+  }
+  return true
+}
+
+export async function removeBallast(store: BlockStore): Promise<void> {
+  await store.remove(await storedKeys(store))
 }
 
 /**
@@ -59,11 +67,12 @@ export async function resizeBallast(
  * @returns the bytes freed
  */
 export async function releaseBallast(store: BlockStore): Promise<number> {
-  const keys = await store.list(prefix, { limit: pieces.length + 1 })
+  const keys = await storedKeys(store)
   const kept = pieces.filter(({ key }) => keys.includes(key))
   const released: Piece[] = []
   while (totalBytes(released) < totalBytes(kept)) released.push(...kept.splice(-1))
   if (released.length > 0) await store.remove(released.map(({ key }) => key))
+  await tryCreate(store, fullKey, 0)
   return totalBytes(released)
 }
 
@@ -75,7 +84,21 @@ function totalBytes(some: readonly Piece[]): number {
   return some.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-function zeros(bytes: number): readonly Uint8Array[] {
-  const chunk = new Uint8Array(256 << 10)
-  return Array.from({ length: Math.ceil(bytes / chunk.length) }, () => chunk)
+function storedKeys(store: BlockStore): Promise<readonly string[]> {
+  return store.list(prefix, { limit: pieces.length + 2 })
+}
+
+/** @returns false if the store is full */
+async function tryCreate(store: BlockStore, key: string, bytes: number): Promise<boolean> {
+  const zeros = new Uint8Array(256 << 10)
+  try {
+    await store.create(
+      key,
+      Array.from({ length: Math.ceil(bytes / zeros.length) }, () => zeros),
+    )
+    return true
+  } catch (error) {
+    if (isStoreFull(error)) return false
+    throw error
+  }
 }

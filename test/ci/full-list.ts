@@ -96,7 +96,7 @@ const fixedParts: TestList = {
   faults: {
     workers: 1,
     files: longFiles({
-      acceptance: 'acceptance http-writers parallel-disks table-chaos zookeeper-chaos',
+      acceptance: 'acceptance full-log http-writers parallel-disks table-chaos zookeeper-chaos',
     }),
     programs: [
       ['acceptance/table-chaos', '--rounds', '1', '--seed', '1'],

@@ -149,7 +149,9 @@ function prepare(
   }
   return {
     batches,
-    onlyDeletes: request.tables.every(({ writes = [] }) => writes.every(w => w.value === null)),
+    onlyDeletes: request.tables.every(({ writes = [] }) =>
+      writes.every(w => w.value === undefined),
+    ),
     conditions: conditions && conditionsOf(tableState, conditions, checkedRows(conditions)),
   }
 }

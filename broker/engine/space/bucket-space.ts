@@ -1,7 +1,12 @@
 // The watermark of a log in a bucket with a quota (loglets/block/ballast.ts). A broker whose write is refused rejects
 // its producers and releases ballast. It accepts them again once the whole ballast fits, with space to spare.
 
-import { ballastBytes, releaseBallast, resizeBallast } from '../../../loglets/block/ballast.ts'
+import {
+  ballastBytes,
+  releaseBallast,
+  removeBallast,
+  resizeBallast,
+} from '../../../loglets/block/ballast.ts'
 import type { BlockStore } from '../../../loglets/block/block-store.ts'
 import { graceMsDefault } from '../../../loglets/block/markers.ts'
 import type { Clock } from '../../../loglets/ports/ports.ts'
@@ -71,18 +76,19 @@ export class BucketSpace {
     const wasFull = this.isFull
     // A log whose size varies must not rewrite its ballast each time.
     const bytes = wasFull || target < this.ballast / 4 ? target : Math.max(target, this.ballast)
-    const fits = await resizeBallast(store, bytes, wasFull ? spareBytesMin + target / 8 : 0)
+    const fits = await resizeBallast(store, bytes, {
+      spareBytes: spareBytesMin + target / 8,
+      wasFull,
+    })
     this.checkedAt = clock.now()
     this.liveBytesMax = live
     this.probes = fits ? 0 : this.probes + 1
-    if (fits) {
-      this.ballast = bytes
-      this.isFull = this.needsRelease
-    } else if (!wasFull) this.onRefused()
+    if (fits) this.ballast = bytes
+    this.isFull = !fits || this.needsRelease
   }
 
   /** Deletes the ballast, once the log has moved elsewhere. */
   async remove(): Promise<void> {
-    if (this.ballast > 0 || this.isFull) await resizeBallast(this.options.store, 0)
+    if (this.ballast > 0 || this.isFull) await removeBallast(this.options.store)
   }
 }

@@ -20,6 +20,10 @@ export class Headroom {
     this.clock = clock
   }
 
+  get isFull(): boolean {
+    return this.gate.isFull
+  }
+
   /** Whether less than twice the watermark is free. */
   get isLow(): boolean {
     const { space, isFull } = this.gate

@@ -50,7 +50,7 @@ export class Relocation {
    */
   private resumeAtBytes = 0
   /** The log bytes per live byte that relocation does not free, such as headers, as of the last complete run. */
-  private overheadRatio = 0
+  private overheadRatio: number | undefined
   /** Bytes copied since the last trim. */
   private untrimmedBytes = 0
 
@@ -98,6 +98,8 @@ export class Relocation {
       reachedTarget =
         logBytes - free <= this.sizeLimit(stopFraction) &&
         !this.needsSpace(free - chunk.bytes, 1 / 2)
+      // A trim frees only whole files, so a full log is cleaned until it really has space.
+      reachedTarget &&= this.options.headroom?.isFull !== true
       if (reachedTarget) break
       moved.batches++
       moved.bytes += location.entry.length
@@ -159,8 +161,12 @@ export class Relocation {
     const { headroom, log, machine } = this.options
     if (headroom?.isLow !== true) return false
     const { meter, topics } = machine
+    // Earlier releases wrote files larger than a small disk, which a few live batches can keep from being deleted.
+    const mayPinFile = this.overheadRatio === undefined && log.trimPoint > 0
+    if (mayPinFile && headroom.isFull && topics.bytes < headroom.stepBytes) return true
     const rounding = meter.estimateBelow(log.trimPoint) - meter.below(log.trimPoint)
-    const dead = this.logBytes - rounding - topics.bytes * (1 + this.overheadRatio) - freedBytes
+    const dead =
+      this.logBytes - rounding - topics.bytes * (1 + (this.overheadRatio ?? 0)) - freedBytes
     return dead >= fraction * headroom.relocationBytes(this.logBytes)
   }
 
