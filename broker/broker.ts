@@ -32,6 +32,7 @@ import { Healer, isUnavailable } from './engine/healer.ts'
 import {
   corruptionFindings,
   logFindings,
+  stallFindings,
   storeFindings,
   transactionFindings,
 } from './engine/health-findings.ts'
@@ -898,6 +899,7 @@ export class Broker {
       ...transactionFindings(this.machine, this.now),
       ...corruptionFindings(this.corruptRanges),
       ...(this.options.findings?.() ?? []),
+      ...stallFindings(this.applier, this.proposer),
       ...this.jobs.findings(),
       ...this.levels.findings(),
     ]

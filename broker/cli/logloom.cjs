@@ -35,6 +35,16 @@ const url = require('node:url')
 if (process.argv[2] === 'start')
   process.on('SIGHUP', () => setTimeout(() => process.kill(process.pid, 'SIGHUP'), 100))
 
+// Linux drops a signal to pid 1 that has no handler, so exit unless the command has installed its own.
+if (process.pid === 1) {
+  for (const signal of ['SIGINT', 'SIGTERM']) {
+    process.on(signal, (_, number) => {
+      if (process.listenerCount(signal) === 1)
+        process.exit(process.argv[2] === 'start' ? 0 : 128 + number)
+    })
+  }
+}
+
 process.env.UV_THREADPOOL_SIZE ||= '64'
 require('node:v8').setFlagsFromString('--no-allocation-site-pretenuring --no-parallel-scavenge')
 require('node:module').enableCompileCache?.()

@@ -2,7 +2,6 @@
 // calls this a disaggregated deployment.
 
 import type { Engines } from '../../loglets/backends.ts'
-import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { openBackends } from '../backends/open-backends.ts'
 import type { Settings } from '../config/settings.ts'
@@ -74,7 +73,7 @@ export async function startLogServer({
       config,
       metaStoreKind: metaStoreKindOf(config.metastore, engines),
       openStorage: storage => openDetachedMetaStore(storage, engines),
-      disk: nodeDisk(directory.path),
+      disk: logDirs.dirs.data.disk,
       directory,
       logDirs: logDirs.dirs,
       version: packageVersion(),

@@ -59,6 +59,8 @@ export class Applier {
   /** The next segment start, at or after the applied position, that has not been entered yet; -1 if there is none. */
   private boundary = -1
   private entered = -1
+  /** The position at which apply last had to wait, and since when. */
+  private waiting = { lsn: -1, since: 0 }
 
   constructor(options: ApplierOptions) {
     this.options = options
@@ -68,6 +70,18 @@ export class Applier {
 
   get tail(): number {
     return this.knownTail
+  }
+
+  /** How long apply has been behind the known tail without progress. */
+  get stalledMs(): number {
+    const { clock, machine } = this.options
+    return machine.applied === this.waiting.lsn ? clock.now() - this.waiting.since : 0
+  }
+
+  private noteWaiting(): void {
+    const { clock, machine } = this.options
+    const lsn = machine.applied
+    if (lsn < this.knownTail && lsn !== this.waiting.lsn) this.waiting = { lsn, since: clock.now() }
   }
 
   /** Reports that this broker's append was acked at `lsn`, so the log can be applied through that position. */
@@ -80,6 +94,7 @@ export class Applier {
   advance(tail: number): void {
     if (tail > this.knownTail) this.knownTail = tail
     this.runIfIdle()
+    this.noteWaiting()
   }
 
   /** Resolves once all positions below `target` are applied. */
@@ -254,6 +269,7 @@ export class Applier {
   }
 
   private progress(): void {
+    this.noteWaiting()
     const { machine, onProgress } = this.options
     const { touched, groups, shares, security, applications } = machine
     const isTouched = !touched.isEmpty || groups.touched.size > 0 || shares.touched.size > 0

@@ -3,12 +3,16 @@
 import { describeDurability, unsyncedMsOf } from '../../loglets/durability.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
-import { degraded, type Finding, noted, storageFull } from '../host/health.ts'
+import { degraded, type Finding, noted, storageFull, unavailable } from '../host/health.ts'
 import type { StateMachine } from '../state/state-machine.ts'
+import type { Applier } from './applier.ts'
 import { ownershipFindings } from './not-owner.ts'
 import type { Persister } from './persister.ts'
+import type { Proposer } from './proposer.ts'
 
 const corruptRangesShown = 10
+/** Longer than a failover or a slow sync takes. */
+const stallMs = 10_000
 /** The usual default transaction timeout of clients. */
 const defaultTimeoutMs = 60_000
 
@@ -17,6 +21,17 @@ export function storeFindings({ stalled }: Persister): readonly Finding[] {
   const text =
     'free up space in the data directory: the state cannot be stored, and writes are rejected'
   return stalled ? [storageFull(text)] : []
+}
+
+/** Reports that apply or the proposer makes no progress, whatever the cause. */
+export function stallFindings(applier: Applier, proposer: Proposer): readonly Finding[] {
+  const finding = (what: string, ms: number): Finding =>
+    unavailable(
+      `check the disks, the log's storage and the broker's log: ${what} for ${Math.floor(ms / 1000)} s`,
+    )
+  if (applier.stalledMs >= stallMs) return [finding('no log entry was applied', applier.stalledMs)]
+  if (proposer.stalledMs < stallMs) return []
+  return [{ ...finding('no write has completed', proposer.stalledMs), isServing: true }]
 }
 
 /** Reports foreign ownership, weak durability, and volatile or lost segments. */

@@ -1,5 +1,6 @@
 // Creates and binds client listeners, and maps failures to Logloom error codes.
 
+import { once } from 'node:events'
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net'
 import {
   createServer as createTlsServer,
@@ -7,18 +8,34 @@ import {
   type Server as TlsServer,
 } from 'node:tls'
 import { LogloomError } from '../../wire/errors.ts'
+import { flagName, type Settings } from '../config/settings.ts'
 import type { ConnectionLimiter } from '../load/connection-limiter.ts'
 import { type Certificate, minVersion } from '../security/certificate.ts'
 
 export const tlsHandshakeMsMax = 5000
 
-/** Checks that the address can be bound. @throws the errors of {@link listenOn} */
-export async function checkAddress(port: number, host: string): Promise<void> {
-  const server = createServer(socket => socket.destroy())
-  await listenOn(server, port, host)
-  await new Promise(resolve => {
-    server.close(resolve)
-  })
+/**
+ * Binds the client ports, and drops their connections until the returned function frees them. It is idempotent.
+ * @throws the errors of {@link listenOn}
+ */
+export async function reservePorts(settings: Settings): Promise<() => Promise<void>> {
+  const servers: Server[] = []
+  const release = async (): Promise<void> => {
+    await Promise.all(servers.splice(0).map(server => once(server.close(), 'close')))
+  }
+  try {
+    for (const setting of ['port', 'kafkaPort', 'zookeeperPort'] as const) {
+      // Binding port 0 still checks the host.
+      if (setting !== 'port' && settings[setting] <= 0) continue
+      const server = createServer(socket => socket.destroy())
+      await listenOn(server, settings[setting], settings.host, flagName(setting))
+      servers.push(server)
+    }
+  } catch (error) {
+    await release()
+    throw error
+  }
+  return release
 }
 
 /** @throws PORT_IN_USE, INVALID_CONFIG @returns the port number */

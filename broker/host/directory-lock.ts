@@ -56,12 +56,22 @@ export async function lockDirectory(path: string, onLost: () => void): Promise<(
     rmSync(unique, { force: true })
   }
   socket?.linkTo(`${file}.sock`)
+  let isRewriting = false
+  let isHeld = true
+  // A hung disk must block neither the event loop nor more than one thread.
   const heartbeat = setInterval(() => {
-    if (isTaken(file, content)) onLost()
-    else void rewrite(file, content)
+    if (isRewriting) return
+    isRewriting = true
+    void rewrite(file, content).then(isTaken => {
+      isRewriting = false
+      if (isTaken && isHeld) onLost()
+    })
   }, heartbeatMs)
   heartbeat.unref()
-  return () => release(file, content, heartbeat, socket)
+  return () => {
+    isHeld = false
+    release(file, content, heartbeat, socket)
+  }
 }
 
 function release(
@@ -190,25 +200,19 @@ function fileSystemTimeMs(path: string): number {
 /**
  * Rewrites the same bytes in place, so that readers never see a partial file. Leaves the file unchanged if it now
  * belongs to another holder. Disk errors are reported elsewhere.
+ * @returns whether it belongs to another holder
  */
-async function rewrite(file: string, text: string): Promise<void> {
+async function rewrite(file: string, text: string): Promise<boolean> {
   try {
     const handle = await open(file, 'r+')
     try {
-      if ((await handle.readFile('utf8')) === text) await handle.write(text, 0)
+      if ((await handle.readFile('utf8')) !== text) return true
+      await handle.write(text, 0)
     } finally {
       await handle.close()
     }
   } catch {}
-}
-
-function isTaken(file: string, content: string): boolean {
-  try {
-    const text = readOptional(file)
-    return text !== undefined && text !== content
-  } catch {
-    return false
-  }
+  return false
 }
 
 function linkIfAbsent(from: string, to: string): boolean {

@@ -8,7 +8,7 @@ import { dataDirId, LogDir, logletsRoot } from '../../loglets/file/log-dir.ts'
 import { LogDirs } from '../../loglets/file/log-dirs.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
-import { sleepUnless } from '../../wire/async/abortable.ts'
+import { sleepUnless, withTimeout } from '../../wire/async/abortable.ts'
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { invalidConfig } from '../config/setting-value.ts'
@@ -25,6 +25,7 @@ import {
   writeIdentity,
   writeRecords,
 } from './log-dir-files.ts'
+import { logDirChanges } from './log-dir-logger.ts'
 import { type LogDirPlan, planLogDirs } from './log-dir-plan.ts'
 import { monitorUsage } from './log-dir-usage.ts'
 import { LogThrottle } from './log-throttle.ts'
@@ -57,7 +58,8 @@ export class LogDirManager {
   /** The directories whose usage is monitored. */
   private readonly measured = new WeakSet<LogDir>()
   private readonly closing = new AbortController()
-  /** Serializes changes and refreshes. */
+  private readonly refreshing = new Map<LogDir, Promise<void>>()
+  /** Serializes changes. */
   private readonly queue = new SerialQueue()
 
   private constructor(options: LogDirManagerOptions) {
@@ -75,6 +77,8 @@ export class LogDirManager {
     options: LogDirManagerOptions,
   ): Promise<LogDirManager> {
     const manager = new LogDirManager(options)
+    // A disk can already hang during the start.
+    void logDirChanges(manager.dirs, nodeClock, options.logger, manager.closing.signal)
     try {
       await manager.configure(settings)
     } catch (error) {
@@ -122,7 +126,7 @@ export class LogDirManager {
   /** Releases the locks. Close the log first. Idempotent. */
   async close(): Promise<void> {
     this.closing.abort()
-    await this.queue.settled()
+    await Promise.allSettled([this.queue.settled(), ...this.refreshing.values()])
     for (const release of this.locks.values()) release()
     this.locks.clear()
   }
@@ -171,7 +175,7 @@ export class LogDirManager {
       this.dirs.add(dirAt(record, `${error.hint}: ${error.message}`))
       logger.error({ code: error.code, hint: error.hint }, error.message)
     }
-    await this.dirs.refresh()
+    await Promise.all(this.dirs.all.map(dir => this.refresh(dir)))
     for (const dir of this.dirs.all) {
       if (!dir.isOpen || this.measured.has(dir)) continue
       this.measured.add(dir)
@@ -226,6 +230,8 @@ export class LogDirManager {
       if (identity?.fingerprint !== fingerprint)
         writeIdentity(path, { id, store: directory.store, fingerprint })
       makeDirectory(`${path}/${logletsRoot}`)
+      // The first failed sync of a replica would end the process again. A hung one is reported once it is in use.
+      await withTimeout(nodeClock, refreshIntervalMs, nodeDisk(path).syncDir('.'), () => undefined)
       if (identity === undefined) logger.info({ id, path }, 'initialized a log directory')
     } catch (error) {
       release?.()
@@ -248,25 +254,28 @@ export class LogDirManager {
     this.records = records
   }
 
-  /** Refreshes the directories until closed, and logs each change of state. */
+  /** Refreshes the directories until closed. A hung disk does not delay the others. */
   private async monitor(): Promise<void> {
-    const { logger } = this.options
     const { signal } = this.closing
     const throttle = new LogThrottle(nodeClock)
-    const states = new Map(this.dirs.all.map(({ id, state }) => [id, state]))
     for (;;) {
       await sleepUnless(nodeClock, refreshIntervalMs, signal)
       if (signal.aborted) return
-      await this.serialize(() => this.dirs.refresh()).catch(({ message }: Error) => {
-        if (throttle.isDue) logger.warn({ error: message }, 'cannot write to a log directory')
-      })
-      for (const { id, path, state, problem } of this.dirs.all) {
-        const level = state === 'full' || state === 'offline' ? 'warn' : 'info'
-        if (state !== (states.get(id) ?? state) && this.dirs.all.length > 1)
-          logger[level]({ id, path, problem }, `a log directory is ${state}`)
-        states.set(id, state)
+      for (const dir of this.dirs.all.filter(each => !this.refreshing.has(each))) {
+        this.refresh(dir).catch(({ message: error }: Error) => {
+          if (!throttle.isDue) return
+          this.options.logger.warn({ path: dir.path, error }, 'cannot write to a log directory')
+        })
       }
     }
+  }
+
+  private refresh(dir: LogDir): Promise<void> {
+    const running =
+      this.refreshing.get(dir) ??
+      this.dirs.refreshOne(dir).finally(() => this.refreshing.delete(dir))
+    this.refreshing.set(dir, running)
+    return running
   }
 
   private serialize<T>(work: () => Promise<T>): Promise<T> {

@@ -9,8 +9,17 @@ const states: readonly unknown[] = ['online', 'full', 'cordoned', 'offline']
 
 /** The directories' last known figures. Accesses no disk. */
 export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
-  return dirs.all.map(({ id, path, state, problem, space, usedBytes, writtenBytes }) => {
-    const status = { id, path, state, writtenBytes }
+  return dirs.all.map(({ id, path, state, problem, space, usedBytes, writtenBytes, io }) => {
+    const { problem: ioProblem, pendingMs, errors: ioErrors } = io
+    const status = {
+      id,
+      path,
+      state,
+      writtenBytes,
+      ...(ioProblem !== undefined && { ioProblem }),
+      ...(pendingMs >= 1000 && { ioPendingMs: Math.floor(pendingMs) }),
+      ...(ioErrors > 0 && { ioErrors }),
+    }
     if (problem !== undefined) return { ...status, problem }
     return {
       ...status,
@@ -20,10 +29,10 @@ export function describeLogDirs(dirs: LogDirs): readonly LogDirStatus[] {
   })
 }
 
-/** Full and offline directories. `node` names their cluster node. */
+/** Full, offline, hung and failing directories. `node` names their cluster node. */
 export function logDirFindings(dirs: readonly LogDirStatus[], node?: string): readonly Finding[] {
   const suffix = node === undefined ? '' : ` (node ${node})`
-  return dirs.flatMap(({ id, path, state, problem }) => {
+  return dirs.flatMap(({ id, path, state, ioProblem, problem = ioProblem }) => {
     if (problem !== undefined) return [degraded(problem + suffix)]
     // The data directory has findings of its own, since it also holds the state.
     if (state !== 'full' || id === dataDirId) return []
@@ -43,11 +52,14 @@ export function parseLogDirs(values: readonly unknown[]): readonly LogDirStatus[
       totalBytes = 0,
       freeBytes = 0,
       usedBytes = 0,
+      ioProblem = '',
+      ioPendingMs = 0,
+      ioErrors = 0,
     } = dir
     return (
       states.includes(dir.state) &&
-      [id, path, problem].every(text => typeof text === 'string') &&
-      [writtenBytes, totalBytes, freeBytes, usedBytes].every(Number.isFinite)
+      [id, path, problem, ioProblem].every(text => typeof text === 'string') &&
+      [writtenBytes, totalBytes, freeBytes, usedBytes, ioPendingMs, ioErrors].every(Number.isFinite)
     )
   })
 }

@@ -54,6 +54,18 @@ export function logDirMetrics(families: Families, sources: LogDirSources): void 
     labels,
     rows(dir => dir.usedBytes),
   )
+  families.gauge(
+    'logloom_log_dir_io_pending_seconds',
+    'Age of the oldest pending I/O call in the directory; 0 below one second',
+    labels,
+    rows(({ ioPendingMs = 0 }) => ioPendingMs / 1000),
+  )
+  families.counter(
+    'logloom_log_dir_io_errors_total',
+    'Failed I/O calls in the directory',
+    labels,
+    rows(({ ioErrors = 0 }) => ioErrors),
+  )
   families.counter(
     'logloom_log_dir_written_bytes_total',
     'Bytes appended to the log directory and synced',

@@ -4,7 +4,6 @@
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import type { Broker } from '../broker.ts'
 import type { ReplicaCount } from '../cluster/segment-replicas.ts'
-import { diskSpace } from '../host/disk-space.ts'
 import type { MetricRegistry } from '../load/metric-registry.ts'
 import { type GatewayStats, latencyBuckets } from '../load/stats.ts'
 import type { AuthFailures } from '../security/authenticator.ts'
@@ -146,14 +145,16 @@ function nodeMetrics(families: Families, options: MetricsOptions): void {
     )
   }
   if (dataPath === undefined) return
+  // The last measurement, since a scrape must not wait for a hung disk.
+  const dataDir = () => options.logDirs?.().find(({ path }) => path === dataPath)
   families.scalarGauge(
     'logloom_storage_disk_free_bytes',
     'Free space on the data disk',
-    () => diskSpace(dataPath)?.free,
+    () => dataDir()?.freeBytes,
   )
   families.scalarGauge(
     'logloom_storage_disk_total_bytes',
     'Size of the data disk',
-    () => diskSpace(dataPath)?.total,
+    () => dataDir()?.totalBytes,
   )
 }

@@ -2,8 +2,8 @@
 
 import { existsSync } from 'node:fs'
 import type { Sequencing } from '../../loglets/block/sequencing.ts'
+import type { LogDir } from '../../loglets/file/log-dir.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
-import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { abortable } from '../../wire/async/abortable.ts'
 import { retry } from '../../wire/async/backoff.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -28,7 +28,6 @@ import type { Settings } from '../config/settings.ts'
 import type { BrokerOptions } from '../engine/broker-options.ts'
 import { localStatePosition } from '../engine/checkpoints/load-state.ts'
 import type { Application } from '../gateway/application.ts'
-import { checkAddress } from '../gateway/listen-on.ts'
 import type { Job } from '../host/background-jobs.ts'
 import { BootClock } from '../host/boot-clock.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
@@ -97,7 +96,7 @@ const stateRetryMs = 500
 const backendCheckMs = 1000
 
 /** Whether a broker on this directory has ever reached its log. */
-export function hasState({ path }: DataDirectory): boolean {
+export function hasState({ path }: Pick<DataDirectory, 'path'>): boolean {
   return existsSync(`${path}/${storeDir}`)
 }
 
@@ -116,8 +115,6 @@ export async function openCore(
   const logDirs = directory && (await openLogDirs(settings, directory, { logger, onFatal }))
   cleanups.push(async () => logDirs?.close())
   const logDirStatus = (): readonly LogDirStatus[] => (logDirs ? describeLogDirs(logDirs.dirs) : [])
-  // Check the port first; otherwise the node would join the cluster, fail and leave on every restart.
-  if (config !== undefined) await checkAddress(settings.port, settings.host)
   const cluster =
     config &&
     (await joinCluster(config, directory, logDirs, backends, {
@@ -137,9 +134,9 @@ export async function openCore(
   if (cluster !== undefined && logDirs !== undefined) serveCordon(cluster.net, logDirs)
   if (cluster !== undefined) await onCluster?.(cluster)
   const nodeId = cluster?.self ?? directory?.nodeId ?? 'memory'
-  const disk = directory === undefined ? ephemeralDisk() : nodeDisk(directory.path)
+  const disk = logDirs?.dirs.data.disk ?? ephemeralDisk()
   const backendLoglets = backends.createLogletProviders(cluster && sequencingIn(cluster))
-  const applied = directory === undefined ? 0 : await statePosition(directory)
+  const applied = logDirs === undefined ? 0 : await statePosition(logDirs.dirs.data)
   const host = { settings, directory, logDirs, disk, applied, logger, onFatal }
   const { log, probe, cordon, monitor, readOnly } = await (settings.readOnly
     ? openReadOnlyLog(settings, backends, backendLoglets, logger)
@@ -151,7 +148,7 @@ export async function openCore(
   // A node that has run before keeps a token that it had to regenerate.
   if (sharedToken?.created === true)
     reconcileNewToken(sharedToken, isNew ? nodesWithOtherToken(cluster, sharedToken) : [], logger)
-  const store = directory === undefined ? new MemoryStore() : await openStore(directory)
+  const store = logDirs === undefined ? new MemoryStore() : await openStore(logDirs.dirs.data)
   cleanups.push(() => store.close())
   const bootClock = directory === undefined ? undefined : new BootClock(directory.path, disk)
   const expectedTime = bootClock?.time
@@ -280,7 +277,7 @@ async function joinCluster(
       key: 'data',
     })
   rejectCopyWithMetaStore(directory, config)
-  const disk = nodeDisk(directory.path)
+  const { disk } = manager.dirs.data
   const metaStoreKind = metaStoreKindOf(config.metastore, backends)
   const standaloneLog = config.isDiscovered
     ? undefined
@@ -314,18 +311,20 @@ export function openNode(options: BrokerOptions, logger: BrokerLogger): Promise<
 }
 
 /** Creates no state store: see {@link hasState}. */
-async function statePosition(directory: DataDirectory): Promise<number> {
+async function statePosition(directory: LogDir): Promise<number> {
   const store = hasState(directory) ? await openStore(directory) : undefined
   try {
-    return await localStatePosition(store, { disk: nodeDisk(directory.path), checkpointsDir })
+    return await localStatePosition(store, { disk: directory.disk, checkpointsDir })
   } finally {
     await store?.close()
   }
 }
 
-async function openStore(directory: DataDirectory): Promise<StateStore> {
+async function openStore({ path, io }: LogDir): Promise<StateStore> {
   const { openLmdbStore } = await import('../state/store/lmdb-store.ts')
-  return openLmdbStore(makeDirectory(`${directory.path}/${storeDir}`))
+  return openLmdbStore(makeDirectory(`${path}/${storeDir}`), work =>
+    io.track('commit', storeDir, work),
+  )
 }
 
 /** On a disk that an earlier release has filled, the store's preallocated space is all that a start can use. */

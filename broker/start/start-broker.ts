@@ -17,6 +17,7 @@ import { resolveSettings, type Settings } from '../config/settings.ts'
 import { routableAddress } from '../config/storage-defaults.ts'
 import type { Application } from '../gateway/application.ts'
 import { Gateway } from '../gateway/gateway.ts'
+import { reservePorts } from '../gateway/listen-on.ts'
 import { type Membership, noCluster, readOnlyOwner } from '../host/cluster-file.ts'
 import { type DataDirectory, openDataDirectory } from '../host/data-directory.ts'
 import type { LogDirSettings } from '../host/log-dir-manager.ts'
@@ -34,7 +35,7 @@ import { withoutOldLog } from './old-deployment.ts'
 import { hasState, openCore } from './open-core.ts'
 import { resetReadOnlyDirectory } from './read-only-log.ts'
 import { startWithRestarts } from './restart.ts'
-import { toLogloomError } from './startup-errors.ts'
+import { retryReadErrors, toLogloomError } from './startup-errors.ts'
 import { stopBroker } from './stop-broker.ts'
 import { storeNodeIds } from './store-node-ids.ts'
 
@@ -92,7 +93,11 @@ export function startBrokerWith(
 ): Promise<RunningBroker> {
   const lastRun: LastRun = {}
   return startWithRestarts(
-    (changed, onFatal) => startOnce({ ...options, ...changed, onFatal }, applications, lastRun),
+    (changed, onFatal) =>
+      retryReadErrors(
+        () => startOnce({ ...options, ...changed, onFatal }, applications, lastRun),
+        options.logger ?? silent,
+      ),
     options.onFatal ?? throwLater,
     options.logger ?? silent,
   )
@@ -210,6 +215,10 @@ async function start(
     for (const cert of certificates()) cert.reload()
   }
   onCertificates(reloadCertificates)
+  // A start that cannot listen must not fence a running broker, move a log or join a cluster.
+  const releasePorts = await reservePorts(settings)
+  cleanups.push(releasePorts)
+  if (config === undefined) await releasePorts()
   await prepare()
   let services: Gateway['services'] | undefined
   const core = await openCore(
@@ -228,6 +237,8 @@ async function start(
       onCluster: async node => {
         peerCertificate = node.certificate
         lastRun.incarnation = node.incarnation
+        // Such a node fences nothing, and TCP probes must fail while it waits for a quorum.
+        if (config?.isDiscovered !== true) await releasePorts()
       },
       logger,
       onFatal,
@@ -299,6 +310,7 @@ async function start(
     },
   })
   services = gateway.services
+  await releasePorts()
   const port = await gateway.listen()
   const stopping = new AbortController()
   const history = new LoadHistory(gatewayStats.meter, { chain: log.chain, cluster }, broker.clock)

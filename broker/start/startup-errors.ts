@@ -7,13 +7,18 @@ import {
   LogletSpecError,
   LogletUnavailableError,
 } from '../../loglets/contract.ts'
+import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { ForeignMetaStoreError } from '../../loglets/metastore/cluster-metastore.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { ForeignSealError } from '../../loglets/virtual-log/foreign-seal.ts'
 import { AddressOccupiedError } from '../../loglets/virtual-log/occupied.ts'
 import { NotOwnerError } from '../../loglets/virtual-log/ownership.ts'
+import { retry } from '../../wire/async/backoff.ts'
 import { type ErrorCode, LogloomError } from '../../wire/errors.ts'
 import { notOwner } from '../engine/not-owner.ts'
 import { isOutOfFiles, tooManyFiles } from '../host/file-limit.ts'
+import { LogThrottle } from '../host/log-throttle.ts'
+import type { BrokerLogger } from '../host/logger.ts'
 
 type Translation = readonly [new (...args: never[]) => Error, ErrorCode, hint?: string]
 
@@ -52,4 +57,25 @@ export function toLogloomError(cause: unknown): unknown {
   if (code === 'ENOSPC') return translate('STORAGE_FULL')
   const isUnwritable = code === 'EACCES' || code === 'EROFS' || code === 'EPERM'
   return isUnwritable ? translate('DATA_DIR_UNWRITABLE') : cause
+}
+
+/** Repeats a start while it fails to read a file, as it waits for a storage backend. */
+export function retryReadErrors<T>(start: () => Promise<T>, logger: BrokerLogger): Promise<T> {
+  const throttle = new LogThrottle(nodeClock)
+  return retry(start, {
+    backoff: { baseMs: 250, maxMs: 5000 },
+    sleep: ms => nodeClock.sleep(ms),
+    shouldRetry: error => {
+      const cause = readErrorIn(error)
+      if (cause !== undefined && throttle.isDue) {
+        logger.warn({ error: cause.message, hint: 'check the disk' }, 'waiting for a readable disk')
+      }
+      return cause !== undefined
+    },
+  })
+}
+
+function readErrorIn(error: unknown): Error | undefined {
+  if (isIoError(error) && error.syscall === 'read') return error
+  return error instanceof Error ? readErrorIn(error.cause) : undefined
 }

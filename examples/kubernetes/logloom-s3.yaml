@@ -46,7 +46,7 @@ spec:
       automountServiceAccountToken: false
       # Service links would set LOGLOOM_PORT, which is a broker setting.
       enableServiceLinks: false
-      # Longer than the broker's drainMs, 10 s, plus its last checkpoint.
+      # Longer than preStop and the broker's drainMs, 10 s, plus its last checkpoint.
       terminationGracePeriodSeconds: 60
       securityContext:
         runAsNonRoot: true
@@ -107,6 +107,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
+          # Services keep sending connections for a moment after the pod begins to terminate.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, '5'] }
           resources:
             requests: { cpu: '1', memory: 2Gi, ephemeral-storage: 20Gi }
             limits: { memory: 2Gi }

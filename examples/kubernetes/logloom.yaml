@@ -53,7 +53,7 @@ spec:
       automountServiceAccountToken: false
       # Service links would set LOGLOOM_PORT, which is a broker setting.
       enableServiceLinks: false
-      # Longer than the broker's drainMs, 10 s.
+      # Longer than preStop and the broker's drainMs, 10 s.
       terminationGracePeriodSeconds: 30
       securityContext:
         runAsNonRoot: true
@@ -111,6 +111,10 @@ spec:
             periodSeconds: 10
             timeoutSeconds: 10
             failureThreshold: 6
+          # Services keep sending connections for a moment after the pod begins to terminate.
+          lifecycle:
+            preStop:
+              exec: { command: [sleep, '5'] }
           resources:
             requests: { cpu: '1', memory: 2Gi }
             limits: { memory: 2Gi }

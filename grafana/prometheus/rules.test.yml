@@ -377,7 +377,25 @@ tests:
         values: '1x90'
       - series: 'logloom_log_dir_online{instance="a:1",node="n1",path="/mnt/b"}'
         values: '0x90'
+      - series: 'logloom_log_dir_io_pending_seconds{instance="a:1",node="n1",path="/mnt/a"}'
+        values: '0 0 0 0 0 45'
+      - series: 'logloom_log_dir_io_errors_total{instance="a:1",node="n1",path="/mnt/a"}'
+        values: '0 0 0 0 3 3'
     alert_rule_test:
+      - alertname: LogloomDiskHung
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
+            exp_annotations:
+              summary: 'I/O in /mnt/a on node n1 has been pending for 45s'
+              runbook_url: docs/metrics.md#logloomdiskhung
+      - alertname: LogloomDiskErrors
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels: { severity: critical, instance: 'a:1', node: n1, path: /mnt/a }
+            exp_annotations:
+              summary: 'I/O in /mnt/a on node n1 is failing'
+              runbook_url: docs/metrics.md#logloomdiskerrors
       - alertname: LogloomDiskFull
         eval_time: 5m
         exp_alerts:

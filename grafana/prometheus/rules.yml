@@ -79,7 +79,7 @@ groups:
           summary: '{{ $labels.instance }} is failing {{ $value }} requests per second'
           runbook_url: docs/metrics.md#logloomrequesterrors
       - alert: LogloomDiskFull
-        expr: '(logloom_log_dir_free_bytes or on (job, instance) logloom_storage_disk_free_bytes) < 1e9'
+        expr: '(logloom_log_dir_free_bytes or on (job, instance) logloom_storage_disk_free_bytes) < 1.5e9'
         for: 1m
         labels:
           severity: critical
@@ -102,6 +102,22 @@ groups:
         annotations:
           summary: 'the log directory {{ $labels.path }} on node {{ $labels.node }} is offline'
           runbook_url: docs/metrics.md#logloomlogdiroffline
+      - alert: LogloomDiskHung
+        expr: 'logloom_log_dir_io_pending_seconds > 10'
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'I/O in {{ $labels.path }} on node {{ $labels.node }} has been pending for {{ $value | humanizeDuration }}'
+          runbook_url: docs/metrics.md#logloomdiskhung
+      - alert: LogloomDiskErrors
+        expr: 'increase(logloom_log_dir_io_errors_total[5m]) > 0'
+        for: 0m
+        labels:
+          severity: critical
+        annotations:
+          summary: 'I/O in {{ $labels.path }} on node {{ $labels.node }} is failing'
+          runbook_url: docs/metrics.md#logloomdiskerrors
       - alert: LogloomCertExpiring
         expr: 'logloom_tls_cert_expiry_timestamp_seconds - time() < 7 * 86400'
         for: 10m

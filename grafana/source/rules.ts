@@ -139,7 +139,7 @@ export const alerts: readonly Alert[] = [
   {
     name: 'LogloomDiskFull',
     value: perDisk(free => free),
-    condition: '< 1e9',
+    condition: '< 1.5e9',
     for: '1m',
     severity: 'critical',
     summary: `${disk} has {{ $value | humanize1024 }}B free`,
@@ -159,6 +159,23 @@ export const alerts: readonly Alert[] = [
     for: '1m',
     severity: 'critical',
     summary: 'the log directory {{ $labels.path }} on node {{ $labels.node }} is offline',
+  },
+  {
+    name: 'LogloomDiskHung',
+    value: 'logloom_log_dir_io_pending_seconds',
+    condition: '> 10',
+    for: '0m',
+    severity: 'critical',
+    summary:
+      'I/O in {{ $labels.path }} on node {{ $labels.node }} has been pending for {{ $value | humanizeDuration }}',
+  },
+  {
+    name: 'LogloomDiskErrors',
+    value: 'increase(logloom_log_dir_io_errors_total[5m])',
+    condition: '> 0',
+    for: '0m',
+    severity: 'critical',
+    summary: 'I/O in {{ $labels.path }} on node {{ $labels.node }} is failing',
   },
   {
     name: 'LogloomCertExpiring',

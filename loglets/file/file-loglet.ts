@@ -8,6 +8,7 @@ import {
   type Loglet,
   LogletClosedError,
   LogletRefusedError,
+  LogletUnavailableError,
   type Position,
   type Slice,
   type SliceResult,
@@ -19,6 +20,7 @@ import { joinResults, positionOfSlice, readSorted, runEnd } from '../slices.ts'
 import { TailWatch } from '../tail-watch.ts'
 import { upperBound } from '../upper-bound.ts'
 import type { Appender, AppendTarget } from './appender.ts'
+import { isIoError } from './io-monitor.ts'
 import type { OpenFiles } from './open-files.ts'
 import type { CorruptRange } from './recovery.ts'
 import { gapItem, type SegmentFile } from './segment-file.ts'
@@ -325,6 +327,10 @@ export class FileLoglet implements Loglet {
     segment: SegmentFile,
   ): Promise<LogItem> {
     if (this.closing !== undefined) throw this.closedError()
+    // Unlike a failed sync, a failed read changes nothing, and may succeed later.
+    if (isIoError(error)) {
+      throw new LogletUnavailableError(`cannot read ${segment.path}: ${error.code}`, error)
+    }
     if (!isMissing(error)) throw error
     await this.parts.guard?.checkMounted()
     return this.lost(from, to, `${segment.path} is missing`)

@@ -8,6 +8,7 @@
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { Clock, Disk, DiskSpace } from '../ports/ports.ts'
+import { IoMonitor } from './io-monitor.ts'
 import { isNoSpace } from './segment-create.ts'
 import { availableBytes, lowBytes, reserveBytes, watermarkBytes } from './watermarks.ts'
 
@@ -38,6 +39,7 @@ export class LogDir {
   readonly id: string
   readonly path: string
   readonly disk: Disk
+  readonly io: IoMonitor
   isCordoned = false
   /** As of the last `refresh`, less what was appended since. Undefined if the disk does not report it. */
   space: DiskSpace | undefined
@@ -61,7 +63,8 @@ export class LogDir {
   constructor({ id, path, disk, clock, problem }: LogDirOptions) {
     this.id = id
     this.path = path
-    this.disk = disk
+    this.io = new IoMonitor(disk, path, clock)
+    this.disk = this.io.disk
     this.clock = clock
     this.problem = problem
     this.isOpen = problem === undefined
@@ -159,9 +162,17 @@ export class LogDir {
     }
   }
 
+  /** Keeps an eighth for the next start, in case another program takes the rest. */
   async releaseReserve(): Promise<void> {
     if (this.hasReserve === false) return
-    await this.disk.remove(reserveName)
+    if (await this.disk.exists(reserveName)) {
+      const file = await this.disk.open(reserveName)
+      try {
+        await file.truncate(Math.floor((await file.size()) / 8))
+      } finally {
+        await file.close()
+      }
+    }
     this.hasReserve = false
     await this.measure()
   }

@@ -71,15 +71,21 @@ export class LogDirs {
 
   /** Updates the state of each directory. */
   async refresh(): Promise<void> {
-    await Promise.all(this.dirs.map(dir => dir.refresh()))
-    if (this.dirs.length === 1 && this.data.capacity > reserveWithinBytes) return
-    if (this.usable().length === 0) return
-    for (const dir of this.dirs)
-      if (dir.state === 'online' || (dir === this.data && !dir.isUnwritable)) {
-        if (dir.capacity > dir.watermark / 2) await dir.fillReserve()
-      }
+    await Promise.all(this.dirs.map(dir => this.refreshOne(dir)))
+  }
+
+  /** Updates one directory and its reserve file, without waiting for other disks. */
+  async refreshOne(dir: LogDir): Promise<void> {
+    await dir.refresh()
+    if (dir.state === 'offline') return
+    await dir.io.recheck()
+    if (this.dirs.length === 1 && dir.capacity > reserveWithinBytes) return
+    if (dir.state === 'online' || (dir === this.data && !dir.isUnwritable)) {
+      if (dir.capacity > dir.watermark / 2) await dir.fillReserve()
+    } else if (dir.state === 'full' && dir === this.data && this.usable().length > 0) {
       // A reconfiguration writes to the metastore, which is in the data directory.
-      else if (dir.state === 'full' && dir === this.data) await dir.releaseReserve()
+      await dir.releaseReserve()
+    }
   }
 
   /** Refuses appends to `dir` in a way that causes a reconfiguration, but only if another directory can take them. */

@@ -23,7 +23,7 @@ export function lowBytes(watermark: number): number {
   return Math.min(64 << 20, Math.floor(watermark / 2))
 }
 
-/** The size of the reserve file, which is deleted if another program takes the headroom. */
+/** The size of the reserve file, which is released if another program takes the headroom. */
 export function reserveBytes(watermark: number): number {
   return Math.min(4 << 20, Math.floor(watermark / 4))
 }

@@ -45,6 +45,12 @@ export type LogDirStatus = {
   readonly usedBytes?: number
   /** Bytes that were appended and synced since the node started. */
   readonly writtenBytes: number
+  /** A hung or failing I/O call, with the remedy. */
+  readonly ioProblem?: string
+  /** The age of the oldest pending I/O call, if that is at least a second. */
+  readonly ioPendingMs?: number
+  /** Failed I/O calls since the node started, if there were any. */
+  readonly ioErrors?: number
 }
 
 export interface LogDescription {

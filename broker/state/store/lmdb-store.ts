@@ -27,6 +27,9 @@ import {
 import { metaKey, prefixRange } from './keys.ts'
 import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
 
+/** Gets each pending write, to detect a hung disk. */
+type TrackIo = (work: Promise<unknown>) => Promise<unknown>
+
 function openEnvironment(path: string): RootDatabase<Uint8Array, Uint8Array> {
   const options: RootDatabaseOptionsWithPath & { readonly safeRestore: boolean } = {
     path,
@@ -51,9 +54,12 @@ export async function shrinkLmdbStore(path: string): Promise<void> {
 }
 
 /** Opens or creates the environment in the directory `path`, and finishes an interrupted commit. */
-export async function openLmdbStore(path: string): Promise<StateStore> {
+export async function openLmdbStore(
+  path: string,
+  track: TrackIo = work => work,
+): Promise<StateStore> {
   const db = openEnvironment(path)
-  const store = new LmdbStore(db, new FilePreallocator(join(path, 'data.mdb')))
+  const store = new LmdbStore(db, new FilePreallocator(join(path, 'data.mdb')), track)
   try {
     await store.finish()
     return store
@@ -76,10 +82,16 @@ class LmdbStore implements StateStore {
   private readonly db: RootDatabase<Uint8Array, Uint8Array>
 
   private readonly preallocator: FilePreallocator
+  private readonly track: TrackIo
   /** Operations that delete the current journal, if there is one. */
   private journal: readonly KeyedOp[] = []
 
-  constructor(db: RootDatabase<Uint8Array, Uint8Array>, preallocator: FilePreallocator) {
+  constructor(
+    db: RootDatabase<Uint8Array, Uint8Array>,
+    preallocator: FilePreallocator,
+    track: TrackIo,
+  ) {
+    this.track = track
     this.db = db
     this.preallocator = preallocator
   }
@@ -149,13 +161,13 @@ class LmdbStore implements StateStore {
 
   private async preallocate(pages: (tree: TreePages) => number): Promise<void> {
     const tree = this.db.getStats() as TreePages & { readonly lastPageNumber: number }
-    await this.preallocator.extendTo((tree.lastPageNumber + 1 + pages(tree)) * tree.pageSize)
+    const bytes = (tree.lastPageNumber + 1 + pages(tree)) * tree.pageSize
+    await this.track(this.preallocator.extendTo(bytes))
   }
 
   private async write(work: Promise<unknown>): Promise<void> {
     try {
-      await work
-      await this.db.flushed
+      await this.track(work.then(() => this.db.flushed))
     } catch (error) {
       // The error of a failed commit has its cause in a separate promise, whose unhandled rejection would end the
       // process.

@@ -40,5 +40,7 @@ export const directoryTable = table(
     { header: 'Free', unit: 'bytes', expr: free },
     { header: 'Disk size', unit: 'bytes', expr: total },
     { header: 'Writes', unit: 'Bps', expr: written },
+    { header: 'Pending I/O', unit: 's', expr: perDirectory('logloom_log_dir_io_pending_seconds') },
+    { header: 'I/O errors', unit: 'short', expr: perDirectory('logloom_log_dir_io_errors_total') },
   ],
 )

@@ -2,7 +2,6 @@
 
 import { expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../../../bench/free-port.ts'
-import { checkAddress } from '../../../../broker/gateway/listen-on.ts'
 import { type StartBrokerOptions, startBroker } from '../../../../broker/index.ts'
 import { withDirectory } from '../../../acceptance/broker-process.ts'
 import { scrape, valueOf } from '../../../metrics-page.ts'
@@ -30,7 +29,7 @@ it('releases the main port if its own is in use', async () => {
     details: { port: zookeeperPort },
     hint: expect.stringContaining('--zookeeper-port'),
   })
-  await checkAddress(port, '127.0.0.1')
+  await start({ port })
 })
 
 it('reports its metrics, and a nearly full tree in health', async () => {
