@@ -163,7 +163,7 @@ export class Broker {
   private opened = false
   private failure: Error | undefined
   private closing: Promise<void> | undefined
-  private isWithdrawn = false
+  private withdrawal: 'stalled' | 'removed' | undefined
   /** When the running tail check began. */
   private tailCheckAt: number | undefined
   private runningSync: Promise<void> | undefined
@@ -403,10 +403,10 @@ export class Broker {
   }
 
   /** A broker that refuses clients must not be a coordinator or the job leader, so it ends its session. */
-  setWithdrawn(isWithdrawn: boolean): void {
-    this.isWithdrawn = isWithdrawn
+  setWithdrawal(reason: 'stalled' | 'removed' | undefined): void {
+    this.withdrawal = reason
     // Other brokers expire the session of one that cannot append.
-    if (!isWithdrawn || this.proposer.backlogBytes > 0) return
+    if (reason === undefined || this.proposer.backlogBytes > 0) return
     void this.endSession()
   }
 
@@ -1009,8 +1009,9 @@ export class Broker {
   private async beforeReopen(): Promise<void> {
     const { clock, fence } = this.options
     const { signal } = this.stopping
-    const isStuck = (): boolean => this.persister.stalled || this.tailCheckMs > tailTimeoutMs
-    while (this.isWithdrawn && isStuck() && !signal.aborted)
+    const isStuck = (): boolean =>
+      this.withdrawal === 'removed' || this.persister.stalled || this.tailCheckMs > tailTimeoutMs
+    while (this.withdrawal !== undefined && isStuck() && !signal.aborted)
       await sleepUnless(clock, storeRetryAfterMs, signal)
     await fence?.confirm()
   }

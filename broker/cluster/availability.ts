@@ -20,7 +20,7 @@ export type AvailabilityState = 'serving' | 'stalled' | 'withdrawn'
 export interface AvailabilityOptions {
   readonly clock: Clock
   readonly logger: BrokerLogger
-  readonly broker: Pick<Broker, 'stalledMs' | 'setWithdrawn'>
+  readonly broker: Pick<Broker, 'stalledMs' | 'setWithdrawal'>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
   /** Whether the other nodes say that this one is not a member. */
@@ -137,8 +137,9 @@ export class Availability {
   }
 
   private enter(state: AvailabilityState): void {
-    const { broadcast, broker, clients, logger } = this.options
-    broker.setWithdrawn(state === 'withdrawn')
+    const { broadcast, broker, clients, isRejected, logger } = this.options
+    const reason = isRejected() ? 'removed' : 'stalled'
+    broker.setWithdrawal(state === 'withdrawn' ? reason : undefined)
     if (state === this.state) return
     if (state === 'withdrawn') {
       const message = 'this broker cannot write: its clients are sent to the other brokers'

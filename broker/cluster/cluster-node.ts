@@ -35,7 +35,7 @@ import { clusterFindings, explainNotMember } from './cluster-health.ts'
 import type { ClusterConfig } from './cluster-settings.ts'
 import { clusterSpace } from './cluster-space.ts'
 import { Decommission } from './decommission/decommission.ts'
-import { serveRemovalNotices } from './decommission/removal-notice.ts'
+import { RemovalListener } from './decommission/removal-notice.ts'
 import { Discovery, type DiscoveryOptions } from './discovery.ts'
 import type { Fence } from './fence.ts'
 import { LogImport } from './import-log.ts'
@@ -101,6 +101,7 @@ export class ClusterNode {
   /** Resolves when an operator has removed this node. It should stop then. */
   readonly removed: Promise<void>
   private readonly config: ClusterConfig
+  private readonly removal: RemovalListener
   private readonly peers: PeerList
   /** Undefined while the cluster has fixed peers. */
   private discovery: Discovery | undefined
@@ -251,6 +252,7 @@ export class ClusterNode {
       sealProblem: () => this.missingQuorum(),
     })
     const onMembership = (isMember: boolean): void => {
+      if (!isMember) this.removal.onNotMember()
       // Paxos voters reject a removed node's connections. A storage backend does not, so check the member list.
       if (metaStore.isVoted || this.log === undefined || isMember === this.isMember) return
       this.isMember = isMember
@@ -268,10 +270,12 @@ export class ClusterNode {
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger: this.logger,
     })
-    this.removed = new Promise<void>(removed => {
-      const removing = async (): Promise<void> => this.availability?.withdrawForRemoval()
-      serveRemovalNotices(net, incarnation, { removing, removed })
-    }).then(() => logger.info({}, 'this node was removed from the cluster, and stops'))
+    this.removal = new RemovalListener(net, incarnation, () =>
+      this.availability?.withdrawForRemoval(),
+    )
+    this.removed = this.removal.removed.then(() =>
+      logger.info({}, 'this node was removed from the cluster, and stops'),
+    )
     net.handle(chainVerb, async (_, { version: changed }) => {
       const { log } = this
       if (log !== undefined && typeof changed === 'number' && changed > log.chain.version)
@@ -593,6 +597,7 @@ export class ClusterNode {
       this.notMemberError = undefined
       return
     }
+    this.removal.onNotMember()
     // Only a former member knows a Paxos metastore's chain, but any node can read one on a storage backend.
     const { isVoted } = this.metaStore
     const wasMember = isVoted ? (await this.metaStore.known()).version > 0 : this.log !== undefined

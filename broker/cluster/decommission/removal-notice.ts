@@ -26,15 +26,28 @@ export async function sendRemovalNotice(
   }
 }
 
-export function serveRemovalNotices(
-  net: Net,
-  incarnation: string,
-  on: { readonly removing: () => Promise<void>; readonly removed: () => void },
-): void {
-  net.handle(verb, async (_, request) => {
-    if (request.incarnation !== incarnation) return {}
-    if (request.stage === 'removed') on.removed()
-    else await on.removing()
-    return {}
-  })
+/** The receiving side. */
+export class RemovalListener {
+  /** Resolves when the node should stop. */
+  readonly removed: Promise<void>
+  private onRemoved = (): void => {}
+  private isAnnounced = false
+
+  constructor(net: Net, incarnation: string, handOver: () => Promise<void> | undefined) {
+    this.removed = new Promise(resolve => {
+      this.onRemoved = resolve
+    })
+    net.handle(verb, async (_, request) => {
+      if (request.incarnation !== incarnation) return {}
+      this.isAnnounced = true
+      if (request.stage === 'removed') this.onRemoved()
+      else await handOver()
+      return {}
+    })
+  }
+
+  /** The connections may close before the second notice arrives. Without the first, the others may be mistaken. */
+  onNotMember(): void {
+    if (this.isAnnounced) this.onRemoved()
+  }
 }
