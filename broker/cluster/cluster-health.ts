@@ -4,7 +4,7 @@ import type { Segment } from '../../loglets/chain.ts'
 import { majority } from '../../loglets/majority.ts'
 import type { NodeId } from '../../loglets/ports/net.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import type { ClusterNodeStatus } from '../../wire/responses/log.ts'
+import type { ClusterNodeStatus, LaggingReplicas } from '../../wire/responses/log.ts'
 import { pluralize } from '../../wire/text/plural.ts'
 import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
 import { logDirFindings } from '../host/log-dir-status.ts'
@@ -29,6 +29,8 @@ export interface ClusterView {
   readonly segments: readonly Segment[]
   /** For each leaf, the number of log servers that the segment could have now; empty if it has no placement. */
   readonly possible: (segment: Segment) => readonly number[]
+  /** The replicas that are not in sync; undefined before feature level 21. */
+  readonly lagging?: readonly LaggingReplicas[] | undefined
   /** False if the state cannot be rebuilt from the log alone. */
   readonly isReplayable: boolean
   /** The known voters, as `node` or `node@directory`; undefined if the metastore is on a storage backend. */
@@ -327,15 +329,19 @@ function lostReplicaFindings(
   ]
 }
 
-function corruptReplicaFindings({ members, segments }: ClusterView): readonly Finding[] {
+/** A replica can be in sync although it is corrupt past its segment's end, which is never read or repaired. */
+function corruptReplicaFindings({ members, segments, lagging }: ClusterView): readonly Finding[] {
   return segments
     .map(segment => ({ index: segment.index, nodes: corruptNodes(members, segment) }))
-    .filter(({ nodes }) => nodes.length > 0)
+    .filter(
+      ({ index, nodes }) =>
+        nodes.length > 0 && (lagging?.some(each => each.index === index) ?? true),
+    )
     .slice(0, segmentsShown)
     .map(({ index, nodes }) =>
       degraded(
         `check the disks of ${nodes.join(', ')}: segment ${index} has a corrupt replica there, ` +
-          `and is re-replicated if the other replicas are intact`,
+          `which is repaired if the other replicas are intact`,
       ),
     )
 }

@@ -519,6 +519,7 @@ export class ClusterNode {
       members: this.members(),
       segments,
       possible: ({ spec }) => possible.get(spec) ?? [],
+      lagging: this.replication.canRepair ? this.replication.laggingSegments() : undefined,
       isReplayable:
         this.config.isDiscovered || ((this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0),
       voters: this.metaStore.isVoted ? this.metaStore.members : undefined,

@@ -1,6 +1,6 @@
 // Turns a standalone broker into the first node of a cluster and imports its log: the metastore in its data directory
 // hands the chain over to the cluster's metastore (loglets/metastore/handover.ts). No record is copied: this node's log
-// server adopts the local segments (standalone-log.ts), and the placement monitor re-replicates them later.
+// server adopts the local segments (standalone-log.ts), and repair/ adds their other replicas later.
 //
 // A log is owned by the process that may change its chain. Three processes could become a second owner, and none does:
 //

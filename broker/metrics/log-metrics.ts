@@ -161,6 +161,11 @@ function replicas(families: Families, replication: LogSources['replication']): v
     'Bytes that a log server has fetched from other replicas',
     'backfilledBytes',
   )
+  total(
+    'logloom_replica_corruptions_total',
+    'Corrupt replicas that a log server has found',
+    'corruptions',
+  )
   total('logloom_scrub_read_bytes_total', 'Bytes that a log server has scrubbed', 'scrubbedBytes')
   total(
     'logloom_scrub_passes_total',

@@ -61,7 +61,7 @@ tests:
               loglet_kind: 'native'
               state: 'open'
             exp_annotations:
-              summary: '1 replicas of open native segments are down'
+              summary: '1 replicas of open native segments are not in sync'
               runbook_url: docs/metrics.md#logloomunderreplicated
   - interval: 1m
     input_series:
@@ -79,7 +79,7 @@ tests:
               loglet_kind: 'native'
               state: 'open'
             exp_annotations:
-              summary: 'the open native segment has lost its quorum'
+              summary: 'the open native segment has no quorum in sync'
               runbook_url: docs/metrics.md#logloomunderminreplicas
   - interval: 1m
     input_series:

@@ -44,7 +44,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: '{{ $value }} replicas of {{ $labels.state }} {{ $labels.loglet_kind }} segments are down'
+          summary: '{{ $value }} replicas of {{ $labels.state }} {{ $labels.loglet_kind }} segments are not in sync'
           runbook_url: docs/metrics.md#logloomunderreplicated
       - alert: LogloomUnderMinReplicas
         expr: 'logloom_loglet_replicas_in_sync{state="open"} / logloom_loglet_replicas{state="open"} <= 0.5'
@@ -52,7 +52,7 @@ groups:
         labels:
           severity: critical
         annotations:
-          summary: 'the open {{ $labels.loglet_kind }} segment has lost its quorum'
+          summary: 'the open {{ $labels.loglet_kind }} segment has no quorum in sync'
           runbook_url: docs/metrics.md#logloomunderminreplicas
       - alert: LogloomFsyncSlow
         expr: 'histogram_quantile(0.99, sum by (instance, le) (rate(logloom_fsync_duration_seconds_bucket[5m]))) > 0.5'

@@ -100,7 +100,7 @@ export const alerts: readonly Alert[] = [
     for: '5m',
     severity: 'warning',
     summary:
-      '{{ $value }} replicas of {{ $labels.state }} {{ $labels.loglet_kind }} segments are down',
+      '{{ $value }} replicas of {{ $labels.state }} {{ $labels.loglet_kind }} segments are not in sync',
   },
   {
     name: 'LogloomUnderMinReplicas',
@@ -108,7 +108,7 @@ export const alerts: readonly Alert[] = [
     condition: '<= 0.5',
     for: '1m',
     severity: 'critical',
-    summary: 'the open {{ $labels.loglet_kind }} segment has lost its quorum',
+    summary: 'the open {{ $labels.loglet_kind }} segment has no quorum in sync',
   },
   {
     name: 'LogloomFsyncSlow',

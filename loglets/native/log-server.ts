@@ -148,6 +148,7 @@ export class LogServer {
   private markCorrupt(id: string): void {
     if (this.corrupt.has(id) || this.replicas.loaded(id)?.files.isCorrupt !== true) return
     this.corrupt.add(id)
+    this.repair.stats.corruptions++
     this.options.onCorrupt?.(id)
   }
 

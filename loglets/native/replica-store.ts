@@ -419,7 +419,8 @@ async function closeOnError(replica: Replica, work: Promise<unknown>): Promise<v
   }
 }
 
-function inDirectory({ dir: _, ...metadata }: ReplicaMetadata, dir: string): ReplicaMetadata {
+function inDirectory(before: ReplicaMetadata, dir: string): ReplicaMetadata {
+  const { dir: _, ...metadata } = before
   return dir === dataDirId ? metadata : { ...metadata, dir }
 }
 

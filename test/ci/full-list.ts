@@ -170,6 +170,7 @@ const fixedParts: TestList = {
     programs: [
       clients('kafka', 'speed'),
       ['acceptance/failover-gap', '2'],
+      ['acceptance/repair', '--mb', '300'],
       ['acceptance/queue-load', '--records', '10000'],
     ],
   },

@@ -61,7 +61,7 @@ export function repairFindings(
 }
 
 /** False if the replica is complete, or if that is unknown. */
-export function lacksEntries({ status, leaf }: LaggingReplica): boolean {
+function lacksEntries({ status, leaf }: LaggingReplica): boolean {
   return (
     status !== undefined && status.condition !== 'checking' && !covers(status.held, leaf.required)
   )

@@ -65,7 +65,7 @@ export function planLeaf(leaf: LeafSurvey, input: PlanInput): LeafPlan | undefin
   const { replicas, required } = leaf
   const isSealed = leaf.end !== undefined
   const present = replicas.filter(({ server }) => !isGone(server, input))
-  const kept = present.filter(({ server }) => !isSealed || !input.draining.includes(server.node))
+  const kept = present.filter(replica => !isSealed || !shouldLeave(replica, input))
   const count = isSealed ? replicasWanted(leaf, input) : kept.length
   const isMisplaced = isSealed && (kept.length < replicas.length || kept.length < count)
   if (
@@ -131,6 +131,13 @@ export function isComplete(status: ReplicaStatus | undefined, positions: Ranges)
 /** Whether the server was removed, or is up with another disk. */
 function isGone({ node, store }: LogServerId, { logServers, reports }: PlanInput): boolean {
   return !logServers.includes(node) || (reports.get(node)?.store ?? store) !== store
+}
+
+/** A server that fails to restore its replica is chosen again only if no other can take it. */
+function shouldLeave({ server, status }: ReplicaSurvey, { draining }: PlanInput): boolean {
+  const cannotRestore =
+    status?.condition !== 'ready' && status?.held.length === 0 && status.problem !== ''
+  return cannotRestore || draining.includes(server.node)
 }
 
 function replicasWanted({ segment, leaf, servers }: LeafSurvey, input: PlanInput): number {

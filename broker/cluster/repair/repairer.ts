@@ -67,7 +67,9 @@ export class Repairer {
     this.misplacedSince = new Map(misplaced.map(id => [id, this.misplacedSince.get(id) ?? now]))
     this.verified = new Set(misplaced.filter(id => this.verified.has(id)))
     for (const [key, at] of this.failures) if (now - at > 10 * retryMs) this.failures.delete(key)
+    const latest = this.options.log.chain
     const plans = observation.plans
+      .filter(({ leaf: { segment } }) => segmentByIndex(latest, segment.index)?.id === segment.id)
       .filter(
         ({ leaf }) => (this.misplacedSince.get(leaf.id) ?? now - misplacedMs) <= now - misplacedMs,
       )

@@ -78,7 +78,7 @@ export class Backfiller {
       this.requireSpace(dir, bytesNeeded(request, replica))
       const deadline = clock.now() + stepMs
       const isOver = (): boolean => clock.now() >= deadline || isAwaited()
-      await this.fill({ request, replica, dir, sources, isOver })
+      await this.copyMissing({ request, replica, dir, sources, isOver })
       if (end === undefined || missing(request.wanted, replica).length > 0) return
       if (replica === current) await this.markComplete(id, current, end)
       else if (missing(current.files.held, replica).every(([from]) => from >= wantedEnd(request)))
@@ -137,7 +137,7 @@ export class Backfiller {
       await replicas.update(id, { complete: true })
   }
 
-  private async fill(step: Step): Promise<void> {
+  private async copyMissing(step: Step): Promise<void> {
     const { request, replica, isOver } = step
     do {
       const [range] = missing(request.wanted, replica)

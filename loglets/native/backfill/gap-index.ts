@@ -60,7 +60,11 @@ export async function measureFiles(
     }
     try {
       const file = await disk.open(`${directory}/${name}`)
-      sizes[name] = await file.size().finally(() => file.close())
+      try {
+        sizes[name] = await file.size()
+      } finally {
+        await file.close()
+      }
     } catch (error) {
       // A trim may have deleted it since it was listed.
       if ((error as { code?: unknown }).code !== 'ENOENT') throw error

@@ -71,6 +71,8 @@ export type RepairStats = {
   backfilledBytes: number
   scrubbedBytes: number
   scrubPasses: number
+  /** How often an intact replica was found to be corrupt. */
+  corruptions: number
 }
 
 export type BackfillRequest = {

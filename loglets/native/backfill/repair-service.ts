@@ -30,7 +30,12 @@ export interface RepairServiceOptions {
 const busyMs = 5000
 
 export class RepairService {
-  private readonly stats: RepairStats = { backfilledBytes: 0, scrubbedBytes: 0, scrubPasses: 0 }
+  readonly stats: RepairStats = {
+    corruptions: 0,
+    backfilledBytes: 0,
+    scrubbedBytes: 0,
+    scrubPasses: 0,
+  }
   private readonly options: RepairServiceOptions
   private readonly replicas: ReplicaStore
   private readonly inventory: Inventory

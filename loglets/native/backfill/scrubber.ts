@@ -41,7 +41,7 @@ const scrubBytesPerMs = (2 << 20) / 1000
 const scrubPassMsMax = 7 * 24 * 3_600_000
 const scrubChunkBytes = 128 << 10
 /** Between passes, and between saves of the position. */
-export const scrubPauseMs = 60_000
+const scrubPauseMs = 60_000
 /** In the data directory: `<loglet id> <position>`. */
 const cursorFileName = 'scrub-position'
 /** Limits how much a temporary failure of the whole disk marks for repair. */

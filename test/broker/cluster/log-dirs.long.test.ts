@@ -46,7 +46,10 @@ it('no record is lost and no write fails', async () => {
   await nodes.start('n3', optionsOf('n3'))
   await until(async () => {
     const { segments } = await admin.describeLog()
-    return segments.every(segment => !lost.some(leaf => leaf.startsWith(segment.id)))
+    const used = lost.filter(leaf => segments.some(segment => leaf.startsWith(segment.id)))
+    const restored = readdirSync(join(dirOf('n3', 'a'), 'loglets'))
+    const { lagging } = await admin.describeCluster()
+    return used.every(leaf => restored.includes(leaf)) && lagging === undefined
   }, 100_000)
   expect(readdirSync(dirOf('n3', 'b'))).toEqual([])
   await running('n3').reloadLogDirs({ logDirs: optionsOf('n3').logDirs ?? [], lostLogDirs: [id] })

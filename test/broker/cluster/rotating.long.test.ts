@@ -160,28 +160,27 @@ it('moves at most 0.7 MB into and 0.6 MB out of a node per MB produced', async (
   expect(Math.min(...totals('sent')) / produced).toBeGreaterThan(0.3)
 })
 
-it('reads around corrupt replicas, reports them and replaces them', async () => {
+async function corruptions(): Promise<number> {
+  const response = await globalThis.fetch(`${running('n1').url.replace(/^ws/, 'http')}/metrics`)
+  const series = (await response.text()).matchAll(/^logloom_replica_corruptions_total\S+ (\d+)/gm)
+  return [...series].reduce((sum, [, count]) => sum + Number(count), 0)
+}
+
+it('reads around corrupt replicas, counts them and repairs them in place', async () => {
   for (const read of [readWithSdk, readWithKafka])
     for (const hasReplica of [true, false]) {
       const topic = `${read.name}-${hasReplica}`
       const value = randomBytes(32).toString('hex')
       await produce('n1', topic, value)
       await settledOn(names)
-      const { reader, server, segment } = await eventually(() => corruptFor(value, hasReplica))
-      const problem = new RegExp(`${server}.*segment ${segment.index} has a corrupt replica`)
-      let isReported = false
-      await Promise.all([
-        until(() => {
-          isReported = problem.test(running('n1').broker.health().problems.join('\n'))
-          return isReported
-        }),
-        // After a timeout, a reader prefers the other replicas for some time.
-        until(async () => {
-          expect(await read(reader, topic)).toEqual([expect.stringContaining(value)])
-          return isReported
-        }),
-      ])
-      await eventually(async () => expect(await segmentIds()).not.toContain(segment.id))
+      const before = await corruptions()
+      const { reader, segment } = await eventually(() => corruptFor(value, hasReplica))
+      // After a timeout, a reader prefers the other replicas for some time.
+      await until(async () => {
+        expect(await read(reader, topic)).toEqual([expect.stringContaining(value)])
+        return (await corruptions()) > before
+      })
+      expect(await settledOn(names)).toContain(segment.id)
     }
   await settledOn(names)
   expect(await through('n2', client => client.admin().verifyLog())).toMatchObject({ ok: true })

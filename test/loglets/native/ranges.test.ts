@@ -1,6 +1,6 @@
 // The operations on ranges agree with those on sets of positions.
 
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { expect, it } from 'vitest'
 import {
   intersect,

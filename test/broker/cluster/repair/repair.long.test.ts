@@ -341,6 +341,20 @@ describe('a log directory', () => {
     }),
   )
 
+  it('that is lost has its replicas restored on another node if its own has no space', () =>
+    withCluster({ ...options, nodes: 4, diskBytes: 4 << 20 }, async cluster => {
+      await cluster.seal()
+      await cluster.append(20, 20_000)
+      await cluster.seal()
+      await cluster.untilRepaired()
+      cluster.crash('n3')
+      cluster.nodes.get('n3')?.disks.delete('a')
+      cluster.disk('n3').faults.spaceLeft = 350_000
+      await cluster.start('n3')
+      await cluster.untilRepaired()
+      expect(cluster.copiedBytes('n4')).toBeGreaterThan(150_000)
+    }))
+
   it('that is lost has its replicas restored in another one', () =>
     withCluster(options, async cluster => {
       await cluster.seal()
