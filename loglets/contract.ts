@@ -213,8 +213,8 @@ export interface Inspection {
   readonly tail: number
   readonly sealed: boolean
   readonly missing: readonly MissingObjects[]
-  /** It was deleted on purpose, or has no data at all. */
-  readonly isRemoved?: boolean
+  /** `deleted`: it was removed on purpose. `unknown`: the store has nothing of it. */
+  readonly absence?: 'deleted' | 'unknown' | undefined
 }
 
 /** Creates and opens the loglets of one kind. Constructors do no I/O. */

@@ -87,7 +87,8 @@ class Inspector {
       ? `loglet ${id} was deleted, so the metastore that lists it is outdated`
       : this.describeAbsentMarker(block)
     const missing = [{ from: 0, to: Infinity, detail }]
-    return { trimPoint: 0, tail: 0, sealed: false, missing, isRemoved: block === undefined }
+    const absence = isDeleted ? 'deleted' : block === undefined ? 'unknown' : undefined
+    return { trimPoint: 0, tail: 0, sealed: false, missing, absence }
   }
 
   private async inspectBlocks(written: number): Promise<Inspection> {

@@ -17,7 +17,7 @@ export function combineInspections(stripes: readonly Inspection[]): Inspection {
     trimPoint: openTail(stripes.map(({ trimPoint }) => trimPoint)),
     tail: openTail(stripes.map(({ tail }) => tail)),
     sealed: stripes.some(({ sealed }) => sealed),
-    isRemoved: stripes.some(({ isRemoved }) => isRemoved),
+    absence: stripes.find(({ absence }) => absence)?.absence,
     missing: missing.sort((a, b) => a.from - b.from),
   }
 }

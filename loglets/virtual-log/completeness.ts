@@ -121,6 +121,10 @@ class Pass {
     const written = Math.max(0, (end === Infinity ? this.applied : end) - start)
     const found = await this.options.registry.inspect(segment, written, signal)
     if (found === undefined) return undefined
+    if (found.absence === 'unknown' && end <= this.applied && this.predatesMove(segment)) {
+      this.trimmedTo = Math.max(this.trimmedTo, end)
+      return undefined
+    }
     if (found.trimPoint > 0) this.trimmedTo = Math.max(this.trimmedTo, start + found.trimPoint)
     for (const { detail, ...local } of found.missing) {
       const [from, to] = [Math.max(trimmedTo, start + local.from), Math.min(end, start + local.to)]
@@ -128,6 +132,19 @@ class Pass {
         this.missing.push({ segment, from, to, detail })
     }
     return found
+  }
+
+  /**
+   * Whether a standalone broker had the segment before its log moved to this bucket. If it was already lost, the move
+   * gave it the bucket's spec but no objects, and it reads as lost.
+   */
+  private predatesMove(segment: Segment): boolean {
+    const { kafkaClusterId, location } = this.chain
+    return (
+      kafkaClusterId !== undefined &&
+      segment.placement === undefined &&
+      locationOf(segment.spec) === location
+    )
   }
 
   /** Newest first. A log must be able to start while its tiered storage is down. */

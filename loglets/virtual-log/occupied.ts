@@ -83,7 +83,8 @@ export async function findLogAt(
     if (!segmentIdPattern.test(id)) continue
     const found = await registry.inspect({ id, spec: address }, 0)
     if (found !== undefined) {
-      if (hasEntries(found) || (Number.parseInt(id, 10) > 0 && found.isRemoved !== true)) return id
+      if (hasEntries(found) || (Number.parseInt(id, 10) > 0 && found.absence === undefined))
+        return id
       continue
     }
     let loglet: Loglet | undefined
@@ -101,6 +102,6 @@ export async function findLogAt(
 }
 
 /** Whether entries were appended to the loglet, even if its first objects are missing. */
-export function hasEntries({ tail, missing, isRemoved }: Inspection): boolean {
-  return tail > 0 || (missing.length > 0 && isRemoved !== true)
+export function hasEntries({ tail, missing, absence }: Inspection): boolean {
+  return tail > 0 || (missing.length > 0 && absence === undefined)
 }
