@@ -28,6 +28,8 @@ export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOpti
 }
 
 const waitMsMax = 5000
+/** A sequencer retries sooner. Without a retry, the log has moved on, and no write would show that there is space. */
+const fullMs = 10_000
 
 export class LogServer {
   private readonly repair: RepairService
@@ -38,6 +40,7 @@ export class LogServer {
   private readonly timeouts: SharedTimeouts
   private readonly unregisters: readonly (() => void)[]
   private isDiskFull = false
+  private refusedAt = 0
 
   constructor(options: LogServerOptions) {
     this.options = options
@@ -64,7 +67,7 @@ export class LogServer {
 
   /** True while it refuses entries because its disk is full, so that its replicas fall behind. */
   get isFull(): boolean {
-    return this.isDiskFull
+    return this.isDiskFull && this.options.clock.now() - this.refusedAt < fullMs
   }
 
   /** Ids of the replicas with a corrupt entry that was found since this server started, and is not repaired yet. */
@@ -108,6 +111,7 @@ export class LogServer {
   }
 
   private setDiskFull(isFull: boolean): void {
+    if (isFull) this.refusedAt = this.options.clock.now()
     if (isFull === this.isDiskFull) return
     this.isDiskFull = isFull
     this.options.onFull?.(isFull)

@@ -9,6 +9,7 @@
 import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { type LogItem, position, type Slice, type SliceResult } from '../contract.ts'
 import type { FileLoglet, FileLogletLocation } from '../file/file-loglet.ts'
+import { isNoSpace } from '../file/segment-create.ts'
 import { gapItem } from '../file/segment-file.ts'
 import { positionOfSlice, readSorted } from '../slices.ts'
 import { BackfillFile } from './backfill/backfill-file.ts'
@@ -224,8 +225,13 @@ export class ReplicaFiles {
       const index = { tail: this.log.to, unchecked: this.unchecked, gaps, sizes: this.sizes }
       const { changes } = this
       await this.loglet.sync()
-      await saveGapIndex(this.location, index)
-      this.indexedChanges = changes
+      try {
+        await saveGapIndex(this.location, index)
+        this.indexedChanges = changes
+      } catch (error) {
+        // The next call retries. Until then, a restart has more to read.
+        if (!isNoSpace(error)) throw error
+      }
     })
   }
 

@@ -293,9 +293,10 @@ export class ReplicaStore {
     this.opening.delete(id)
     this.futures.delete(id)
     // The request that opened it has got any error.
-    await Promise.allSettled(open.map(async replica => (await replica)?.close()))
+    await Promise.allSettled(open.map(async replica => replica))
     const metadata = this.known.get(id)?.metadata
     if (metadata !== undefined) this.known.set(id, { metadata })
+    await Promise.allSettled(open.map(async replica => (await replica)?.close()))
   }
 
   private open(id: string): Promise<Replica> {

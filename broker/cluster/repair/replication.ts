@@ -268,7 +268,7 @@ export class Replication {
       const { leaves } = observation
       // A replica may be missing only because a later chain no longer uses it.
       const isMissing = leaves.some(({ replicas }) =>
-        replicas.some(({ status }) => status?.condition === 'absent'),
+        replicas.some(({ status }) => status?.held.length === 0 && status.condition !== 'ready'),
       )
       const isOutdated = [...reports.values()].some(({ version }) => version > log.chain.version)
       const isRefreshed = (isMissing || isOutdated) && (await this.refreshChain(log))

@@ -32,6 +32,10 @@ import {
   switchTable,
 } from './switches.ts'
 
+/** Each broker reports the counters of all log servers. */
+const serverRate = (metric: string): string =>
+  `max by (server) (${rate(ofCluster(metric), 'instance, server')})`
+
 /** All brokers report the log's state, so it is not summed. */
 const max = (metric: string, by = ''): string => aggregate('max', ofCluster(metric), by)
 
@@ -160,6 +164,30 @@ export const log = baseDashboard(
         '{{outcome}}': rate(ofBrokers('logloom_metastore_cas_total'), 'outcome'),
       },
     ).span(6),
+  )
+  .withPanel(
+    graph('Repair backlog', 'Bytes that replicas have yet to fetch.', 'bytes', {
+      pending: `max(${ofCluster('logloom_repair_pending_bytes')})`,
+      'pending while blocked': `max(${ofCluster('logloom_repair_pending_bytes')} * ${ofCluster('logloom_repair_blocked')})`,
+    })
+      .noValue('Requires a cluster')
+      .span(8),
+  )
+  .withPanel(
+    graph('Repair and scrub', 'Bytes that each log server fetches and scrubs.', 'Bps', {
+      '{{server}} repair': serverRate('logloom_repair_copied_bytes_total'),
+      '{{server}} scrub': serverRate('logloom_scrub_read_bytes_total'),
+    })
+      .noValue('Requires a cluster')
+      .span(8),
+  )
+  .withPanel(
+    graph('Scrub results', 'Passes and corrupt replicas since each log server started.', 'short', {
+      '{{server}} passes': max('logloom_scrub_passes_total', 'server'),
+      '{{server}} corrupt': max('logloom_replica_corruptions_total', 'server'),
+    })
+      .noValue('Requires a cluster')
+      .span(8),
   )
 
   .withRow(new RowBuilder('Positions and size'))

@@ -32,7 +32,7 @@ interface Chunk {
 }
 
 const checkIntervalMs = 1000
-/** After an error, such as a full disk. */
+/** After an error. */
 const retryMs = 10_000
 /** How long one replica is read before the others get their turn, or the caller a response. */
 const sliceMs = 1000
