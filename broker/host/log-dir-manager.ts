@@ -1,6 +1,6 @@
 // Opens, locks, adds and removes the log directories of a data directory, and keeps their states current.
 //
-// Guarantees: a configuration that is rejected initializes nothing. Only the listed paths are ever opened, so a copy of
+// Guarantees: a configuration that is rejected initializes nothing. Only the listed paths are written to, so a copy of
 // the data directory does not reach the original's log directories through its records.
 
 import { setMaxListeners } from 'node:events'
@@ -30,6 +30,7 @@ import { type LogDirPlan, planLogDirs } from './log-dir-plan.ts'
 import { monitorUsage } from './log-dir-usage.ts'
 import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
+import { checkLostDirs, type FindLosses } from './lost-log-dirs.ts'
 import { makeDirectory, unwritable } from './make-directory.ts'
 
 export type LogDirSettings = Pick<Settings, 'logDirs' | 'lostLogDirs'>
@@ -90,8 +91,8 @@ export class LogDirManager {
   }
 
   /** Applies the settings, also while the log is in use. @throws as `open` */
-  configure(settings: LogDirSettings): Promise<void> {
-    return this.serialize(() => this.apply(settings))
+  configure(settings: LogDirSettings, findLosses?: FindLosses): Promise<void> {
+    return this.serialize(() => this.apply(settings, findLosses))
   }
 
   /**
@@ -131,7 +132,7 @@ export class LogDirManager {
     this.locks.clear()
   }
 
-  private async apply(settings: LogDirSettings): Promise<void> {
+  private async apply(settings: LogDirSettings, findLosses?: FindLosses): Promise<void> {
     const { directory, isReplicated, logger } = this.options
     const listed = checkPaths(settings.logDirs, directory.path)
     const paths = listed.filter(path => path !== directory.path)
@@ -146,6 +147,10 @@ export class LogDirManager {
     const isEmpty = !isDataListed && plan.found.length + plan.fresh.length === 0
     if (first !== undefined && (!isReplicated || isEmpty)) throw first.error
     await this.checkOpenDirs(plan)
+    const declared = records.filter(
+      ({ id, lost }) => !lost && used.has(id) && settings.lostLogDirs.includes(id),
+    )
+    const unchecked = isReplicated ? await checkLostDirs(declared, findLosses, logger) : []
     if (plan.fresh.length > 0) await this.options.beforeAdd()
 
     const found: LogDirRecord[] = []
@@ -162,7 +167,12 @@ export class LogDirManager {
     const kept = [...found, ...missing.map(({ record }) => record)]
     // Removing a directory from the list ends its cordon. Draining the only one is not possible.
     const data = records.filter(({ id }) => id === dataDirId && isDataListed && found.length > 0)
-    this.save([...data, ...kept, ...plan.lost])
+    const lost = plan.lost.map(({ id, path, ...flags }) => ({
+      id,
+      path,
+      ...(!unchecked.includes(id) && flags),
+    }))
+    this.save([...data, ...kept, ...lost])
     this.dirs.lostIds = new Set(plan.lost.map(({ id }) => id))
 
     for (const dir of this.dirs.all)

@@ -15,6 +15,8 @@ export interface LogSpace {
   readonly watermark: number
   /** The free space above the watermark; negative below it. */
   readonly available: number
+  /** What to say about `name` instead of the sizes, if those only limit the cleaner. */
+  readonly reason?: string
   /** True if a replica that no quorum needs is near its watermark. */
   readonly hasLowReplica?: boolean
   /** The time between a trim and the deletion of its data. */
@@ -44,9 +46,10 @@ export function spaceOf(dirs: readonly LogDirStatus[] = []): LogSpace | undefine
   // A data directory without loglets still needs space for the state that new records add.
   const data = dirs.find(({ id, state }) => id === dataDirId && state === 'cordoned')
   if (data?.freeBytes === undefined || !data.totalBytes) return best
-  const watermark = lowBytes(watermarkBytes(data.totalBytes))
-  const available = data.freeBytes - watermark
-  return available > 0 ? best : { name: data.path, watermark, available }
+  const needed = lowBytes(watermarkBytes(data.totalBytes))
+  if (best === undefined || best.available <= 0 || data.freeBytes > needed) return best
+  const reason = `has ${data.freeBytes} bytes free, and the state needs ${needed}`
+  return { ...best, name: data.path, available: 0, reason }
 }
 
 /** Sorts the most space first. Below the watermark, disks of different sizes compare by their remaining fraction. */

@@ -3,6 +3,7 @@
 
 import { closeSync, existsSync, fsyncSync, mkdirSync, openSync } from 'node:fs'
 import { dirname, resolve } from 'node:path'
+import { isIoError } from '../../loglets/file/io-monitor.ts'
 import { isNoSpace } from '../../loglets/file/segment-create.ts'
 import { LogloomError } from '../../wire/errors.ts'
 
@@ -29,7 +30,11 @@ export function makeDirectory(directory: string): string {
 export function unwritable(path: string, problem: string, cause: unknown, hint?: string): Error {
   if (cause instanceof LogloomError) return cause
   const message = `${problem}: ${(cause as Error).message}`
-  const remedy = isNoSpace(cause) ? `free up disk space for ${path}, then start again` : hint
+  const remedy = isNoSpace(cause)
+    ? `free up disk space for ${path}, then start again`
+    : isIoError(cause) && cause.code !== 'EROFS'
+      ? `check the disk of ${path}`
+      : hint
   return new LogloomError(
     'DATA_DIR_UNWRITABLE',
     message,

@@ -1,5 +1,5 @@
 // Limits a response to what its client's quota repays quickly, like Kafka's cap on fetch sizes (KAFKA-9677). The
-// connection is muted until then, so a larger one would delay the client's acks, commits and writes past their timeouts.
+// connection is muted until then, so a larger one would make the client's acks, commits and writes time out.
 
 export interface ReadQuota {
   readonly bytesPerSecond: number

@@ -10,6 +10,7 @@ import { applications as registered } from '../applications/index.ts'
 import { type OpenBackends, openBackends } from '../backends/open-backends.ts'
 import { Broker } from '../broker.ts'
 import { type ClusterConfig, clusterConfigOf } from '../cluster/cluster-settings.ts'
+import { findLogDirLosses } from '../cluster/decommission/log-dir-losses.ts'
 import { NodeNameTakenError } from '../cluster/discovery.ts'
 import { socketUrlOf } from '../cluster/rpc/socket-url.ts'
 import { invalidConfig } from '../config/setting-value.ts'
@@ -366,7 +367,12 @@ async function start(
     broker,
     reloadCertificates,
     reloadLogDirs: async next =>
-      logDirs === undefined ? rejectLogDirs(next) : logDirs.configure(next),
+      logDirs === undefined
+        ? rejectLogDirs(next)
+        : logDirs.configure(
+            next,
+            cluster && (ids => findLogDirLosses(cluster, logDirs.dirs.data.disk, ids)),
+          ),
     close,
     [Symbol.asyncDispose]: close,
   }

@@ -43,7 +43,8 @@ const fixedParts: TestList = {
     files: longFiles({
       'broker/cluster': `add-partitions admin-token first-node foreign import-crash import-local
         incremental-checkpoints last-stop log-dir-reports log-dirs majority-start
-        remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks unreachable`,
+        remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks
+        lost-log-dirs unreachable`,
       'broker/start': 'log-dirs move-cluster move-standalone ownership read-only',
       upgrade:
         'block-loglets checkpoints downgrade feature-gates index-migration security-snapshots',

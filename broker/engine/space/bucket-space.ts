@@ -46,7 +46,13 @@ export class BucketSpace {
     if (!this.isFull) return undefined
     const watermark = Math.max(spareBytesMin, ballastBytes(this.options.logBytes().total) / 2)
     const { name } = this.options
-    return { name, watermark, available: 0, deletionDelayMs: graceMsDefault }
+    return {
+      name,
+      watermark,
+      available: 0,
+      reason: 'is at its quota',
+      deletionDelayMs: graceMsDefault,
+    }
   }
 
   /** Records that the bucket has refused a write. */

@@ -103,20 +103,15 @@ export class SpaceGate {
       }
     }
     const details = { limit: watermark, actual: Math.max(0, available + watermark) }
-    const message = `the log is full: ${details.actual} bytes are free, and the watermark is ${watermark}`
+    const message = `the log is full: its storage ${describe({ ...this.measured, available })}`
     return new LogloomError('STORAGE_FULL', message, details, { hint: remedy })
   }
 
   findings(): readonly Finding[] {
     const { space } = this
     if (space === undefined || !this.isFull) return []
-    const { name, available, watermark } = space
-    return [
-      storageFull(
-        `${remedy}: producers are rejected (STORAGE_FULL), because ${name} has ` +
-          `${Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}`,
-      ),
-    ]
+    const cause = `${space.name} ${describe(space)}`
+    return [storageFull(`${remedy}: producers are rejected (STORAGE_FULL), because ${cause}`)]
   }
 
   /** The last measurement, less what was applied since. */
@@ -131,4 +126,11 @@ export class SpaceGate {
     }
     return (this.measured?.available ?? Infinity) - (bytes - this.measuredBytes)
   }
+}
+
+function describe({ available, watermark, reason }: LogSpace): string {
+  return (
+    reason ??
+    `has ${Math.max(0, available + watermark)} bytes free, and its watermark is ${watermark}`
+  )
 }

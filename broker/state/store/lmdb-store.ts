@@ -12,7 +12,7 @@
 // finishes the commit. An older release without journal support finds no `metaKey`, and rebuilds the store as after an
 // interrupted restore.
 
-import { stat, truncate } from 'node:fs/promises'
+import { open as openFile, stat, truncate } from 'node:fs/promises'
 import { join } from 'node:path'
 import { open, type RootDatabase, type RootDatabaseOptionsWithPath } from 'lmdb'
 import { nextSlice, yieldIfNeeded } from '../../../wire/async/time-slice.ts'
@@ -30,7 +30,19 @@ import type { StateStore, StoreOp, StorePair, StoreRange } from './store.ts'
 /** Gets each pending write, to detect a hung disk. */
 type TrackIo = (work: Promise<unknown>) => Promise<unknown>
 
-function openEnvironment(path: string): RootDatabase<Uint8Array, Uint8Array> {
+/** lmdb 3.5 ends the process with SIGSEGV if it cannot read the header, so an I/O error must surface here. */
+async function checkHeaderReadable(path: string): Promise<void> {
+  try {
+    const file = await openFile(join(path, 'data.mdb'))
+    await file.read({ position: 0 }).finally(() => file.close())
+  } catch (error) {
+    const { code, message } = error as NodeJS.ErrnoException
+    if (code !== 'ENOENT') throw Object.assign(error as Error, { message: `${path}: ${message}` })
+  }
+}
+
+async function openEnvironment(path: string): Promise<RootDatabase<Uint8Array, Uint8Array>> {
+  await checkHeaderReadable(path)
   const options: RootDatabaseOptionsWithPath & { readonly safeRestore: boolean } = {
     path,
     encoding: 'binary',
@@ -46,7 +58,7 @@ function openEnvironment(path: string): RootDatabase<Uint8Array, Uint8Array> {
 
 /** Frees the preallocated end of an existing store's file. The store must not be open. */
 export async function shrinkLmdbStore(path: string): Promise<void> {
-  const db = openEnvironment(path)
+  const db = await openEnvironment(path)
   const { lastPageNumber, pageSize } = db.getStats() as TreePages & { lastPageNumber: number }
   await db.close()
   const [file, used] = [join(path, 'data.mdb'), (lastPageNumber + 1) * pageSize]
@@ -58,7 +70,7 @@ export async function openLmdbStore(
   path: string,
   track: TrackIo = work => work,
 ): Promise<StateStore> {
-  const db = openEnvironment(path)
+  const db = await openEnvironment(path)
   const store = new LmdbStore(db, new FilePreallocator(join(path, 'data.mdb')), track)
   try {
     await store.finish()

@@ -139,6 +139,8 @@ it('reports a directory that went offline', async () => {
   const series = (await get(running, '/metrics')).split('\n').filter(line => line.includes(at('b')))
   expect(series.map(line => line.replace(/{.*}/, ''))).toEqual([
     'logloom_log_dir_online 0',
+    'logloom_log_dir_io_pending_seconds 0',
+    'logloom_log_dir_io_errors_total 0',
     'logloom_log_dir_written_bytes_total 0',
   ])
   expect((await kafkaLogDirs(running))[2]).toMatchObject({
