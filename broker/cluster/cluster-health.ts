@@ -8,6 +8,7 @@ import type { ClusterNodeStatus, LaggingReplicas } from '../../wire/responses/lo
 import { pluralize } from '../../wire/text/plural.ts'
 import { degraded, type Finding, noted, unavailable } from '../host/health.ts'
 import { logDirFindings } from '../host/log-dir-status.ts'
+import { nativeLeaves } from './repair/leaves.ts'
 import type { NodeDescription } from './roster.ts'
 import {
   corruptNodes,
@@ -146,6 +147,11 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
     open === undefined ? [] : leafReplicas(membershipView(view), open).filter(lacksQuorum)
   const isNeeded = (node: NodeId): boolean =>
     stalled.some(({ servers }) => servers.some(server => server.node === node))
+  // A node can get replicas before it has its vote.
+  const isPlaced = (node: NodeId): boolean =>
+    view.segments
+      .flatMap(nativeLeaves)
+      .some(({ servers }) => servers.some(server => server.node === node))
   const describeDown = ({ node, peerUrl }: ClusterNodeStatus): string => {
     const isRemovable = (votes === undefined || canRemove(votes, node)) && !isNeeded(node)
     return isRemovable
@@ -163,10 +169,10 @@ function nodeFindings(view: ClusterView): readonly Finding[] {
           ),
         ]),
     ...nodes
-      .filter(({ joining, up: isUp }) => !joining && !isUp)
+      .filter(({ node, joining, up: isUp }) => !isUp && (!joining || isPlaced(node)))
       .map(node => degraded(describeRejection(node) ?? describeDown(node))),
     ...nodes
-      .filter(({ joining, up: isUp }) => joining && !isUp)
+      .filter(({ node, joining, up: isUp }) => joining && !isUp && !isPlaced(node))
       .map(node =>
         noted(describeRejection(node) ?? `start node ${node.node} with --join: it may join`),
       ),
@@ -295,7 +301,8 @@ function openSegmentFindings(view: ClusterView): readonly Finding[] {
     ]
   const possible = view.possible(last)
   const at = leaves.findIndex(({ up }, i) => possibleAt(possible, i) > up.length)
-  if (at < 0) return []
+  if (at < 0)
+    return lostReplicaFindings(view, underReplicatedSegments(membershipView(view), [last]))
   return [
     degraded(
       `do not stop another node yet: the open segment ${last.index} has ` +

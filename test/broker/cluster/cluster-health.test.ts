@@ -271,3 +271,23 @@ it('a state that the log cannot rebuild must be on a majority of the brokers', (
   expect(serving(1, false)).toEqual([expect.stringContaining('still being loaded on n2, n3')])
   expect([serving(2, false), serving(1, true)]).toEqual([[], []])
 })
+
+it.each([
+  ['was removed', []],
+  [
+    'stopped before it had joined',
+    [{ node: 'n4', up: false, self: false, joining: true, peerUrl: '' }],
+  ],
+])('is degraded while the open segment has a replica on a node that %s', (_, others) => {
+  const segments = [
+    segment(
+      0,
+      [...all, 'n4'].map(node => `${node}@d-${node}`),
+    ),
+  ]
+  const nodes = [...view(all).nodes, ...others]
+  expect(healthOf(view(all, { segments, nodes }))).toEqual({
+    status: 'degraded',
+    problems: [expect.stringContaining('n4')],
+  })
+})
