@@ -175,7 +175,7 @@ it('a broker that loses its bucket hands over its clients and the sequencer, unl
 
   deny('key-a')
   await Promise.all(sent)
-  await onA.client.admin().listTopics()
+  await until(() => onA.opened.length > 1)
   expect([onA.opened, onB.opened]).toEqual([[a, b], [b]])
   await until(async () => (await countKafkaBrokers(b)) === 1)
 
@@ -185,7 +185,10 @@ it('a broker that loses its bucket hands over its clients and the sequencer, unl
   await withClient({ url: a }, client => client.admin().sealLog())
   await onB.client.producer().send('t', { value: 'y' })
   deny('key-b')
-  await onB.client.admin().listTopics()
+  const values: unknown[] = []
+  for await (const { value } of onB.client.read('t', { from: 'beginning', until: 'end' }))
+    values.push(value)
+  expect(values).toEqual(['x', 'x', 'y'])
   expect(onB.opened).toEqual([b, a])
   // Both brokers would coordinate some of these groups. The error code follows the size and the correlation id.
   for (const key of 'abcdefgh') {
