@@ -43,6 +43,7 @@ const minorityStallMs = 1000
 const confirmMs = { min: 1000, max: 6000 }
 /** A broker serves again if its announced removal has not happened by then. */
 const removalTimeoutMs = 15_000
+const removalReason = 'the node is being removed from the cluster'
 
 /** A period without progress. */
 interface Stall {
@@ -58,7 +59,8 @@ export class Availability {
   state: AvailabilityState = 'serving'
   private readonly options: AvailabilityOptions
   private stall: Stall | undefined
-  private leavingUntil = Number.NEGATIVE_INFINITY
+  private isStopping = false
+  private removalDeadline = Number.NEGATIVE_INFINITY
 
   constructor(options: AvailabilityOptions) {
     this.options = options
@@ -67,23 +69,30 @@ export class Availability {
   /** Runs until the signal is aborted. */
   async run(signal: AbortSignal): Promise<void> {
     while (!signal.aborted) {
-      if (!this.isLeaving) this.check()
+      if (!this.isStopping) this.check()
       await sleepUnless(this.options.clock, checkIntervalMs, signal)
     }
   }
 
   /** Resolves once the other brokers no longer advertise this one, so that its clients are not sent back. */
   withdrawForShutdown(): Promise<void> {
-    return this.leave(Number.POSITIVE_INFINITY)
+    this.isStopping = true
+    return this.withdraw()
   }
 
   /** Moves the clients while their requests can still complete. */
   async withdrawForRemoval(): Promise<void> {
-    await this.leave(removalTimeoutMs)
-    await this.options.clients.drain('the node is being removed from the cluster')
+    this.removalDeadline = this.options.clock.now() + removalTimeoutMs
+    await this.withdraw()
+    await this.options.clients.drain(removalReason)
+  }
+
+  cancelRemoval(): void {
+    this.removalDeadline = Number.NEGATIVE_INFINITY
   }
 
   findings(): readonly Finding[] {
+    if (this.isBeingRemoved) return [unavailable(`use another broker: ${removalReason}`)]
     // A full state store has its own finding.
     if (this.stall === undefined || !Number.isFinite(this.options.broker.stalledMs)) return []
     const action = this.state === 'withdrawn' ? '; clients are sent to the other brokers' : ''
@@ -95,12 +104,11 @@ export class Availability {
     ]
   }
 
-  private get isLeaving(): boolean {
-    return this.options.clock.now() < this.leavingUntil
+  private get isBeingRemoved(): boolean {
+    return this.options.clock.now() < this.removalDeadline
   }
 
-  private leave(ms: number): Promise<void> {
-    this.leavingUntil = Math.max(this.leavingUntil, this.options.clock.now() + ms)
+  private withdraw(): Promise<void> {
     this.state = 'withdrawn'
     return this.options.broadcast()
   }
@@ -111,12 +119,14 @@ export class Availability {
     const isStalled = waitedMs >= stallMs || (waitedMs >= minorityStallMs && isInMinority())
     if (!isStalled && !isRejected()) {
       this.stall = undefined
-      return this.enter('serving')
+      if (!this.isBeingRemoved) this.enter('serving')
+      return
     }
     const now = clock.now()
     this.stall ??= { since: now, positions: new Map(), othersSince: undefined, isChecking: false }
     if (!this.stall.isChecking) void this.checkOthers(this.stall)
-    this.enter(isRejected() || isConfirmed(this.stall, now) ? 'withdrawn' : 'stalled')
+    const isReplaced = isRejected() || this.isBeingRemoved || isConfirmed(this.stall, now)
+    this.enter(isReplaced ? 'withdrawn' : 'stalled')
     if (this.state === 'withdrawn') clients.evict('this broker cannot reach the log')
     if (this.state === 'withdrawn' || isInMinority()) clients.suggest()
   }

@@ -270,9 +270,7 @@ export class ClusterNode {
       replicasNeeded: () => majority(this.roster.brokersTotal()),
       logger: this.logger,
     })
-    this.removal = new RemovalListener(net, incarnation, () =>
-      this.availability?.withdrawForRemoval(),
-    )
+    this.removal = new RemovalListener(net, incarnation, () => this.availability)
     this.removed = this.removal.removed.then(() =>
       logger.info({}, 'this node was removed from the cluster, and stops'),
     )

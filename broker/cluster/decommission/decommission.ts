@@ -95,6 +95,7 @@ export class Decommission {
       losses = await this.removeVoter(node, force)
     } catch (error) {
       const isRejected = error instanceof LogloomError && error.code === 'TOO_FEW_NODES'
+      if (isRejected) await sendRemovalNotice(this.options, node, 'rejected')
       if (isRejected && !wasDraining) await this.stopDraining(node)
       throw error
     }

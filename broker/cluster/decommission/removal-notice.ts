@@ -2,10 +2,12 @@
 //
 //   cluster.leave { stage: "removing" }   hand over the clients, while their requests can still complete
 //   cluster.leave { stage: "removed" }    stop
+//   cluster.leave { stage: "rejected" }   serve clients again
 
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
 import { handoverMsMax } from '../../gateway/handover.ts'
 import { operationsLevel } from '../../state/feature-level.ts'
+import type { Availability } from '../availability.ts'
 import type { Membership } from '../membership.ts'
 
 const verb = 'cluster.leave'
@@ -15,7 +17,7 @@ const timeoutMs = handoverMsMax + 2000
 export async function sendRemovalNotice(
   { net, members, logger }: Pick<Membership, 'members' | 'logger'> & { readonly net: Net },
   node: NodeId,
-  stage: 'removing' | 'removed',
+  stage: 'removing' | 'removed' | 'rejected',
 ): Promise<void> {
   const { level = 0, incarnation } = members().find(member => member.node === node) ?? {}
   if (level < operationsLevel) return
@@ -33,15 +35,16 @@ export class RemovalListener {
   private onRemoved = (): void => {}
   private isAnnounced = false
 
-  constructor(net: Net, incarnation: string, handOver: () => Promise<void> | undefined) {
+  constructor(net: Net, incarnation: string, availability: () => Availability | undefined) {
     this.removed = new Promise(resolve => {
       this.onRemoved = resolve
     })
     net.handle(verb, async (_, request) => {
       if (request.incarnation !== incarnation) return {}
-      this.isAnnounced = true
+      this.isAnnounced = request.stage !== 'rejected'
       if (request.stage === 'removed') this.onRemoved()
-      else await handOver()
+      else if (request.stage === 'rejected') availability()?.cancelRemoval()
+      else await availability()?.withdrawForRemoval()
       return {}
     })
   }
