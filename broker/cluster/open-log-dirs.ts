@@ -2,9 +2,11 @@
 // uses, and the replicas say it for a log server.
 
 import { decodeChain, LogElsewhereError, type Segment } from '../../loglets/chain.ts'
+import { IoMonitor } from '../../loglets/file/io-monitor.ts'
 import { dirIdsOf } from '../../loglets/file/log-dirs.ts'
 import { FileMetaStore } from '../../loglets/metastore/file.ts'
 import { readReplicaDirs } from '../../loglets/native/replica-metadata.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { LogloomError } from '../../wire/errors.ts'
@@ -20,7 +22,8 @@ export function openLogDirs(
   directory: DataDirectory,
   { logger, onFatal }: { readonly logger: BrokerLogger; readonly onFatal: (error: Error) => void },
 ): Promise<LogDirManager> {
-  const disk = nodeDisk(directory.path)
+  // Only for the path in its errors: the directory has no monitor yet.
+  const { disk } = new IoMonitor(nodeDisk(directory.path), directory.path, nodeClock)
   const isNode = settings.node !== '' || settings.storage !== ''
   const replicaDirs = async (): Promise<readonly string[]> =>
     isNode ? [...(await readReplicaDirs(disk)).values()] : []

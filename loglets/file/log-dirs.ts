@@ -6,7 +6,7 @@ import { LogletRefusedError, LogletUnavailableError } from '../contract.ts'
 import { leafKindOf } from '../spec.ts'
 import type { DiskGuard } from './file-loglet.ts'
 import { dataDirId, type LogDir } from './log-dir.ts'
-import { fileBytesMax } from './watermarks.ts'
+import { fileBytesMax, reserveBytes } from './watermarks.ts'
 
 /** A single directory gets its reserve file once it has less than this much available. */
 const reserveWithinBytes = 16 * 2 ** 30
@@ -93,7 +93,10 @@ export class LogDirs {
     const redirect = (): LogletUnavailableError | undefined => {
       if (!dir.isUnwritable) return undefined
       const targets = this.targets()
-      if (targets.length === 0 || targets.includes(dir)) return undefined
+      // Moving between exhausted disks would spend their last bytes on reconfigurations.
+      const hasSpace = ({ state, space, watermark }: LogDir): boolean =>
+        state === 'online' || (space?.free ?? 0) >= reserveBytes(watermark) / 2
+      if (!targets.some(hasSpace) || targets.includes(dir)) return undefined
       const state = dir.problem === undefined ? 'full' : 'offline'
       const message = `the log directory ${dir.path} is ${state}`
       return new LogletUnavailableError(message, undefined, 'refused')

@@ -115,7 +115,11 @@ describe.skipIf(!canMount)('a full log', () => {
     const data = mountDisk(32)
     const kept = await withRelease('0.9.1', async ({ cli }) => {
       const old = await startBrokerProcess({ cli, data })
-      return fill(old).finally(() => old.kill('SIGKILL'))
+      try {
+        return await fill(old)
+      } finally {
+        await old.kill('SIGKILL')
+      }
     })
     await expectRecovery(await start({ data }), kept)
   })

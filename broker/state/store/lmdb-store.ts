@@ -34,7 +34,11 @@ type TrackIo = (work: Promise<unknown>) => Promise<unknown>
 async function checkHeaderReadable(path: string): Promise<void> {
   try {
     const file = await openFile(join(path, 'data.mdb'))
-    await file.read({ position: 0 }).finally(() => file.close())
+    try {
+      await file.read({ position: 0 })
+    } finally {
+      await file.close()
+    }
   } catch (error) {
     const { code, message } = error as NodeJS.ErrnoException
     if (code !== 'ENOENT') throw Object.assign(error as Error, { message: `${path}: ${message}` })
