@@ -228,7 +228,8 @@ it('a running node that is rejected is not reported as down, whether it is a mem
     ),
   ])
   const nodes = seen.nodes.map(node => ({ ...node, joining: node.node === 'n3' }))
-  expect(healthOf({ ...seen, nodes })).toMatchObject({
+  const segments = [segment(0, ['n1@d-n1', 'n2@d-n2'])]
+  expect(healthOf({ ...seen, nodes, segments })).toMatchObject({
     status: 'ok',
     problems: [expect.stringContaining('is running, but')],
   })
