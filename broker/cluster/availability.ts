@@ -23,12 +23,13 @@ export interface AvailabilityOptions {
   readonly broker: Pick<Broker, 'stalledMs' | 'setWithdrawal'>
   /** Whether this node is connected to at most half of the cluster. */
   readonly isInMinority: () => boolean
+  readonly hasQuorum: () => boolean
   /** Whether the other nodes say that this one is not a member. */
   readonly isRejected: () => boolean
   /** The applied positions of the connected brokers that are not stalled. */
   readonly positions: () => Promise<ReadonlyMap<NodeId, number | undefined>>
   /** Whether a broker that is not connected may be serving clients. */
-  readonly probe: () => Promise<boolean>
+  readonly probe: (stalledAt: number) => Promise<boolean>
   /** Tells the other nodes that the state has changed. */
   readonly broadcast: () => Promise<void>
   readonly clients: Pick<Handover, 'suggest' | 'evict' | 'drain' | 'resume'>
@@ -37,8 +38,8 @@ export interface AvailabilityOptions {
 const checkIntervalMs = 250
 /** Longer than the failover from a hung sequencer takes. */
 const stallMs = 3000
-/** No failover can help a minority. */
-const minorityStallMs = 1000
+/** No failover can help without a quorum. */
+const noQuorumStallMs = 1000
 /** The evidence must last this long, since brokers notice the start and the end of an outage at different times. */
 const confirmMs = { min: 1000, max: 6000 }
 /** A broker serves again if its announced removal has not happened by then. */
@@ -114,9 +115,9 @@ export class Availability {
   }
 
   private check(): void {
-    const { broker, clients, clock, isInMinority, isRejected } = this.options
+    const { broker, clients, clock, hasQuorum, isInMinority, isRejected } = this.options
     const waitedMs = broker.stalledMs
-    const isStalled = waitedMs >= stallMs || (waitedMs >= minorityStallMs && isInMinority())
+    const isStalled = waitedMs >= stallMs || (waitedMs >= noQuorumStallMs && !hasQuorum())
     if (!isStalled && !isRejected()) {
       this.stall = undefined
       if (!this.isBeingRemoved) this.enter('serving')
@@ -141,7 +142,7 @@ export class Availability {
       if (first === undefined) stall.positions.set(node, applied)
       else isServed ||= applied > first
     }
-    isServed ||= isInMinority() && (await probe())
+    isServed ||= isInMinority() && (await probe(stall.since))
     stall.othersSince = isServed ? (stall.othersSince ?? clock.now()) : undefined
     stall.isChecking = false
   }

@@ -6,14 +6,25 @@ import type { NodePorts } from './node-ports.ts'
 import type { NodeDescription } from './roster.ts'
 import type { PeerList } from './rpc/peer-list.ts'
 
+/** A machine that was unreachable this long before a stall has not caused it, and is probably switched off. */
+const partitionAgeMsMax = 15_000
+
 export class BrokerDirectory {
   private readonly members: () => readonly NodeDescription[]
   private readonly peers: Pick<PeerList, 'all' | 'joining'>
   /** The last client URL of each broker of the cluster, up or not. */
   private readonly urls = new Map<NodeId, string>()
+  /** Since when each of them has been disconnected. */
+  private lostAt = new Map<NodeId, number>()
+  private readonly ports: NodePorts
 
   /** `members` returns this node first. */
-  constructor(members: () => readonly NodeDescription[], peers: Pick<PeerList, 'all' | 'joining'>) {
+  constructor(
+    members: () => readonly NodeDescription[],
+    peers: Pick<PeerList, 'all' | 'joining'>,
+    ports: NodePorts,
+  ) {
+    this.ports = ports
     this.members = members
     this.peers = peers
   }
@@ -22,6 +33,9 @@ export class BrokerDirectory {
   update(): void {
     for (const { node, url } of this.members()) if (url !== undefined) this.urls.set(node, url)
     for (const node of this.urls.keys()) if (!this.peers.all.has(node)) this.urls.delete(node)
+    const connected = new Set(this.members().map(({ node }) => node))
+    const lost = [...this.urls.keys()].filter(node => !connected.has(node))
+    this.lostAt = new Map(lost.map(node => [node, this.lostAt.get(node) ?? this.ports.clock.now()]))
   }
 
   /** The brokers that are up and accept clients. If there is none, this one, since an empty list means standalone. */
@@ -44,11 +58,11 @@ export class BrokerDirectory {
   }
 
   /** Whether a broker that is not connected may be serving clients. */
-  async probe({ mayBeServing }: NodePorts): Promise<boolean> {
-    const connected = new Set(this.members().map(({ node }) => node))
-    const probes = this.known().map(async ({ nodeId, url }) => {
-      const peerUrl = this.peers.all.get(nodeId)
-      return peerUrl !== undefined && !connected.has(nodeId) && mayBeServing(url, peerUrl)
+  async probe(stalledAt: number): Promise<boolean> {
+    const probes = [...this.lostAt].map(async ([node, lostAt]) => {
+      const [url, peerUrl] = [this.urls.get(node), this.peers.all.get(node)]
+      if (url === undefined || peerUrl === undefined) return false
+      return (await this.ports.probeBroker(url, peerUrl)) ?? stalledAt - lostAt < partitionAgeMsMax
     })
     return (await Promise.all(probes)).includes(true)
   }

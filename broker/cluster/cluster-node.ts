@@ -202,7 +202,7 @@ export class ClusterNode {
           ),
       notifyChain: changed => this.notifyChain(changed),
     })
-    this.brokers = new BrokerDirectory(() => this.members(), peers)
+    this.brokers = new BrokerDirectory(() => this.members(), peers, options.ports)
     this.roster = new Roster({
       net,
       clock,
@@ -518,8 +518,7 @@ export class ClusterNode {
       segments,
       possible: ({ spec }) => possible.get(spec) ?? [],
       lagging: this.replication.canRepair ? this.replication.laggingSegments() : undefined,
-      isReplayable:
-        this.config.isDiscovered || ((this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0),
+      isReplayable: this.isReplayable,
       voters: this.metaStore.isVoted ? this.metaStore.members : undefined,
       metaStoreError: this.metaStore.trouble,
       rejections: this.net.rejections(),
@@ -548,6 +547,10 @@ export class ClusterNode {
       this.membershipView(),
       this.log?.chain.segments.slice(0, -1) ?? [],
     )
+  }
+
+  private get isReplayable(): boolean {
+    return this.config.isDiscovered || ((this.log?.trimPoint ?? 0) === 0 && this.replayStart === 0)
   }
 
   private membershipView(): MembershipView {
@@ -622,7 +625,8 @@ export class ClusterNode {
       isInMinority: () => brokers.isInMinority,
       isRejected: () => this.notMemberError !== undefined,
       positions: () => this.appliedPositions(serving()),
-      probe: () => brokers.probe(ports),
+      hasQuorum: () => this.canWrite(),
+      probe: since => brokers.probe(since),
       broadcast: () => roster.broadcast(),
       clients: gateway.handover,
     })
@@ -634,6 +638,7 @@ export class ClusterNode {
       roster,
       replication: this.replication,
       notifyChain: version => this.notifyChain(version),
+      isReplayable: () => this.isReplayable,
     })
     void this.availability.run(this.stopping.signal)
     brokers.update()

@@ -4,7 +4,7 @@ import type { Net } from '../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../loglets/ports/node-clock.ts'
 import type { Clock, Random } from '../../loglets/ports/ports.ts'
 import { currentBootId } from '../host/process-liveness.ts'
-import { mayBeServing } from './probe-broker.ts'
+import { probeBroker } from './probe-broker.ts'
 import { PeerNet, type PeerNetOptions } from './rpc/peer-net.ts'
 
 /** A `Net` with a peer list and connection states. */
@@ -15,7 +15,7 @@ export interface NodePorts {
   readonly clock: Clock
   readonly random: Random
   readonly bootId: typeof currentBootId
-  readonly mayBeServing: typeof mayBeServing
+  readonly probeBroker: typeof probeBroker
   readonly listen: (options: PeerNetOptions) => Promise<PeerNetwork>
 }
 
@@ -23,6 +23,6 @@ export const machinePorts: NodePorts = {
   clock: nodeClock,
   random: nodeRandom,
   bootId: currentBootId,
-  mayBeServing,
+  probeBroker,
   listen: options => PeerNet.listen(options),
 }

@@ -2,7 +2,7 @@
 // last copy or the quorum of a segment for good while the directory can still be read.
 
 import type { SegmentLoss } from '../../wire/responses/log.ts'
-import { describeLosses } from '../../wire/text/segment-losses.ts'
+import { describeLosses } from '../../wire/text/node-removal.ts'
 import { invalidConfig } from '../config/setting-value.ts'
 import { type LogDirRecord, readIdentity } from './log-dir-files.ts'
 import type { BrokerLogger } from './logger.ts'

@@ -162,8 +162,10 @@ export function health(
   const clusterOperations = (
     ['describe', 'alter', 'describeConfigs', 'alterConfigs'] as const
   ).filter(operation => access?.may('cluster', clusterName, operation) !== false)
+  const found = healthFor(context, access)
   return {
-    ...healthFor(context, access),
+    ...found,
+    ...(found.status === 'unavailable' && context.broker.isReady && { ready: true }),
     authentication: context.authenticator.required ? 'required' : 'none',
     ...(context.broker.isReadOnly && { readOnly: true }),
     ...(context.settings.sql && { sql: true }),

@@ -42,8 +42,8 @@ export class BrokerSearch {
     const { open, timeoutMs } = this.#options
     const { channel } = await open(url)
     try {
-      const { status } = await channel.request('health', {}, { timeoutMs })
-      if (status === 'unavailable') throw new Error(`${url} is unavailable`)
+      const { status, ready } = await channel.request('health', {}, { timeoutMs })
+      if (status === 'unavailable' && ready !== true) throw new Error(`${url} is unavailable`)
       return url
     } finally {
       channel.close()

@@ -20,7 +20,7 @@ export const operatorBugs: readonly PlantedBug[] = [
   {
     name: 'operator: an isolated broker keeps its clients',
     file: 'broker/cluster/availability.ts',
-    find: `isServed ||= isInMinority() && (await probe())`,
+    find: `isServed ||= isInMinority() && (await probe(stall.since))`,
     replace: ``,
     scenario: 'operator',
   },

@@ -106,6 +106,8 @@ export interface BrokerHealth {
   readonly authentication?: 'required' | 'none'
   /** Set if the broker rejects all writes. */
   readonly readOnly?: true
+  /** Set if the status is `unavailable` only because the log is full: the broker still serves consumers. */
+  readonly ready?: true
   /** Set if the broker runs SQL. */
   readonly sql?: true
   /** This client's principal, and its permissions on the cluster. Absent without authentication, and before 0.7.0. */

@@ -6,6 +6,7 @@
 import { isTransient } from '../../../client/base/failures.ts'
 import type { Admin, DrainStatus, SegmentLoss } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { drainCancelled } from '../../../wire/text/node-removal.ts'
 
 export type ClusterAdmin = Pick<
   Admin,
@@ -93,7 +94,13 @@ class Removal {
     this.wasMember ||= target !== undefined && !target.joining
     if (force) return admin.removeNode(node, { force })
     if (this.status !== undefined || target?.up || target?.draining) await this.drain(admin)
-    await admin.removeNode(node)
+    await admin.removeNode(node).catch(async (error: LogloomError) => {
+      // The others have all entries of this node, which is down, so a drain can replace it.
+      const losses = error.details['losses'] as readonly SegmentLoss[] | undefined
+      if (!losses?.every(({ end, loses }) => end !== undefined && loses === 'quorum')) throw error
+      await this.drain(admin)
+      await admin.removeNode(node)
+    })
     return []
   }
 
@@ -103,11 +110,7 @@ class Removal {
       this.status = await (this.status ? admin.describeDrain(node) : startDrain(admin, node))
       this.respondedAt = clock.now()
       if (this.status === undefined || this.status.state === 'drained') return
-      if (this.status.state === 'active') {
-        const message = `the drain of node ${node} was cancelled: the node is still in the cluster`
-        const hint = 'run the command again to remove it'
-        throw new LogloomError('NODE_EXISTS', message, { node }, { hint })
-      }
+      if (this.status.state === 'active') throw drainCancelled(node)
       onProgress(this.status)
       await clock.sleep(pollMs)
     }

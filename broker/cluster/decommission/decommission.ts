@@ -16,6 +16,7 @@ import { usesNode } from '../../../loglets/virtual-log/draining.ts'
 import type { VirtualLog } from '../../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { DrainStatus, SegmentLoss } from '../../../wire/responses/log.ts'
+import { drainCancelled } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import type { Broker } from '../../broker.ts'
 import { logUnexpected, unavailableCodes } from '../../host/background-proposals.ts'
@@ -35,6 +36,8 @@ export interface DecommissionOptions extends Membership {
   readonly broker: Pick<Broker, 'levels' | 'endSessions'>
   readonly roster: Pick<Roster, 'logServerNodes' | 'brokerNodes'>
   readonly replication: Pick<Replication, 'survey' | 'progress' | 'isTracking'>
+  /** False if the state cannot be rebuilt from the log alone. */
+  readonly isReplayable: () => boolean
   readonly notifyChain: (version: number) => Promise<void>
 }
 
@@ -91,10 +94,13 @@ export class Decommission {
     const wasDraining = this.isDraining(node)
     let losses: readonly SegmentLoss[]
     try {
-      await this.prepareRemoval(node, force)
-      losses = await this.removeVoter(node, force)
+      const canDrain = broker.levels.has(operationsLevel)
+      if (canDrain) await this.avoid(node, force)
+      await sendRemovalNotice(this.options, node, 'removing')
+      losses = await this.removeVoter(node, force, canDrain)
     } catch (error) {
-      const isRejected = error instanceof LogloomError && error.code === 'TOO_FEW_NODES'
+      const isRejected =
+        error instanceof LogloomError && ['TOO_FEW_NODES', 'NODE_EXISTS'].includes(error.code)
       if (isRejected) await sendRemovalNotice(this.options, node, 'rejected')
       if (isRejected && !wasDraining) await this.stopDraining(node)
       throw error
@@ -179,11 +185,12 @@ export class Decommission {
   /** The nodes that stay must be able to run the cluster. @throws TOO_FEW_NODES */
   private checkRemaining(node: NodeId, draining: readonly NodeId[]): void {
     const { log, members, peers, roster } = this.options
-    const isUp = (name: NodeId): boolean => members().some(member => member.node === name)
+    // A broker that is still loading the state has no copy of it.
+    const started = members().filter(({ url, availability }) => url ?? availability)
     const stays = (name: NodeId): boolean =>
       name !== node && !draining.includes(name) && !peers.joining.has(name)
-    const check = (role: string, nodes: readonly NodeId[], limit: number): void => {
-      const actual = nodes.filter(isUp).length
+    const check = (role: string, nodes: readonly NodeId[], limit: number, up = members()): void => {
+      const actual = up.filter(member => nodes.includes(member.node)).length
       if (actual >= limit) return
       throw new LogloomError(
         'TOO_FEW_NODES',
@@ -193,7 +200,13 @@ export class Decommission {
         { hint: 'start or add a node first, or switch the log to a spec that needs fewer' },
       )
     }
-    check('broker', roster.brokerNodes().filter(stays), 1)
+    const brokers = roster.brokerNodes().filter(stays)
+    check(
+      'broker',
+      brokers,
+      this.options.isReplayable() || log.chain.checkpoints ? 1 : majority(brokers.length),
+      started,
+    )
     const servers = roster.logServerNodes().filter(stays)
     // Otherwise no failover could place a new segment.
     const open = lastSegment(log.chain)
@@ -226,27 +239,29 @@ export class Decommission {
     return losses
   }
 
-  /** Keeps new loglets off the node, and has it hand over its clients. */
-  private async prepareRemoval(node: NodeId, force: boolean): Promise<void> {
-    const { broker, log } = this.options
-    if (broker.levels.has(operationsLevel)) {
-      await this.startDraining(node)
-      const open = lastSegment(log.chain)
-      // Afterwards it may be too late to seal it.
-      if (force && usesNode(open, node) && this.placementProblem(node) === undefined)
-        await log.reconfigure(open.index, open.spec, `placement: node ${node} is removed`)
-    }
-    await sendRemovalNotice(this.options, node, 'removing')
+  /** Keeps new loglets off the node. */
+  private async avoid(node: NodeId, force: boolean): Promise<void> {
+    const { log } = this.options
+    await this.startDraining(node)
+    const open = lastSegment(log.chain)
+    // Afterwards it may be too late to seal it.
+    if (force && usesNode(open, node) && this.placementProblem(node) === undefined)
+      await log.reconfigure(open.index, open.spec, `placement: node ${node} is removed`)
   }
 
   /** The change succeeds only for the members that the check saw, so concurrent removals cannot each pass it. */
-  private async removeVoter(node: NodeId, force: boolean): Promise<readonly SegmentLoss[]> {
+  private async removeVoter(
+    node: NodeId,
+    force: boolean,
+    wasDraining: boolean,
+  ): Promise<readonly SegmentLoss[]> {
     const { log, metaStore } = this.options
     const lost = new Map<number, SegmentLoss>()
     for (;;) {
       await log.refresh()
       const { members } = await metaStore.known()
       const losses = await this.check(members, node, force)
+      if (wasDraining && !this.isDraining(node)) throw drainCancelled(node)
       for (const loss of losses) lost.set(loss.index, loss)
       if (!(await this.dropLastCopies(node, losses))) continue
       const rest = members.filter(member => nodeOf(member) !== node)

@@ -1,21 +1,21 @@
 // What the log loses if a node's replicas are discarded. Pure. Each removal passes this check, drained or not.
 //
-// A server that is down still counts toward a quorum, since it may return. But only a server that reports an entry
-// counts as a copy of it.
+// Only a server that reports an entry counts as a copy of it. One that is down may never return, so it counts toward
+// the quorum of a sealed segment, which the repair can restore, but not toward that of the open one.
 
 import { majority } from '../../../loglets/majority.ts'
 import type { LogServerId } from '../../../loglets/native/placement.ts'
-import { intersect, subtract, union } from '../../../loglets/native/ranges.ts'
+import { covers, intersect, union } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import type { SegmentLoss } from '../../../wire/responses/log.ts'
-import { describeLosses } from '../../../wire/text/segment-losses.ts'
-import type { LeafSurvey } from '../repair/inventories.ts'
+import { describeLosses } from '../../../wire/text/node-removal.ts'
+import { isSurveyed, type LeafSurvey } from '../repair/inventories.ts'
 import { leafReplicas, type MembershipView } from '../segment-replicas.ts'
 
 export interface LossInput extends MembershipView {
   readonly leaves: readonly LeafSurvey[]
-  /** False while a node runs a release without inventories. A server that is up then counts as complete. */
+  /** False while a node runs a release without inventories. */
   readonly hasInventories: boolean
 }
 
@@ -47,19 +47,22 @@ function lossOf(
   if (own === undefined || store !== own.server.store) return undefined
   const others = present.filter(replica => replica !== own)
   const quorum = majority(leaf.servers.length)
+  const working = others.filter(
+    ({ server, status }) =>
+      isUp(server) && status?.condition !== 'failed' && status?.condition !== 'lost',
+  )
   if (leaf.end === undefined) {
     // An acknowledged entry is on a quorum, so a remaining quorum has it. It may still be in flight to the others.
     if (others.length === 0) return 'records'
-    const remaining = isUp(own.server) ? others.filter(({ server }) => isUp(server)) : others
-    return remaining.length < quorum ? 'quorum' : undefined
+    return working.length < quorum ? 'quorum' : undefined
   }
   const { required } = leaf
   if (required.length === 0) return undefined
-  const kept = others.map(
-    ({ server, held }) => held ?? (!input.hasInventories && isUp(server) ? required : []),
-  )
-  const discarded = own.status?.condition === 'ready' ? own.status.held : required
-  if (subtract(intersect(required, discarded), union(kept)).length > 0) return 'records'
+  const discarded = isSurveyed(own) ? intersect(required, own.held ?? []) : required
+  const isKept = input.hasInventories
+    ? covers(union(others.map(({ held = [] }) => held)), discarded)
+    : working.length > leaf.servers.length - quorum
+  if (!isKept) return 'records'
   return others.length < quorum ? 'quorum' : undefined
 }
 

@@ -96,6 +96,11 @@ export function isCallError(error: unknown): error is NetError | RemoteError {
   return error instanceof NetError || error instanceof RemoteError
 }
 
+/** Whether `held` is all that the replica has. */
+export function isSurveyed({ status }: ReplicaSurvey): boolean {
+  return status?.condition === 'ready' || status?.condition === 'absent'
+}
+
 /** Undefined if the server has not responded, or has another disk now. */
 export function statusOn(
   reports: Reports,

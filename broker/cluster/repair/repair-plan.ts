@@ -18,7 +18,13 @@ import {
   union,
 } from '../../../loglets/native/ranges.ts'
 import type { NodeId } from '../../../loglets/ports/net.ts'
-import { type LeafSurvey, type ReplicaSurvey, type Reports, statusOn } from './inventories.ts'
+import {
+  isSurveyed,
+  type LeafSurvey,
+  type ReplicaSurvey,
+  type Reports,
+  statusOn,
+} from './inventories.ts'
 
 export interface PlanInput {
   readonly reports: Reports
@@ -85,8 +91,10 @@ export function planLeaf(leaf: LeafSurvey, input: PlanInput): LeafPlan | undefin
     ({ status }) =>
       needsBackfill(leaf, status, available) && (isAvailable || status.condition !== 'lost'),
   )
-  // While entries have no source, a server that is dropped might be the one that could still provide them.
-  const mayChange = isAvailable || (kept.length === replicas.length && available.length > 0)
+  // While entries have no source, a server is dropped only if it reports that it cannot provide them either.
+  const dropped = replicas.filter(replica => !kept.includes(replica))
+  const mayChange =
+    isAvailable || (dropped.length === 0 ? available.length > 0 : dropped.every(isSurveyed))
   const change =
     isMisplaced && mayChange
       ? planChange(leaf, { present, kept, added, count, available })

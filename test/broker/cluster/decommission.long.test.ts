@@ -96,6 +96,8 @@ it('removing a dead node with the last copy needs --force, which names the loss'
   await expect(readAll(at('n3'))).rejects.toThrow(/lost/)
   expect(await send(at('n3'), 'afterwards')).toMatchObject({ offset: 2 })
   expect((await cli('n4', 'health')).code).toBe(10)
+  // The lost positions do not block the next drain.
+  expect(await cli('n3', 'cluster', 'remove', 'n2')).toMatchObject({ code: 0 })
 }, 120_000)
 
 it('shrinks a cluster to one node, but does not drain the last one', async () => {

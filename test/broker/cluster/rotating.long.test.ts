@@ -214,11 +214,12 @@ it('reports two neighbors that are down, and recovers when one returns', async (
   )
   expect((await problems()).join()).not.toContain('cluster remove')
   await through('n1', async client => {
-    await client.admin().removeNode('n4')
-    await expect(client.admin().removeNode('n3')).rejects.toMatchObject({ code: 'TOO_FEW_NODES' })
+    for (const node of down)
+      await expect(client.admin().removeNode(node)).rejects.toMatchObject({ code: 'TOO_FEW_NODES' })
   })
   await nodes.start('n3', options)
   await pending
+  await eventually(() => through('n1', client => client.admin().removeNode('n4')))
   await settledOn(['n1', 'n2', 'n3', 'n5', 'n6'])
   expect((await segments()).flatMap(({ placement }) => placement).join()).not.toContain('n4@')
   expect(await readWithSdk('n3', 'events')).toEqual(['without n4', 'during the outage'])

@@ -112,7 +112,7 @@ export class SimMachine {
         ...host,
         bootId: () => `boot ${this.boot}`,
         listen: async options => peers.listen(process, options),
-        mayBeServing: async url => isServing(url),
+        probeBroker: async url => isServing(url),
       },
       config: clusterConfigOf(settings) as ClusterConfig,
       metaStoreKind: metaStoreKindOf('paxos', { registers: [] }),

@@ -1,5 +1,6 @@
-// Describes what the removal of a node costs, for the broker's error and for the CLI.
+// The messages about the removal of a node that the broker and the CLI share.
 
+import { LogloomError } from '../errors.ts'
 import type { SegmentLoss } from '../responses/log.ts'
 import { pluralize } from './plural.ts'
 
@@ -21,4 +22,14 @@ export function describeLosses(losses: readonly SegmentLoss[]): string {
   const rest =
     more > 0 ? [`${pluralize(more, 'more segment is', 'more segments are')} affected`] : []
   return [...shown.map(describeLoss), ...rest].join('; ')
+}
+
+export function drainCancelled(node: string): LogloomError {
+  const message = `the drain of node ${node} was cancelled: the node is still in the cluster`
+  return new LogloomError(
+    'NODE_EXISTS',
+    message,
+    { node },
+    { hint: 'run the command again to remove it' },
+  )
 }
