@@ -101,7 +101,6 @@ const fixedParts: TestList = {
     }),
     programs: [
       ['acceptance/table-chaos', '--rounds', '1', '--seed', '1'],
-      ['acceptance/operator-chaos'],
       ['acceptance/groups-chaos', '20'],
       ['reliability/disk-full', '--short'],
       ['reliability/sync-error', '--short'],

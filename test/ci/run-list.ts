@@ -41,7 +41,7 @@ export const runList: TestList = {
     workers: 1,
     programs: [
       ['acceptance/chaos', '30', '--nodes', '4', '--seed', '1'],
-      ['acceptance/operator-chaos', '--tasks', '0'],
+      ['acceptance/operator-chaos', '--tasks', '4'],
     ],
   },
   upgrade: {
