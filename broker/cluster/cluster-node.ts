@@ -148,7 +148,11 @@ export class ClusterNode {
     const { clock, random } = options.ports
     this.net = net
     this.config = config
-    this.space = clusterSpace(() => this.members(), options.logDirs)
+    this.space = clusterSpace(
+      () => this.members(),
+      options.logDirs,
+      () => this.replication.isRejected,
+    )
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog ? createLogServer({ ...options, net, dirs, incarnation }) : undefined

@@ -12,6 +12,7 @@ import type { NodeDescription } from './roster.ts'
 export function clusterSpace(
   members: () => readonly Pick<NodeDescription, 'node' | 'logDirs'>[],
   ownDirs: Pick<LogDirs, 'keepsHeadroom'>,
+  isRepairRejected: () => boolean = () => false,
 ): SpaceSource {
   /** The applied bytes before each report arrived. A fast writer can use up the headroom between two reports. */
   const reportedAt = new WeakMap<object, number>()
@@ -29,7 +30,7 @@ export function clusterSpace(
     lastAppliedBytes = appliedBytes
 
     let limit: LogSpace | undefined
-    let hasLowReplica = false
+    let hasLowReplica = isRepairRejected()
     for (const leaf of backendOf(spec) === undefined ? placement : []) {
       const { servers } = decodePlacement(leaf)
       const known = servers.flatMap(({ node }) => spaces.get(node) ?? []).sort(bySpace)

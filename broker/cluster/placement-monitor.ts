@@ -182,8 +182,9 @@ function lostReplicas(options: PlacementMonitorOptions, segment: Segment): strin
   const clusterNodes = options.nodes()
   const possible = possibleServers(options.place, segment)
   for (const [leaf, { servers, gone }] of leafReplicas(options, segment).entries()) {
-    // Relocate it if that gives more replicas than it has left.
-    if (gone.length > 0 && possibleAt(possible, leaf) > servers.length - gone.length)
+    // A copy must give more replicas than are left. The open segment is not copied, and must be sealed to be repaired.
+    const left = segment.end === undefined ? 0 : servers.length - gone.length
+    if (gone.length > 0 && possibleAt(possible, leaf) > left)
       return (
         `${gone.map(({ node, store }) => `${node}@${store}`).join(', ')} ` +
         `of segment ${segment.index} will not come back`

@@ -17,7 +17,7 @@ export interface LogSpace {
   readonly available: number
   /** What to say about `name` instead of the sizes, if those only limit the cleaner. */
   readonly reason?: string
-  /** True if a replica that no quorum needs is near its watermark. */
+  /** True if a replica that no quorum needs is near its watermark, or a repair may lack space. */
   readonly hasLowReplica?: boolean
   /** The time between a trim and the deletion of its data. */
   readonly deletionDelayMs?: number

@@ -83,6 +83,12 @@ export class Replication {
     return this.options.members().some(({ finalized = 0 }) => finalized >= operationsLevel)
   }
 
+  /** Whether a server cannot fetch the entries that it should, typically for lack of space. */
+  get isRejected(): boolean {
+    const { plans = [] } = this.last ?? {}
+    return plans.some(({ backfills, blocker }) => backfills.length > 0 && blocker !== undefined)
+  }
+
   /** Runs until the signal is aborted. Never rejects. */
   async run(log: VirtualLog, place: PlacementMonitorOptions['place']): Promise<void> {
     const { options } = this
