@@ -61,9 +61,18 @@ it.each(seeds)('seed %i', seed =>
     const { rng } = cluster.world
     const ids = [...cluster.nodes.keys()]
     cluster.diskMs = rng.pick([0.2, 5, 20])
+    const installedAt = new Map<string, number>()
     void cluster.until(async () => {
-      if (cluster.running.some(node => cluster.isHealthy(node)))
-        expect(await cluster.missing(replicaLagMsMax)).toEqual([])
+      const healthy = cluster.running.filter(node => cluster.isHealthy(node))
+      if (healthy.length === 0) return false
+      const { now } = cluster.world
+      for (const { id } of cluster.chain.segments) installedAt.set(id, installedAt.get(id) ?? now)
+      // A move writes its entries again. Only a node that has not learned of the copy yet may take the bound to notice.
+      const isDue = (id: string): boolean =>
+        now - (installedAt.get(id) ?? now) >= replicaLagMsMax ||
+        healthy.some(({ log }) => log.chain.segments.some(segment => segment.id === id))
+      const missing = await cluster.missing(replicaLagMsMax)
+      expect(missing.filter(replica => isDue(replica.split(/[. ]/)[0] as string))).toEqual([])
       return false
     }, 400)
     for (let round = 0; round < 6; round++) {
