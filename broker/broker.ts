@@ -10,7 +10,7 @@ import { backendOf } from '../loglets/durability.ts'
 import type { Clock, Random } from '../loglets/ports/ports.ts'
 import { ForeignSealError } from '../loglets/virtual-log/foreign-seal.ts'
 import { NotOwnerError } from '../loglets/virtual-log/ownership.ts'
-import { sleepUnless } from '../wire/async/abortable.ts'
+import { abortable, sleepUnless } from '../wire/async/abortable.ts'
 import { errorTable, LogloomError } from '../wire/errors.ts'
 import type { SwitchCheck } from '../wire/responses/log.ts'
 import { isInternalTopicName } from '../wire/topic-name.ts'
@@ -21,6 +21,7 @@ import {
   defaultBrokerSettings,
   type EngineOptions,
 } from './engine/broker-options.ts'
+import { finishStoreCheck } from './engine/check-store.ts'
 import { CheckpointUploader } from './engine/checkpoints/checkpoint-uploader.ts'
 import { Checkpointer, firstScrubMs, scrubIntervalMs } from './engine/checkpoints/checkpointer.ts'
 import { loadState, restoreEmptyStore } from './engine/checkpoints/load-state.ts'
@@ -117,6 +118,7 @@ const replayReadBytes = 4 << 20
 const tailTimeoutMs = 3000
 const unavailableRetryMs = 50
 const corruptRangesMax = 1000
+const storeCheckRetryMs = 10_000
 /** The commands that are throttled while the state store is behind. */
 const batchCommands: ReadonlySet<Command['type']> = new Set([
   'produce',
@@ -880,7 +882,12 @@ export class Broker {
     return this.space.gate.isFull
   }
 
-  /** Whether clients should be sent here. Unlike `health`, it ignores a full log. */
+  /** Whether this broker has found the log's bucket at its quota, which an idle one cannot tell. */
+  get isBucketFull(): boolean {
+    return this.space.isBucketFull
+  }
+
+  /** Whether clients should be sent here. Unlike `health`, it ignores a lack of space and stalled writes. */
   get isReady(): boolean {
     return this.findings().every(({ level, isServing }) => level !== 'unavailable' || isServing)
   }
@@ -964,6 +971,16 @@ export class Broker {
       ...(isWritable ? [...this.uploader.start(jobs), this.space.run(jobs, signal)] : []),
       jobs.every('checkpoint-scrub', scrubIntervalMs, scrub, firstScrubMs),
     )
+    if (this.options.needsStoreCheck === true) {
+      const check = (): Promise<unknown> =>
+        abortable(
+          finishStoreCheck(log, machine.applied, (lsn, detail) =>
+            this.reportCorruption(lsn, detail),
+          ),
+          signal,
+        )
+      this.loops.push(jobs.every('store-check', storeCheckRetryMs, check, 0))
+    }
     if (!settings.shared) return
     const { stampEveryMs, sessionTimeoutMs } = settings
     const heartbeat = createHeartbeat({

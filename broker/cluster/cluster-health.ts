@@ -68,6 +68,7 @@ export function clusterFindings(view: ClusterView): readonly Finding[] {
   return [
     ...nodeFindings(view),
     ...diskFullFindings(view),
+    ...bucketFullFindings(view),
     ...view.members.flatMap(({ node, logDirs = [] }) => logDirFindings(logDirs, node)),
     ...clockFindings(view),
     ...tokenFindings(view),
@@ -188,6 +189,18 @@ function diskFullFindings({ members }: ClusterView): readonly Finding[] {
         `free up space in the ${where} of node ${node}: its disk is full, and new records have one replica fewer`,
       )
     })
+}
+
+/** A broker that rejects producers reports that itself. */
+function bucketFullFindings({ members, self }: ClusterView): readonly Finding[] {
+  const nodes = members.filter(({ isBucketFull }) => isBucketFull).map(({ node }) => node)
+  if (nodes.length === 0 || nodes.includes(self)) return []
+  return [
+    degraded(
+      `raise the bucket's quota, or delete the oldest records: ` +
+        `producers are rejected (STORAGE_FULL) on ${nodes.join(', ')}`,
+    ),
+  ]
 }
 
 function clockFindings({ self, members }: ClusterView): readonly Finding[] {

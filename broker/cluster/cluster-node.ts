@@ -110,6 +110,7 @@ export class ClusterNode {
   private url: string | undefined
   /** Set once the broker accepts clients. */
   private availability: Availability | undefined
+  private isBucketFull = (): boolean => false
   private decommission: Decommission | undefined
   /** Set until this node's standalone log has been imported. */
   private pendingImport: LogImport | undefined
@@ -621,6 +622,7 @@ export class ClusterNode {
         node === this.self || url === undefined || availability !== undefined ? [] : [node],
       )
     this.url = url
+    this.isBucketFull = () => broker.isBucketFull
     this.membersChanged = () => gateway.announceBrokers()
     this.availability = new Availability({
       clock: ports.clock,
@@ -655,12 +657,13 @@ export class ClusterNode {
     await this.availability?.withdrawForShutdown()
   }
 
-  private describeBroker(): Pick<NodeDescription, 'url' | 'availability'> {
+  private describeBroker(): Pick<NodeDescription, 'url' | 'availability' | 'isBucketFull'> {
     const { url } = this
     const { state = 'serving' } = this.availability ?? {}
     return {
       ...(url === undefined || state === 'withdrawn' ? {} : { url }),
       ...(state === 'serving' ? {} : { availability: state }),
+      ...(this.isBucketFull() ? { isBucketFull: true } : {}),
     }
   }
 

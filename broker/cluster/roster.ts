@@ -29,6 +29,8 @@ export interface NodeDescription extends Connectivity {
   readonly store?: string
   /** True while its log server accepts no entries, because its disk is full. */
   readonly full?: boolean
+  /** True while its broker rejects producers, because the log's bucket is at its quota. */
+  readonly isBucketFull?: boolean
   /** The ids of its replicas in log directories that are offline or lost. */
   readonly lostReplicas?: readonly string[]
   /** Ids of the loglets whose replica on its log server has a corrupt entry. */
@@ -241,6 +243,7 @@ function parseDescription(message: Message): NodeDescription | undefined {
     ...(typeof directory === 'string' ? { directory } : {}),
     ...(typeof store === 'string' ? { store } : {}),
     ...(full === true ? { full } : {}),
+    ...(message.isBucketFull === true ? { isBucketFull: true } : {}),
     ...(Array.isArray(lostReplicas)
       ? { lostReplicas: lostReplicas.filter(id => typeof id === 'string') }
       : {}),

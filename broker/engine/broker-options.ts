@@ -144,6 +144,8 @@ export interface BrokerOptions {
   readonly space?: SpaceSource | undefined
   /** The object store of a spec, if it can have a quota. It must return the same object for the same location. */
   readonly quotaStore?: (spec: string) => BlockStore | undefined
+  /** True if the start has left part of the check for missing objects to a background job (check-store.ts). */
+  readonly needsStoreCheck?: boolean
   /** Checks that all brokers can use a spec's backend. @throws LOG_UNAVAILABLE with their names; LogletSpecError */
   readonly prove?: (spec: string) => Promise<void>
   readonly onFatal: (error: Error) => void

@@ -15,6 +15,7 @@ import {
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { pluralize } from '../../wire/text/plural.ts'
+import { jobDone } from '../host/background-jobs.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { isTransient } from './unavailable.ts'
 
@@ -22,6 +23,8 @@ export interface CheckStoreOptions extends Omit<CompletenessOptions, 'timeoutMs'
   /** The setting of this name. */
   readonly acceptLoss: string
   readonly logger?: Pick<BrokerLogger, 'warn'> | undefined
+  /** Called if the broker must run {@link finishStoreCheck} once it has started. */
+  readonly onDeferred?: (() => void) | undefined
 }
 
 interface DamagedRange extends MissingObjects {
@@ -32,6 +35,8 @@ interface DamagedRange extends MissingObjects {
 const checkTimeoutMs = 3000
 const problemsShown = 5
 const restoreHint = 'restore the latest versions of these objects, or wait until the copy has them'
+const laterBlocksHint =
+  '; the loss includes the records in all later blocks of the segment, even if they exist and were applied'
 
 /** Writes nothing. @returns the loss to record, if there is one @throws LOG_LOST, {LogletUnavailableError} */
 export async function checkStore(options: CheckStoreOptions): Promise<Loss | undefined> {
@@ -39,10 +44,11 @@ export async function checkStore(options: CheckStoreOptions): Promise<Loss | und
   const timeoutMs = acceptLoss === '' ? checkTimeoutMs : undefined
   const found = await checkCompleteness({ ...options, timeoutMs })
   const { chain, missing, stateAt, trimmedTo, unchecked } = found
+  if (unchecked.length > 0 || found.absent.length > 0) options.onDeferred?.()
   if (unchecked.length > 0)
     logger?.warn(
       { segments: unchecked.length, error: unchecked[0]?.error.message },
-      'some segments were not checked for missing objects: run `logloom log verify`',
+      'some segments have not been checked for missing objects yet',
     )
   if (missing.length === 0 && !lacksState(found)) return undefined
   const message = `the log's storage is incomplete: ${describeProblems(found)}; nothing was changed`
@@ -62,8 +68,23 @@ export async function checkStore(options: CheckStoreOptions): Promise<Loss | und
   const hint =
     `${restoreHint}; to give up ${describeLoss(loss)}, stop all brokers and start the one with the newest ` +
     `data directory with --accept-loss ${loss.id}` +
+    (missing.some(({ segment, to }) => to === (segment.end ?? Infinity)) ? laterBlocksHint : '') +
     (isCacheAhead ? '; if the bucket was restored, use an empty --data' : '')
   throw new LogloomError('LOG_LOST', message, { loss: loss.id }, { hint })
+}
+
+/** Repeats the check without a time limit. @throws {LogletUnavailableError} while a segment cannot be checked */
+export async function finishStoreCheck(
+  log: VirtualLog,
+  applied: number,
+  onMissing: (lsn: number, detail: string) => void,
+): Promise<typeof jobDone> {
+  const { missing = [], absent = [], unchecked = [] } = (await log.checkCompleteness(applied)) ?? {}
+  for (const range of [...missing, ...absent]) {
+    if (range.to > log.trimPoint) onMissing(range.from, describeMissing(range))
+  }
+  if (unchecked[0] !== undefined) throw unchecked[0].error
+  return jobDone
 }
 
 /** For `log verify`: the ranges whose objects are missing or could not be checked, in log order. */

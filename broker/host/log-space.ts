@@ -21,6 +21,10 @@ export interface LogSpace {
   readonly hasLowReplica?: boolean
   /** The time between a trim and the deletion of its data. */
   readonly deletionDelayMs?: number
+  /** For a full bucket, whose free space is unknown: what the commits and joins of all brokers may use in total. */
+  readonly budgetBytes?: number
+  /** For a full bucket: how much the log has grown since it became full. */
+  readonly growthBytes?: number
 }
 
 /**

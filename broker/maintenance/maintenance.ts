@@ -124,6 +124,7 @@ export class Maintenance {
       },
       time: () => deps.wall.now(),
       isJobLeader: canClean,
+      isFull: () => headroom.isFull,
       holdsRecords: from => liveBatches.hasAny(from),
       firstLive: signal => liveBatches.lowest(signal),
       sparse: new SparseSegments({
@@ -213,7 +214,12 @@ export class Maintenance {
 
   tierFindings(): readonly Finding[] {
     if (this.tiering === undefined) return []
-    return tierFindings(this.tiering.state, this.settings.tierTo, this.options.clock.now())
+    return tierFindings(
+      this.tiering.state,
+      this.settings.tierTo,
+      this.options.clock.now(),
+      this.deps.space.gate.isFull,
+    )
   }
 }
 

@@ -137,10 +137,14 @@ export async function openCore(
   const disk = logDirs?.dirs.data.disk ?? ephemeralDisk()
   const backendLoglets = backends.createLogletProviders(cluster && sequencingIn(cluster))
   const applied = logDirs === undefined ? 0 : await statePosition(logDirs.dirs.data)
+  let needsStoreCheck = false
+  const onCheckDeferred = (): void => {
+    needsStoreCheck = true
+  }
   const host = { settings, directory, logDirs, disk, applied, logger, onFatal }
   const { log, probe, cordon, monitor, readOnly } = await (settings.readOnly
-    ? openReadOnlyLog(settings, backends, backendLoglets, logger)
-    : openLog({ ...host, cluster, backendLoglets, observer }))
+    ? openReadOnlyLog(settings, backends, backendLoglets, logger, onCheckDeferred)
+    : openLog({ ...host, cluster, backendLoglets, observer, onCheckDeferred }))
   cleanups.push(() => log.close())
   const usage = { isStandalone: cluster === undefined, tierTo: settings.tierTo }
   if (directory !== undefined && readOnly === undefined)
@@ -179,6 +183,7 @@ export async function openCore(
     },
     space: readOnly ? undefined : (cluster?.space ?? (logDirs && standaloneSpace(logDirs.dirs))),
     quotaStore: backends.quotaStore,
+    needsStoreCheck,
     prove: probe,
     findings: () => [
       ...backends.findings(),

@@ -54,6 +54,8 @@ export interface OpenLogOptions {
   readonly backendLoglets: readonly LogletProvider[]
   /** The position of this broker's state. Default 0. */
   readonly applied?: number
+  /** See `CheckStoreOptions.onDeferred`. */
+  readonly onCheckDeferred?: () => void
   readonly observer: LogObserver
   readonly logger: BrokerLogger
   readonly onFatal: (error: Error) => void
@@ -260,7 +262,7 @@ function storeCheck(
   metaStore: MetaStore,
   registry: LogletRegistry,
 ): StoreCheck {
-  const { settings, cluster, directory, applied = 0, logger } = options
+  const { settings, cluster, directory, applied = 0, logger, onCheckDeferred: onDeferred } = options
   const { clock } = cluster?.ports ?? machinePorts
   const readChain = async (): Promise<Chain> =>
     decodeChain((await metaStore.read()).value ?? new Uint8Array())
@@ -269,7 +271,7 @@ function storeCheck(
   return async () => {
     if (isComplete || (await metaStore.read()).value === undefined) return undefined
     const [{ acceptLoss }, isAlone] = [settings, cluster === undefined]
-    const check = { readChain, registry, clock, applied, isAlone, acceptLoss, logger }
+    const check = { readChain, registry, clock, applied, isAlone, acceptLoss, logger, onDeferred }
     const loss = await checkStore(check).catch(async (error: unknown) => {
       // The node that the id is meant for needs this one's vote to record the loss.
       const isVoter = cluster?.metaStore.isVoted === true && acceptLoss !== ''

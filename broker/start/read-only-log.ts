@@ -49,6 +49,7 @@ export async function openReadOnlyLog(
   backends: OpenBackends,
   backendLoglets: readonly LogletProvider[],
   logger: BrokerLogger,
+  onCheckDeferred?: () => void,
 ): Promise<OpenLog> {
   const source = openDetachedMetaStore(storage, backends)
   const readChain = async (): Promise<Chain> => {
@@ -66,6 +67,7 @@ export async function openReadOnlyLog(
     const memory = new MemoryLogletProvider({ bytesMax: memoryLogletBytesMax })
     const registry = new LogletRegistry([memory, ...backendLoglets])
     const loss = await checkStore({
+      onDeferred: onCheckDeferred,
       ...ports,
       readChain,
       registry,

@@ -1,14 +1,14 @@
 // Reserves headroom in an object store with a quota. The S3 API does not report free space, so the space is taken in
 // advance by objects without meaning, which can be deleted when the store rejects writes.
 //
-//   reserve/NN     256 KiB to 8 MiB each, growing with NN; 64 MiB in total
-//   reserve/full   tells other processes that the missing ballast was released
+//   reserve/logloom-ballast-NN     256 KiB to 8 MiB each, growing with NN; 64 MiB in total
+//   reserve/logloom-ballast-full   tells other processes that the missing ballast was released
 //
-// Any process may create and delete them at any time.
+// Any process may create and delete them at any time. Other keys under reserve/ may be a user's, or another log's.
 
 import { type BlockStore, StoreError } from './block-store.ts'
 
-const prefix = 'reserve/'
+const prefix = 'reserve/logloom-ballast-'
 const probeKey = `${prefix}probe`
 const fullKey = `${prefix}full`
 const pieces = Array.from({ length: 16 }, (_, i) => ({
@@ -16,6 +16,8 @@ const pieces = Array.from({ length: 16 }, (_, i) => ({
   bytes: Math.min(8 << 20, (256 << 10) << (i >> 1)),
 }))
 type Piece = (typeof pieces)[number]
+const ownKeys: ReadonlySet<string> = new Set([probeKey, fullKey, ...pieces.map(({ key }) => key)])
+const listPageSize = 1000
 
 /** The size of the ballast for a log: at most a quarter of it, and nothing for a log under 4 MiB. */
 export function ballastBytes(logBytes: number): number {
@@ -84,8 +86,8 @@ function totalBytes(some: readonly Piece[]): number {
   return some.reduce((sum, { bytes }) => sum + bytes, 0)
 }
 
-function storedKeys(store: BlockStore): Promise<readonly string[]> {
-  return store.list(prefix, { limit: pieces.length + 2 })
+async function storedKeys(store: BlockStore): Promise<readonly string[]> {
+  return (await store.list(prefix, { limit: listPageSize })).filter(key => ownKeys.has(key))
 }
 
 /** @returns false if the store is full */

@@ -6,6 +6,7 @@ import type { Clock, Disk, DiskFile, FileRange } from '../ports/ports.ts'
 export const hungIoMs = 5000
 /** An error is reported for this long, and that of a read also until the same read succeeds. */
 export const ioErrorReportMs = 10_000
+const failuresMax = 64
 
 const ioErrorCodes: ReadonlySet<unknown> = new Set([
   'EIO',
@@ -32,6 +33,10 @@ interface IoCall {
   readonly ranges: readonly FileRange[] | undefined
 }
 
+interface IoFailure extends IoCall {
+  readonly code: string | undefined
+}
+
 export class IoMonitor {
   /** The disk whose calls are tracked. */
   readonly disk: Disk
@@ -41,7 +46,8 @@ export class IoMonitor {
   private readonly clock: Clock
   /** Oldest first. */
   private readonly pending = new Set<IoCall>()
-  private failure: (IoCall & { readonly code: string | undefined }) | undefined
+  /** By call, in the order of their first failure. */
+  private readonly failures = new Map<string, IoFailure>()
 
   /** `path` names the directory in messages. */
   constructor(disk: Disk, path: string, clock: Clock) {
@@ -69,7 +75,8 @@ export class IoMonitor {
 
   /** The remedy and the hung or failed call, if there is one. */
   get problem(): string | undefined {
-    const { failure, pendingMs } = this
+    const { pendingMs } = this
+    const [failure] = this.failures.values()
     const [hung] = pendingMs >= hungIoMs ? this.pending : []
     const call = hung ?? failure
     if (call === undefined) return undefined
@@ -93,7 +100,7 @@ export class IoMonitor {
     } catch (error) {
       if (isIoError(error)) {
         this.errors++
-        this.failure = { ...call, at: this.clock.now(), code: error.code }
+        this.record({ ...call, at: this.clock.now(), code: error.code })
         if (!error.message.includes(this.path)) error.message += ` '${this.path}/${file}'`
       }
       throw error
@@ -102,10 +109,28 @@ export class IoMonitor {
     }
   }
 
-  /** Clears the last error when it is due. Call it periodically. */
+  /** Clears the errors that are due. Call it periodically. */
   async recheck(): Promise<void> {
-    const { failure, disk } = this
-    if (failure === undefined || this.clock.now() - failure.at < ioErrorReportMs) return
+    const due = [...this.failures].filter(([, { at }]) => this.clock.now() - at >= ioErrorReportMs)
+    for (const [key, failure] of due) {
+      const isResolved = await this.isResolved(failure)
+      if (this.failures.get(key) !== failure) continue
+      if (isResolved) this.failures.delete(key)
+      else this.failures.set(key, { ...failure, at: this.clock.now() })
+    }
+  }
+
+  /** At the limit, the oldest errors stay, since they are the most likely to be permanent. */
+  private record(failure: IoFailure): void {
+    const { failures } = this
+    const { operation, file, ranges = [] } = failure
+    const key = [operation, file, ...ranges.map(({ at, length }) => `${at}+${length}`)].join()
+    if (failures.has(key) || failures.size < failuresMax) failures.set(key, failure)
+  }
+
+  /** Repeats a failed read. */
+  private async isResolved(failure: IoFailure): Promise<boolean> {
+    const { disk } = this
     try {
       if (failure.ranges !== undefined && (await disk.exists(failure.file))) {
         const file = await disk.open(failure.file)
@@ -115,10 +140,11 @@ export class IoMonitor {
           await file.close()
         }
       }
-      if (this.failure === failure) this.failure = undefined
+      return true
     } catch (error) {
       // `track` has recorded it.
       if (!isIoError(error)) throw error
+      return false
     }
   }
 

@@ -24,6 +24,8 @@ export interface SuffixRecord {
   readonly type: number
   readonly position: number
   readonly body: Uint8Array
+  /** Its place in the file; absent for a record that {@link withLostTail} has added. */
+  readonly stored?: { readonly at: number; readonly end: number; readonly crc: number }
 }
 
 export interface RecoveryResult {
@@ -212,11 +214,12 @@ async function classifyTail(
     }
   }
   const suffix: SuffixRecord[] = []
-  for (const { at, header } of content)
+  for (const { at, end, header } of content)
     suffix.push({
       type: header.type,
       position: header.position,
       body: await file.read(at + recordHeaderBytes, header.length),
+      stored: { at, end, crc: header.crc },
     })
   return {
     ...common,

@@ -1,6 +1,7 @@
 // Applies the result of recovery.ts: truncates the newest file to its durable part. Intact records after that part move
 // to a new file, which is complete and durable under its final name before the old one is truncated. A crash in between
-// leaves both files, and the name of the new one gives the position at which it takes over.
+// leaves both files, and the name of the new one gives the position at which it takes over. If the disk has no
+// space for the copy, the records are rewritten in place.
 
 import type { Disk } from '../ports/ports.ts'
 import type { AppendPoint } from './appender.ts'
@@ -13,9 +14,11 @@ import {
   saltOf,
 } from './format.ts'
 import type { RecoveryResult } from './recovery.ts'
-import { segmentName, writeWatermark } from './segment-create.ts'
+import { isNoSpace, segmentName, writeWatermark } from './segment-create.ts'
 import { SegmentFile } from './segment-file.ts'
 import { SparseIndex } from './sparse-index.ts'
+
+const rewriteChunkBytes = 1 << 20
 
 /** Updates `segments`, and returns where appending resumes. */
 export async function repairNewestFile(
@@ -32,7 +35,15 @@ export async function repairNewestFile(
     return ensureWatermark(last, found)
   }
   const path = `${directory}/${segmentName(suffixStart)}`
-  const written = await writeSuffix(disk, `${path}.tmp`, id, suffixStart, found)
+  const written = await writeSuffix(disk, `${path}.tmp`, id, suffixStart, found).catch(
+    (error: unknown) => {
+      if (!isNoSpace(error) || suffix[0]?.stored === undefined) throw error
+    },
+  )
+  if (written === undefined) {
+    await disk.remove(`${path}.tmp`)
+    return repairNewestFile(disk, directory, id, segments, await rewriteInPlace(last, found))
+  }
   if (suffixStart === last.first) await last.release()
   await disk.rename(`${path}.tmp`, path)
   await disk.syncDir(directory)
@@ -41,6 +52,30 @@ export async function repairNewestFile(
   const segment = new SegmentFile(disk, path, id, suffixStart)
   segments.push(segment)
   return { segment, next, ...written }
+}
+
+/**
+ * Makes the stored part of the suffix durable without allocating space, and returns what is left to repair. A sync
+ * alone would skip the pages that a failed sync has marked clean. A torn write is harmless, since no byte changes.
+ */
+async function rewriteInPlace(
+  segment: SegmentFile,
+  found: RecoveryResult,
+): Promise<RecoveryResult> {
+  let { durableEnd, lastCrc } = found
+  for (const { type, position, body, stored } of found.suffix) {
+    if (stored === undefined) break
+    if (type === recordType.data) found.index.add(position, stored.at, body.length)
+    durableEnd = stored.end
+    lastCrc = stored.crc
+  }
+  const file = await segment.file()
+  for (let at = found.durableEnd; at < durableEnd; at += rewriteChunkBytes) {
+    await file.write([await file.read(at, Math.min(rewriteChunkBytes, durableEnd - at))], at)
+  }
+  await file.datasync()
+  const suffix = found.suffix.filter(({ stored }) => stored === undefined)
+  return { ...found, durableEnd, lastCrc, suffix, suffixStart: found.lostFrom ?? found.next }
 }
 
 /** The append point of a truncated file. Adds a watermark record unless there is one or the disk is full. */

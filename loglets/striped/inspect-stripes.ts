@@ -13,11 +13,12 @@ export function combineInspections(stripes: readonly Inspection[]): Inspection {
       detail,
     })),
   )
+  const absences = new Set(stripes.map(({ absence }) => absence))
   return {
     trimPoint: openTail(stripes.map(({ trimPoint }) => trimPoint)),
     tail: openTail(stripes.map(({ tail }) => tail)),
     sealed: stripes.some(({ sealed }) => sealed),
-    absence: stripes.find(({ absence }) => absence)?.absence,
+    absence: absences.has('deleted') ? 'deleted' : absences.has(undefined) ? undefined : 'unknown',
     missing: missing.sort((a, b) => a.from - b.from),
   }
 }

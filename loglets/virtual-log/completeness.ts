@@ -45,6 +45,8 @@ export interface Completeness {
   readonly chain: Chain
   /** In log order, without the losses that the chain records. */
   readonly missing: readonly MissingRange[]
+  /** Segments without objects that may have been lost before the log moved here. They do not prevent a start. */
+  readonly absent: readonly MissingRange[]
   /** Ids of the loglets that continue the log, but are not in the chain. */
   readonly successors: readonly string[]
   /** The log before this position is trimmed, so only a state can replace it. */
@@ -66,8 +68,8 @@ export async function checkCompleteness(options: CompletenessOptions): Promise<C
   let previous = ''
   for (let pass = 0; pass < passesMax; pass++) {
     const result = await new Pass(options, await options.readChain()).run()
-    const { missing, checkpointProblems } = result
-    const findings = [...missing.map(({ detail }) => detail), ...checkpointProblems]
+    const { missing, absent, checkpointProblems } = result
+    const findings = [...[...missing, ...absent].map(({ detail }) => detail), ...checkpointProblems]
     if (lacksState(result)) findings.push(`${result.stateAt}`)
     if (findings.length === 0 || findings.join() === previous) return result
     previous = findings.join()
@@ -89,6 +91,7 @@ class Pass {
   /** The newest position that a state has reached. */
   private readonly applied: number
   private readonly missing: MissingRange[] = []
+  private readonly absent: MissingRange[] = []
   private readonly checkpointProblems: string[] = []
   private readonly unchecked: Completeness['unchecked'][number][] = []
   private trimmedTo: number
@@ -104,14 +107,14 @@ class Pass {
   }
 
   async run(): Promise<Completeness> {
-    const { chain, missing, checkpointProblems, unchecked } = this
+    const { chain, missing, absent, checkpointProblems, unchecked } = this
     const open = await this.inspect(lastSegment(chain))
     const successors = open === undefined ? [] : await this.findSuccessors(open)
     await this.inspectSealed()
     const stateAt = await this.findState()
-    missing.sort((a, b) => a.from - b.from)
+    for (const ranges of [missing, absent]) ranges.sort((a, b) => a.from - b.from)
     const { trimmedTo } = this
-    return { chain, missing, successors, trimmedTo, stateAt, checkpointProblems, unchecked }
+    return { chain, missing, absent, successors, trimmedTo, stateAt, checkpointProblems, unchecked }
   }
 
   private async inspect(segment: Segment, signal?: AbortSignal): Promise<Inspection | undefined> {
@@ -122,6 +125,8 @@ class Pass {
     const found = await this.options.registry.inspect(segment, written, signal)
     if (found === undefined) return undefined
     if (found.absence === 'unknown' && end <= this.applied && this.predatesMove(segment)) {
+      const detail = `segment ${segment.index} (loglet ${segment.id}) has no objects`
+      this.absent.push({ segment, from: trimmedTo, to: end, detail })
       this.trimmedTo = Math.max(this.trimmedTo, end)
       return undefined
     }

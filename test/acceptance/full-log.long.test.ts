@@ -111,6 +111,30 @@ describe.skipIf(!canMount)('a full log', () => {
     await expectRecovery(await start({ data }), kept)
   })
 
+  it('restarts after a crash whose unsynced data is larger than the reserve', async () => {
+    const data = mountDisk(16)
+    const first = await startBrokerProcess({ data })
+    onTestFinished(async () => void (await first.kill('SIGKILL')))
+    const value = 'x'.repeat(900_000)
+    expect(await post(first, 'orders', value)).toBeLessThan(300)
+    await first.kill('SIGKILL')
+    expect(() => writeFileSync(join(data, 'other'), Buffer.alloc(16 << 20))).toThrow('ENOSPC')
+    expect(await read(await start({ data }))).toEqual([value])
+  })
+
+  it('in a bucket shows in the health of an idle broker', async () => {
+    const bucket = await startBucket()
+    const shared = { storage: bucket.spec, clusterSecret: 's'.repeat(32), peerPort: 0 }
+    const busy = await start({ ...shared, node: 'busy', data: mountDisk(256) })
+    const { broker: idle } = await start({ ...shared, node: 'idle', data: mountDisk(256) })
+    bucket.before = ({ body }) =>
+      body.length > 100_000 ? errorResponse(400, 'XMinioAdminBucketQuotaExceeded') : undefined
+    expect(await post(busy, 'orders', 'x'.repeat(300_000))).toBe(507)
+    await until(() => idle.health().problems.join().includes('STORAGE_FULL'))
+    bucket.before = () => undefined
+    await until(() => idle.health().status === 'ok')
+  })
+
   it('recovers on a disk that 0.9.1 has filled to the last byte', async () => {
     const data = mountDisk(32)
     const kept = await withRelease('0.9.1', async ({ cli }) => {

@@ -16,7 +16,9 @@ export function fourLetterResponse(
   stats: Stats,
 ): string | undefined {
   if (command === 'ruok') return 'imok'
-  if (command === 'isro') return isServing(context) ? 'rw' : 'null'
+  if (command === 'isro') {
+    return isServing(context) && context.broker.health().status !== 'unavailable' ? 'rw' : 'null'
+  }
   if (!/^[a-z]{4}$/.test(command)) return undefined
   if (!reports.includes(command))
     return `${command} is not executed because it is not supported. Use ruok, isro, ${reports.join(', ')}.\n`

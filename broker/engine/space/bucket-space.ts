@@ -33,6 +33,10 @@ export class BucketSpace {
   /** The size of the ballast when it was last complete. */
   private ballast = 0
   private probes = 0
+  /** The size of the log when the bucket became full. */
+  private logBytesAtFull = 0
+  /** What the last release since then has freed. About as much ballast is left. */
+  private releasedBytes = Infinity
   private checkedAt = Number.NEGATIVE_INFINITY
   /** The most live bytes since then. */
   private liveBytesMax = 0
@@ -44,7 +48,8 @@ export class BucketSpace {
   /** Undefined until the bucket is full. Its free space is then taken to be half of the ballast. */
   get space(): LogSpace | undefined {
     if (!this.isFull) return undefined
-    const watermark = Math.max(spareBytesMin, ballastBytes(this.options.logBytes().total) / 2)
+    const { total } = this.options.logBytes()
+    const watermark = Math.max(spareBytesMin, ballastBytes(total) / 2)
     const { name } = this.options
     return {
       name,
@@ -52,12 +57,14 @@ export class BucketSpace {
       available: 0,
       reason: 'is at its quota',
       deletionDelayMs: graceMsDefault,
+      budgetBytes: Math.min(watermark, this.releasedBytes) / 4,
+      growthBytes: Math.max(0, total - this.logBytesAtFull),
     }
   }
 
   /** Records that the bucket has refused a write. */
   onRefused(): void {
-    this.isFull = true
+    this.setFull(true)
     this.needsRelease = true
   }
 
@@ -65,7 +72,8 @@ export class BucketSpace {
   async check(isJobLeader: boolean): Promise<void> {
     const { clock, logBytes, store } = this.options
     if (this.needsRelease) {
-      await releaseBallast(store)
+      const released = await releaseBallast(store)
+      if (released > 0) this.releasedBytes = released
       this.needsRelease = false
       this.checkedAt = clock.now()
     }
@@ -90,11 +98,19 @@ export class BucketSpace {
     this.liveBytesMax = live
     this.probes = fits ? 0 : this.probes + 1
     if (fits) this.ballast = bytes
-    this.isFull = !fits || this.needsRelease
+    this.setFull(!fits || this.needsRelease)
   }
 
   /** Deletes the ballast, once the log has moved elsewhere. */
   async remove(): Promise<void> {
     if (this.ballast > 0 || this.isFull) await removeBallast(this.options.store)
+  }
+
+  private setFull(isFull: boolean): void {
+    if (isFull && !this.isFull) {
+      this.logBytesAtFull = this.options.logBytes().total
+      this.releasedBytes = Infinity
+    }
+    this.isFull = isFull
   }
 }

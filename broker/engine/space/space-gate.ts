@@ -42,7 +42,10 @@ const measureIntervalMs = 100
 const entryOverheadBytes = 128
 /** A write that is larger than the available space makes the log count as full for this long. */
 const oversizeMs = 5000
-const remedy = 'free up space: delete a topic, lower its retention, or add storage'
+const remedy =
+  'free up space: add storage, or delete the oldest records by deleting their topic or lowering its retention ' +
+  '(deleting newer records is slower, since the cleaner first relocates the older ones)'
+const bucketRemedy = `${remedy}; if deletions are rejected too, raise the bucket's quota once`
 
 /** Whether the command is rejected at the watermark. */
 export function addsRecords(command: Command): boolean {
@@ -56,7 +59,7 @@ export class SpaceGate {
   private measured: LogSpace | undefined
   private measuredAt = Number.NEGATIVE_INFINITY
   private measuredBytes = 0
-  /** What commands of the second kind have used since half of the headroom was last free. */
+  /** What commands of the second kind have used since half of the headroom was last free, or a bucket became full. */
   private usedHeadroom = 0
   private oversize = { bytes: 0, at: Number.NEGATIVE_INFINITY }
 
@@ -84,18 +87,20 @@ export class SpaceGate {
   /** Returns STORAGE_FULL if the command must not be appended. */
   admit(command: Command): LogloomError | undefined {
     const available = this.available()
+    if (this.measured === undefined) this.usedHeadroom = 0
     if (this.measured === undefined || essential.has(command.type)) return undefined
-    const { watermark } = this.measured
+    const { watermark, budgetBytes } = this.measured
     const { backlogBytes, brokers, clock } = this.options
-    if (available >= -watermark / 2) this.usedHeadroom = 0
+    const hasHeadroom = budgetBytes === undefined && available >= -watermark / 2
+    if (hasHeadroom) this.usedHeadroom = 0
     if (addsRecords(command)) {
       // The last writes may take a quarter of the headroom. The other brokers may have as much in flight as this one.
       const bytes = commandBytes(command) - watermark / 4
       if (available > 0 && bytes + backlogBytes() * brokers() <= available) return undefined
       if (bytes > available) this.oversize = { bytes: Math.max(0, bytes), at: clock.now() }
     } else {
-      if (available >= -watermark / 2) return undefined
-      const share = (available + watermark) / 4 / brokers()
+      if (hasHeadroom) return undefined
+      const share = (budgetBytes ?? (available + watermark) / 4) / brokers()
       const used = this.usedHeadroom + commandBytes(command) + entryOverheadBytes
       if (used <= share) {
         this.usedHeadroom = used
@@ -104,14 +109,20 @@ export class SpaceGate {
     }
     const details = { limit: watermark, actual: Math.max(0, available + watermark) }
     const message = `the log is full: its storage ${describe({ ...this.measured, available })}`
-    return new LogloomError('STORAGE_FULL', message, details, { hint: remedy })
+    return new LogloomError('STORAGE_FULL', message, details, {
+      hint: describeRemedy(this.measured),
+    })
   }
 
   findings(): readonly Finding[] {
     const { space } = this
     if (space === undefined || !this.isFull) return []
     const cause = `${space.name} ${describe(space)}`
-    return [storageFull(`${remedy}: producers are rejected (STORAGE_FULL), because ${cause}`)]
+    return [
+      storageFull(
+        `${describeRemedy(space)}: producers are rejected (STORAGE_FULL), because ${cause}`,
+      ),
+    ]
   }
 
   /** The last measurement, less what was applied since. */
@@ -126,6 +137,10 @@ export class SpaceGate {
     }
     return (this.measured?.available ?? Infinity) - (bytes - this.measuredBytes)
   }
+}
+
+function describeRemedy({ budgetBytes }: LogSpace): string {
+  return budgetBytes === undefined ? remedy : bucketRemedy
 }
 
 function describe({ available, watermark, reason }: LogSpace): string {

@@ -52,6 +52,10 @@ export class SpaceMonitor {
     })
   }
 
+  get isBucketFull(): boolean {
+    return this.bucket?.space !== undefined
+  }
+
   /** Runs until the signal is aborted. Never rejects. */
   async run(jobs: BackgroundJobs, signal: AbortSignal): Promise<void> {
     if ((this.options.space ?? this.options.quotaStore) === undefined) return

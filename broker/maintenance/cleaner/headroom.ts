@@ -69,9 +69,10 @@ export class Headroom {
   /** For copies that no trim follows, as in compaction: they leave half of the headroom. @throws STORAGE_FULL */
   requireSpare(bytes: number): void {
     const { space } = this.gate
-    if (space === undefined || bytes === 0 || space.available - bytes >= -space.watermark / 2)
-      return
-    throw noSpace(space.name, space.available + space.watermark, bytes + space.watermark / 2)
+    if (space === undefined || bytes === 0) return
+    const available = space.available - (space.growthBytes ?? 0)
+    if (available - bytes >= -space.watermark / 2) return
+    throw noSpace(space.name, available + space.watermark, bytes + space.watermark / 2)
   }
 
   /** Call it after a trim. Waits until a full bucket has deleted the data. */

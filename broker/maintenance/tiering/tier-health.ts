@@ -3,7 +3,7 @@
 import { LogloomError } from '../../../wire/errors.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { formatBytes, formatDuration } from '../../../wire/text/units.ts'
-import { degraded, type Finding, noted } from '../../host/health.ts'
+import { degraded, type Finding, noted, storageFull } from '../../host/health.ts'
 import type { TieringState } from './tiering.ts'
 
 /** A failure shorter than this, such as a restart of the target, does not degrade health. */
@@ -16,6 +16,7 @@ export function tierFindings(
   { trouble, waiting }: TieringState,
   tierTo: string,
   now: number,
+  isFull = false,
 ): readonly Finding[] {
   const backlog = `${pluralize(waiting.segments, 'segment')} of the log (${formatBytes(waiting.bytes)})`
   if (trouble !== undefined) {
@@ -23,6 +24,14 @@ export function tierFindings(
     // A rolling upgrade takes time and needs no other action.
     if (error instanceof LogloomError && error.code === 'UNSUPPORTED_VERSION')
       return [noted(`upgrade all brokers before the log can move to ${tierTo}: ${error.message}`)]
+    if (isFull) {
+      return [
+        storageFull(
+          `restore access to ${tierTo}, or add storage: ` +
+            `deleting records may not free the full log while tiering fails (${error.message})`,
+        ),
+      ]
+    }
     const severity = now - since < failureGraceMs ? noted : degraded
     const pending =
       waiting.segments === 0 ? 'nothing is due for tiering yet' : `still to be moved: ${backlog}`

@@ -35,6 +35,8 @@ export interface TieringOptions extends TierLimits {
   readonly time: () => number
   /** True on the broker with the oldest session, which runs the cluster-wide jobs. */
   readonly isJobLeader: () => boolean
+  /** Whether producers are rejected for lack of space. */
+  readonly isFull: () => boolean
   /** Whether any topic has records at or after the position. */
   readonly holdsRecords: (from: number) => Promise<boolean>
   /** Returns a position below which no batch is live. */
@@ -159,6 +161,7 @@ export class Tiering {
       const { seal } = this.options.reporters
       await this.seal().then(seal.succeeded, seal.failed)
       await this.refreshDue(signal)
+      this.limitBackoff()
       if (clock.now() < (this.trouble?.retryAt ?? 0) || signal.aborted) continue
       await this.clean(signal)
       const [next] = [...this.due].sort((a, b) => this.failuresOf(a) - this.failuresOf(b))
@@ -166,6 +169,14 @@ export class Tiering {
       if (next !== undefined || !this.isTargetVerified) await this.move(next, signal)
       hasMoved = this.movedSegments > before
     }
+  }
+
+  /** Producers may be waiting for the target while the log is full. */
+  private limitBackoff(): void {
+    const { clock, isFull } = this.options
+    if (this.trouble === undefined || !isFull()) return
+    const retryAt = Math.min(this.trouble.retryAt, clock.now() + backoff.baseMs)
+    this.trouble = { ...this.trouble, retryAt }
   }
 
   /** Clears the status while another broker is the job leader. */
@@ -291,8 +302,14 @@ export class Tiering {
     const waitMs = backoffMs(backoff, attempts - 1)
     const now = clock.now()
     this.trouble = { error, since: this.trouble?.since ?? now, retryAt: now + waitMs }
+    this.limitBackoff()
     logger?.warn(
-      { segment: segment?.index, to: tierTo, error: error.message, retryMs: waitMs },
+      {
+        segment: segment?.index,
+        to: tierTo,
+        error: error.message,
+        retryMs: Math.round(this.trouble.retryAt - now),
+      },
       'could not move a log segment to tiered storage, will retry',
     )
   }

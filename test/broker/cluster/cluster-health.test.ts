@@ -292,3 +292,11 @@ it.each([
     problems: [expect.stringContaining('n4')],
   })
 })
+
+it('names another broker that has found the bucket full', () => {
+  const members = view(all).members.map(each => ({ ...each, isBucketFull: each.node === 'n2' }))
+  expect(healthOf(view(all, { members }))).toEqual({
+    status: 'degraded',
+    problems: [expect.stringContaining('(STORAGE_FULL) on n2')],
+  })
+})

@@ -4,10 +4,18 @@ import { describe, expect, it } from 'vitest'
 import { MemoryStore } from '../../../broker/state/store/memory-store.ts'
 import { encodeSealBlock } from '../../../loglets/block/format.ts'
 import { blockKey, blockPrefix, isBlockKey } from '../../../loglets/block/keys.ts'
-import { lastSegment } from '../../../loglets/chain.ts'
+import { encodeChain, lastSegment } from '../../../loglets/chain.ts'
 import { lsn } from '../../../loglets/contract.ts'
+import { locationOf } from '../../../loglets/durability.ts'
 import { LogloomError } from '../../../wire/errors.ts'
-import { bucketSpec, produce, readAll, type SimBroker, SimBucket } from './sim-bucket.ts'
+import {
+  accessDenied,
+  bucketSpec,
+  produce,
+  readAll,
+  type SimBroker,
+  SimBucket,
+} from './sim-bucket.ts'
 
 const tierSpec = 's3://tier'
 const values = (count: number): readonly string[] =>
@@ -228,7 +236,8 @@ it('a broker that had applied discarded entries stops acking, and gets the new s
     await bucket
       .storeOf()
       .remove([`${blockPrefix(lastSegment(old.log.chain).id)}${'5'.padStart(16, '0')}`])
-    const { details } = await rejectionOf(bucket.start({ acceptLoss: '' }))
+    const { details, hint } = await rejectionOf(bucket.start({ acceptLoss: '' }))
+    expect(hint).toContain('all later blocks')
     const accepted = await bucket.start({ acceptLoss: String(details.loss), settings })
     await expect(produce(old, 'late')).rejects.toBeInstanceOf(LogloomError)
     expect(fatal).toMatchObject([{ code: 'STATE_BEHIND' }])
@@ -254,4 +263,56 @@ it('all brokers learn the trim point', () =>
     // As if the broker had crashed before it told the others.
     await one.log.prefixTrim(lsn(8))
     await bucket.until(() => other.log.trimPoint === 8)
+  }))
+
+/** Leaves a sealed segment that a start does not replay. @returns its keys */
+async function writeCheckpointedSegment(
+  bucket: SimBucket,
+  spec: string,
+  movedTo?: string,
+): Promise<string[]> {
+  const running = await bucket.start({ spec, location: locationOf(spec) })
+  const { broker, log } = running
+  for (let segment = 0; segment < 2; segment++) {
+    await produce(running, ...values(6))
+    await broker.sealLog()
+  }
+  if (movedTo !== undefined) await broker.moveSegment(1, movedTo)
+  await produce(running, ...values(6))
+  await broker.trimLog(4, true)
+  running.process.kill()
+  return keysOf(bucket, movedTo).filter(key => key.startsWith(`${log.chain.segments[1]?.id}`))
+}
+
+it('checks tiered storage that was down at the start once it is back', () =>
+  SimBucket.run(async bucket => {
+    const keys = await writeCheckpointedSegment(bucket, bucketSpec, tierSpec)
+    const block = keys.find(isBlockKey) as string
+    await bucket.storeOf(tierSpec).remove([block])
+    bucket.onRequest = ({ key }) => {
+      if (key.split('/')[0] === block.split('/')[0]) throw accessDenied()
+    }
+    const { broker, warnings } = await bucket.start({ acceptLoss: '' })
+    await bucket.until(() => broker.health().problems.join().includes('store-check'))
+    bucket.onRequest = () => {}
+    await bucket.until(() => !broker.health().problems.join().includes('store-check'))
+    expect(broker.health()).toMatchObject({
+      status: 'degraded',
+      problems: [expect.stringContaining(block)],
+    })
+    expect(warnings).toContain('part of the log cannot be read')
+  }))
+
+it('rejects a moved segment without one stripe, and is degraded without all of them', () =>
+  SimBucket.run(async bucket => {
+    const keys = await writeCheckpointedSegment(bucket, `striped:2:${bucketSpec}`)
+    const chain = await bucket.chain()
+    const moved = { ...chain, kafkaClusterId: 'standalone', version: chain.version + 1 }
+    await bucket.metaStore.write(encodeChain(moved), bucket.versions.length)
+    await bucket.storeOf().remove(keys.filter(key => key.split('/')[0] === keys[0]?.split('/')[0]))
+    await rejectionOf(bucket.start({ acceptLoss: '' }))
+    await bucket.storeOf().remove(keys)
+    const { broker } = await bucket.start({ acceptLoss: '' })
+    await bucket.until(() => broker.health().status === 'degraded')
+    expect(broker.health().problems.join()).toContain(`${chain.segments[1]?.id}) has no objects`)
   }))

@@ -116,9 +116,15 @@ export class SimBucket {
     }
     const registry = new LogletRegistry(providers)
     const check = { ...ports, registry, readChain: () => this.chain(), applied: 0, isAlone: false }
+    let needsStoreCheck = false
+    const onDeferred = (): void => {
+      needsStoreCheck = true
+    }
     const log = await VirtualLog.open({
       acceptedLoss:
-        acceptLoss === undefined ? undefined : await checkStore({ ...check, acceptLoss }),
+        acceptLoss === undefined
+          ? undefined
+          : await checkStore({ ...check, acceptLoss, onDeferred }),
       location,
       ...ports,
       metaStore,
@@ -137,6 +143,7 @@ export class SimBucket {
       checkpointsDir: 'checkpoints',
       checkpointSizes: tinyCheckpointSizes,
       nodeId: 'n1',
+      needsStoreCheck,
       onFatal: error => world.fail(error),
       logger: { info: () => {}, warn, error: warn },
       ...options,

@@ -136,3 +136,15 @@ it('repeats a start after a failed read, but not after a failed sync', async () 
     'fsync',
   )
 })
+
+it('keeps reporting a permanent read error after transient errors of other files', () =>
+  simulate(async ({ broker, clock, dirs, disk, log }) => {
+    const fail = (): Promise<void> => Promise.reject(new DiskError('EIO', 'read'))
+    disk.before = { read: fail }
+    await expect(log.readNext(lsn(0), lsn(1), 1)).rejects.toThrow('EIO')
+    for (let i = 0; i < 100; i++) {
+      await expect(dirs.data.io.track('stat', `other-${i}`, fail())).rejects.toThrow('EIO')
+    }
+    await clock.sleep(15_000).then(() => dirs.refresh())
+    expect(broker.health().problems).toEqual([expect.stringMatching(/the read of loglets.* EIO/)])
+  }))

@@ -2,7 +2,7 @@
 
 import { expect, it, onTestFinished } from 'vitest'
 import { type Client, connect } from '../../../client/index.ts'
-import { makeTopic, write } from '../../kafka/compare/steps.ts'
+import { makeTopic, readBack, write } from '../../kafka/compare/steps.ts'
 import { until } from '../../until.ts'
 import { RawClient } from '../gateway/raw-client.ts'
 import { accept, acks, acquiredIn, RawShareConsumer } from '../kafka/share/raw-share-consumer.ts'
@@ -45,6 +45,16 @@ it.each([
   for (const key of keys) await client.table('rows').put(key, value)
   const { throttleMs = 0 } = await raw.call(op, request)
   expect(throttleMs).toBeLessThan(2000)
+})
+
+it('limits a Kafka Fetch', async () => {
+  const { side } = await setUp(5000)
+  const partition = { ...(await makeTopic(side, 'events')), index: 0 }
+  for (let i = 0; i < 50; i++) await write(side, partition, { count: 50 })
+  const { topics } = await readBack(side, partition)
+  const bytes = topics[0]?.partitions[0]?.records?.length
+  expect(bytes).toBeGreaterThan(5000)
+  expect(bytes).toBeLessThan(12_000)
 })
 
 it('limits the pushes of a subscription', async () => {

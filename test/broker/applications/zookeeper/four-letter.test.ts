@@ -1,6 +1,7 @@
 // The lines that clients and monitoring tools parse: kazoo reads the version from `envi`, exporters read `mntr`.
 
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { Proposer } from '../../../../broker/engine/proposer.ts'
 import { fourLetterCommand } from './client.ts'
 import { addWatchModes, createModes, op } from './requests.ts'
 import { startZooKeeperBroker } from './start.ts'
@@ -42,4 +43,12 @@ it('closes a connection that sends another protocol', async () => {
   const { port } = await startZooKeeperBroker()
   expect(await fourLetterCommand({ port }, 'GET / HTTP/1.1\r\n\r\n')).not.toContain('HTTP')
   expect(await fourLetterCommand({ port }, 'ruok')).toBe('imok')
+})
+
+it('does not report rw while writes hang', async () => {
+  const { port } = await startZooKeeperBroker()
+  const stalled = vi.spyOn(Proposer.prototype, 'stalledMs', 'get').mockReturnValue(60_000)
+  onTestFinished(() => stalled.mockRestore())
+  expect(await fourLetterCommand({ port }, 'isro')).toBe('null')
+  expect(await fourLetterCommand({ port }, 'mntr')).toContain('zk_version')
 })

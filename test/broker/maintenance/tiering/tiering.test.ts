@@ -87,6 +87,7 @@ async function world(options: Partial<TieringOptions> = {}) {
     afterBytes: -1,
     time: clock.wall,
     isJobLeader: () => true,
+    isFull: () => false,
     holdsRecords: async from => from < written,
     firstLive: async () => 0,
     sparse: { find: async () => undefined, isSparse: async () => false, empty: async () => false },
@@ -301,4 +302,21 @@ describe('tiering', () => {
     await readAll()
     expect(tiered.reads).toBeGreaterThan(0)
   })
+})
+
+it('shortens the backoff once the log is full, and names the target as the remedy', async () => {
+  const attempts: number[] = []
+  const { clock, tiering } = await world({
+    isFull: (): boolean => attempts.length >= 6 && clock.now() > (attempts[5] ?? 0),
+    checkSpec: async (): Promise<void> => {
+      attempts.push(clock.now())
+      throw new Error('it is down')
+    },
+  })
+  await until(() => attempts.length >= 8)
+  const waits = attempts.slice(5, 8).map((at, i) => at - (attempts[i + 4] ?? 0))
+  expect(waits.map(ms => ms <= 20_000)).toEqual([false, true, true])
+  expect(tierFindings(tiering.state, 'cheap://store', clock.now(), true)).toMatchObject([
+    { level: 'unavailable', text: expect.stringMatching(/^restore access to cheap:/) },
+  ])
 })
