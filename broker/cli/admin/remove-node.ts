@@ -4,9 +4,10 @@
 // Guarantees: it returns only once the node is out of the cluster. The brokers keep all state, so it can be run again.
 
 import { isTransient } from '../../../client/base/failures.ts'
-import type { Admin, DrainStatus, SegmentLoss } from '../../../client/index.ts'
+import type { Admin, ClusterNodeStatus, DrainStatus, SegmentLoss } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { drainCancelled } from '../../../wire/text/node-removal.ts'
+import { operationsLevel } from '../../state/feature-level.ts'
 
 export type ClusterAdmin = Pick<
   Admin,
@@ -78,6 +79,8 @@ class Removal {
   private mayRetry(error: LogloomError): boolean {
     // The broker is the node itself.
     if (error.code === 'INVALID_REQUEST') return error.details['node'] === this.options.node
+    // Another broker is upgraded.
+    if (error.code === 'UNSUPPORTED_VERSION') return true
     // A node may be restarting.
     if (error.code === 'TOO_FEW_NODES') return this.status !== undefined
     return isTransient(error)
@@ -91,6 +94,7 @@ class Removal {
     const scheme = urls.every(url => url.startsWith('wss:')) ? 'wss:' : 'ws'
     for (const each of nodes)
       if (each !== target && each.url?.startsWith(scheme)) this.urls.add(each.url)
+    if (target !== undefined && !target.joining) requireLossCheck(nodes, target)
     this.wasMember ||= target !== undefined && !target.joining
     if (force) return admin.removeNode(node, { force })
     if (this.status !== undefined || target?.up || target?.draining) await this.drain(admin)
@@ -115,6 +119,19 @@ class Removal {
       await clock.sleep(pollMs)
     }
   }
+}
+
+/** An older broker does not check for data loss, so an upgraded one is preferred. @throws UNSUPPORTED_VERSION */
+function requireLossCheck(nodes: readonly ClusterNodeStatus[], target: ClusterNodeStatus): void {
+  const upgraded = nodes.filter(({ featureLevel = 0 }) => featureLevel >= operationsLevel)
+  const other = upgraded.find(each => each !== target && each.url !== undefined)
+  if (other === undefined || upgraded.some(({ self }) => self)) return
+  throw new LogloomError(
+    'UNSUPPORTED_VERSION',
+    `this broker is too old to check whether removing ${target.node} loses records`,
+    { node: target.node },
+    { hint: `pass the --url of node ${other.node}, which is upgraded` },
+  )
 }
 
 /** Undefined if the cluster has nothing to drain, or runs a release that cannot. */
