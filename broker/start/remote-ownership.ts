@@ -3,8 +3,10 @@
 import { createHash } from 'node:crypto'
 import { logletsOf } from '../../loglets/chain.ts'
 import { backendOf } from '../../loglets/durability.ts'
+import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import type { OwnershipOptions } from '../../loglets/virtual-log/ownership.ts'
 import type { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { awaitBackend, isOutage } from '../backends/await-backend.ts'
 import type { ClusterNode } from '../cluster/cluster-node.ts'
 import type { DataDirectory } from '../host/data-directory.ts'
 import type { BrokerLogger } from '../host/logger.ts'
@@ -41,7 +43,7 @@ export async function establishOwnership(
     logger.warn({}, 'the previous owner is not fenced yet: restart once all nodes are upgraded')
     return
   }
-  await log.takeOver()
+  await awaitBackend(() => log.takeOver(), { clock: nodeClock, logger, shouldWait: isOutage })
   origin.claim(false)
   logger.info({ epoch: log.chain.epoch ?? 0 }, 'this directory has taken over the remote storage')
 }

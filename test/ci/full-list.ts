@@ -45,9 +45,9 @@ const fixedParts: TestList = {
         incremental-checkpoints last-stop log-dir-reports log-dirs majority-start
         remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks
         lost-log-dirs unreachable`,
-      'broker/start': 'log-dirs move-cluster move-standalone ownership read-only',
+      'broker/start': 'backend-outage log-dirs move-cluster move-standalone ownership read-only',
       upgrade:
-        'block-loglets checkpoints downgrade feature-gates index-migration security-snapshots',
+        'block-loglets checkpoints downgrade feature-gates index-migration node-removal security-snapshots',
     }),
   },
   applications: {

@@ -163,7 +163,13 @@ export class FakeEtcd {
 
   private async serve(stream: ServerHttp2Stream, path: string, token?: string): Promise<void> {
     const parts: Buffer[] = []
-    for await (const part of stream as AsyncIterable<Buffer>) parts.push(part)
+    try {
+      for await (const part of stream as AsyncIterable<Buffer>) parts.push(part)
+    } catch (error) {
+      // The connection closed before the end of the request.
+      if (stream.destroyed) return
+      throw error
+    }
     const content = Buffer.concat(parts).subarray(5)
     const { cluster } = this
     const respondWithError = (code: number, text: string): void => {
