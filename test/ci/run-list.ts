@@ -47,7 +47,7 @@ export const runList: TestList = {
   upgrade: {
     workers: 1,
     files: longFiles({
-      upgrade: 'rolling-upgrade stored-buckets stored-layouts stored-loglets',
+      upgrade: 'rolling-upgrade stored-buckets stored-layouts stored-loglets stored-recovery',
     }),
   },
   compatibility: {

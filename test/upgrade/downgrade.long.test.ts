@@ -59,8 +59,8 @@ it('a release of the previous level rejects the directory of a standalone broker
     }),
   ))
 
-it('a release of the previous level rejects a snapshot with a verifiable topic', () =>
-  withPreviousLevel(({ cli }) =>
+it('a release below level 20 rejects a snapshot with a verifiable topic', () =>
+  withRelease('0.8.1', ({ cli }) =>
     withDirectory(async directory => {
       const config = { [verifiableConfigKey]: 'true' }
       const file = join(directory, 'audit.snapshot')

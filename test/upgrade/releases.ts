@@ -38,7 +38,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.8.1', work)
+  return withRelease('0.9.1', work)
 }
 
 function build(commit: string, folder: string): void {

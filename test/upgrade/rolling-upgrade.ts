@@ -17,6 +17,7 @@ import { startBucket } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
 import { groupGate } from './group-gates.ts'
+import { draining, kafkaNodeIds } from './operations-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
 import { securityGate } from './security-gates.ts'
@@ -38,12 +39,13 @@ export async function checkRollingUpgrade(
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
       try {
+        const data = join(directory, 'cluster/n1/data')
         const gates = {
           '0.2.0': [tables, ...storageGates(directory)],
           '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
           '0.7.0': [declaredColumns],
           '0.8.1': [verifiableTopics(directory), zookeeperSessions(cluster)],
-          [lastRelease]: [ungated(zookeeperSessions(cluster))],
+          [lastRelease]: [ungated(zookeeperSessions(cluster)), kafkaNodeIds(data), draining(data)],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
@@ -109,6 +111,7 @@ async function upgrade(
   await restart(2, cliPath, 'SIGTERM')
   await passHashCheck(client)
   for (const gate of gates) await gate.expectOpen(cluster.urls)
+  await expectHealth(cluster)
   await restart(1, cliPath, 'SIGKILL')
   await passHashCheck(client)
 }
@@ -205,7 +208,14 @@ async function passHashCheck(client: Client): Promise<void> {
   const admin = client.admin()
   const { tail } = await admin.describeLog()
   const next = Math.ceil(tail / hashCheckEvery) * hashCheckEvery
-  await until(async () => (await admin.describeLog()).tail > next)
+  // Only a log that stops growing times out, not a slow one.
+  for (let reached = tail; reached <= next; ) {
+    const previous = reached
+    reached = await until(async () => {
+      const log = await admin.describeLog()
+      return log.tail > previous && log.tail
+    })
+  }
 }
 
 async function endOf(client: Client, topic: string): Promise<number | undefined> {
