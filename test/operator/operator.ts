@@ -20,7 +20,7 @@ export type Task = (typeof tasks)[number]
 
 const nodesMin = 3
 const nodesMax = 6
-const pollMs = 100
+const pollMs = 200
 const recoveryMsMax = 120_000
 
 export class Operator {

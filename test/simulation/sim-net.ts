@@ -174,9 +174,10 @@ function copy<T extends Message | MessageValue | undefined>(value: T): T {
   if (value instanceof Uint8Array) return value.slice() as T
   if (Array.isArray(value)) return value.map(part => copy(part as MessageValue)) as unknown as T
   if (typeof value !== 'object' || value === null) return value
-  return Object.fromEntries(
-    Object.entries(value)
-      .filter(([, part]) => part !== undefined)
-      .map(([key, part]) => [key, copy(part as MessageValue)]),
-  ) as T
+  const fields: Record<string, unknown> = {}
+  for (const key in value) {
+    const part = (value as Message)[key]
+    if (part !== undefined) fields[key] = copy(part)
+  }
+  return fields as T
 }

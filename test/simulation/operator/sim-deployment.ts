@@ -44,8 +44,10 @@ const logLines: LogLines = {
 export async function operatorScenario(seed: number): Promise<RunResult> {
   const world = new World(seed)
   const deployment = new SimDeployment(world)
-  // A few consecutive seeds cover all tasks.
-  const chosen = [world.rng.pick(tasks), tasks[seed % tasks.length] as Task, world.rng.pick(tasks)]
+  // Consecutive seeds cover each pair of tasks. A few do more.
+  const pair = [seed, 2 * seed + Math.floor(seed / tasks.length)]
+  const chosen = pair.map(n => tasks[n % tasks.length] as Task)
+  while (world.rng.chance(0.1)) chosen.push(world.rng.pick(tasks))
   await runServices(world, () => deployment.run(chosen))
   return { digest: world.digest(), events: world.events, states: deployment.states }
 }
