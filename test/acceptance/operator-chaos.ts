@@ -4,6 +4,7 @@
 
 import { writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
+import { parseArgs } from 'node:util'
 import { freePorts } from '../../bench/free-port.ts'
 import { Operator, type Task, tasks } from '../operator/operator.ts'
 import { ProcessDeployment } from '../operator/process-deployment.ts'
@@ -11,12 +12,12 @@ import { ProcessLoad } from '../operator/process-load.ts'
 import { check, checkEqual } from '../simulation/service/checks.ts'
 import { Rng } from '../simulation/world.ts'
 import { withDirectory } from './broker-process.ts'
-import { option } from './options.ts'
 
-const rng = new Rng(option('seed', 1))
+const { values } = parseArgs({ options: { seed: { type: 'string' }, tasks: { type: 'string' } } })
+const rng = new Rng(Number(values.seed ?? 1))
 // chaos.ts cuts the links between processes.
 const shuffled = tasks.filter(task => task !== 'isolate').sort(() => rng.next() - 0.5)
-const count = option('tasks', shuffled.length)
+const count = Number(values.tasks ?? shuffled.length)
 
 async function run(deployment: ProcessDeployment): Promise<object> {
   const operator = new Operator(deployment, 3)
