@@ -175,7 +175,7 @@ function copy<T extends Message | MessageValue | undefined>(value: T): T {
   if (Array.isArray(value)) return value.map(part => copy(part as MessageValue)) as unknown as T
   if (typeof value !== 'object' || value === null) return value
   const fields: Record<string, unknown> = {}
-  for (const key in value) {
+  for (const key of Object.keys(value)) {
     const part = (value as Message)[key]
     if (part !== undefined) fields[key] = copy(part)
   }

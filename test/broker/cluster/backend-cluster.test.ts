@@ -96,7 +96,7 @@ it('a removed node learns of it from the metastore, even if no other node is up'
   await nodes.startAll(() => options)
   await nodes.stop('n2')
   // The notice that would stop it is lost.
-  const { call } = PeerNet.prototype
+  const call = Reflect.get(PeerNet.prototype, 'call')
   const spy = vi.spyOn(PeerNet.prototype, 'call').mockImplementation(function (
     this: PeerNet,
     ...args
