@@ -11,6 +11,8 @@ import {
 } from '../../../loglets/ports/net.ts'
 
 export class LocalNet {
+  /** Awaited before each request is delivered. */
+  latency: (() => Promise<void>) | undefined
   private readonly handlers = new Map<NodeId, Map<string, Handler>>()
   private readonly down = new Set<NodeId>()
   private readonly hung = new Set<NodeId>()
@@ -51,7 +53,7 @@ export class LocalNet {
     request: Message,
     { signal }: CallOptions,
   ): Promise<Message> {
-    await Promise.resolve()
+    await this.latency?.()
     signal?.throwIfAborted()
     const handler = this.handlers.get(to)?.get(verb)
     if (handler === undefined || (from !== to && (this.down.has(to) || this.down.has(from))))

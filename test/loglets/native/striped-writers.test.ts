@@ -2,6 +2,7 @@
 
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { type Loglet, position } from '../../../loglets/contract.ts'
+import { Process, World } from '../../simulation/world.ts'
 import { ports } from '../fixture.ts'
 import { TestCluster } from './cluster.ts'
 
@@ -10,11 +11,11 @@ const spec = 'striped:auto:native'
 const id = '000001-abcdef'
 
 /** A handle on each node. */
-async function writersOn(cluster: TestCluster): Promise<readonly Loglet[]> {
+async function writersOn(cluster: TestCluster, writerPorts = ports): Promise<readonly Loglet[]> {
   const placement = cluster.at(0).registry.place(spec)
   await (await cluster.at(0).registry.create(id, spec, ports, placement)).close()
   const writers = await Promise.all(
-    cluster.nodes.map(({ registry }) => registry.open(id, spec, ports, placement)),
+    cluster.nodes.map(({ registry }) => registry.open(id, spec, writerPorts, placement)),
   )
   onTestFinished(async () => {
     for (const writer of writers) await writer.close()
@@ -74,15 +75,25 @@ describe('writers on the same stripes', () => {
   })
 
   it('spread a sustained load evenly, with few fillers', async () => {
-    const writers = await writersOn(await TestCluster.of(nodes))
+    // The number of fillers depends on the timing, and without any latency on the order of microtasks.
+    const world = new World(1)
+    const simulated = { clock: new Process(world), random: world.rng }
+    const cluster = await TestCluster.of(nodes)
+    const writers = await writersOn(cluster, simulated)
+    let sent = 0
+    // The second term keeps simultaneous requests in order.
+    cluster.net.latency = () => simulated.clock.sleep(0.4 + 1e-9 * sent++)
     const [pipelined, rounds] = [8, 10]
-    await Promise.all(
-      writers.flatMap(writer =>
-        Array.from({ length: pipelined }, async () => {
-          for (let n = 0; n < rounds; n++) await writer.append(entryOf(100, 1))
-        }),
-      ),
+    const lanes = writers.flatMap(writer =>
+      Array.from({ length: pipelined }, async () => {
+        for (let n = 0; n < rounds; n++) await writer.append(entryOf(100, 1))
+      }),
     )
+    await world.run(async () => {
+      await Promise.all(lanes)
+      cluster.net.latency = undefined
+      await simulated.clock.sleep(1)
+    }, 60_000)
     const content = await contentOf(writers[0] as Loglet)
     const entries = nodes * pipelined * rounds
     expect(content.filter(item => item === 1)).toHaveLength(entries)
