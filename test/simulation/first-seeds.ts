@@ -23,7 +23,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   operator: {
-    seeds: 18,
+    seeds: 9,
     states: [
       'remove succeeded',
       'removeAtOnce succeeded',
@@ -167,11 +167,11 @@ export const otherSeeds: SeedTable = {
     ],
   },
   upgrade: {
-    seeds: 6,
+    seeds: 10,
     states: [
       'at level 1',
       'at level 11',
-      'at level 20',
+      'at level 21',
       'level 2 UNSUPPORTED_VERSION',
       'level 20 UNSUPPORTED_VERSION',
       'replayed all levels',
@@ -187,15 +187,6 @@ export const otherSeeds: SeedTable = {
       'subscribe ok',
       'switchLog ok',
       'trimLog TRIM_BLOCKED',
-    ],
-  },
-  groups: {
-    seeds: 8,
-    states: [
-      'joinGroup CONNECTION_CLOSED',
-      'releasePartitions ok',
-      'leaveShareGroup ok',
-      'applied sweepGroups',
     ],
   },
 }
@@ -254,6 +245,15 @@ export const commandSeeds: SeedTable = {
       'applied abortedRemoved',
       'applied compacted',
       'switch',
+    ],
+  },
+  groups: {
+    seeds: 8,
+    states: [
+      'joinGroup CONNECTION_CLOSED',
+      'releasePartitions ok',
+      'leaveShareGroup ok',
+      'applied sweepGroups',
     ],
   },
   'kafka-groups': {

@@ -1,5 +1,6 @@
 // A consumer group and a queue on one topic, through the protocol.
 
+import { proposeErrors } from '../expected-errors.ts'
 import type { RunResult } from '../log-scenario.ts'
 import { ConsumerGroup } from './consumer-group.ts'
 import { RecordModel } from './record-model.ts'
@@ -19,6 +20,15 @@ export function groupsScenario(seed: number): Promise<RunResult> {
       return {
         setUp: () => model.createTopics(),
         clients: [() => model.write(150), ...members, ...members],
+        faults: async () => {
+          await cluster.injectFaults()
+          // A random fault rarely ends a broker's session while its members stay connected.
+          const node = await cluster.pick()
+          void cluster.strict.call('expire', proposeErrors, () =>
+            node.broker.endSessions(() => true),
+          )
+          await cluster.clock.sleep(500)
+        },
         verify: async () => {
           await model.verify()
           await consumers.verify()
