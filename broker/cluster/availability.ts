@@ -54,6 +54,8 @@ interface Stall {
   /** Since when another broker seems to serve. */
   othersSince: number | undefined
   isChecking: boolean
+  /** The last check found no broker that serves, and would have found one. */
+  isOutage?: boolean
 }
 
 export class Availability {
@@ -65,6 +67,11 @@ export class Availability {
 
   constructor(options: AvailabilityOptions) {
     this.options = options
+  }
+
+  /** Whether no broker seems able to write. */
+  get isOutage(): boolean {
+    return this.state === 'stalled' && this.stall?.isOutage === true
   }
 
   /** Runs until the signal is aborted. */
@@ -144,6 +151,8 @@ export class Availability {
     }
     isServed ||= isInMinority() && (await probe(stall.since))
     stall.othersSince = isServed ? (stall.othersSince ?? clock.now()) : undefined
+    stall.isOutage =
+      !isServed && (stall.positions.size === 0 || clock.now() - stall.since >= confirmMs.max)
     stall.isChecking = false
   }
 

@@ -652,6 +652,10 @@ export class ClusterNode {
     void roster.broadcast()
   }
 
+  get mayOthersWrite(): boolean {
+    return this.otherBrokers().length > 0 && this.availability?.isOutage !== true
+  }
+
   /** See {@link Availability.withdrawForShutdown}. */
   async withdraw(): Promise<void> {
     await this.availability?.withdrawForShutdown()

@@ -65,6 +65,8 @@ export interface ClusterChanges {
   /** The log position that each other broker has applied, by node; undefined if it does not respond. */
   appliedPositions(): Promise<ReadonlyMap<string, number | undefined>>
   readonly brokers: { forFailover(): readonly BrokerAddress[] }
+  /** False only while this broker is stalled, and has found that the others are too. */
+  readonly mayOthersWrite: boolean
   /** RPC between the nodes. */
   readonly net: Net
 }

@@ -268,6 +268,8 @@ export async function describeTopic(
 ): Promise<HandlerResponse<'describeTopic'>> {
   const topic = await currentTopic(context, name).catch((error: unknown) => {
     const isUnavailable = error instanceof LogloomError && error.code === 'LOG_UNAVAILABLE'
+    // A read to the end would silently miss what the other brokers have acknowledged.
+    if (context.cluster?.mayOthersWrite === true) throw error
     const known = context.broker.topicByName(name)
     if (allowStale && isUnavailable && known !== undefined) return known
     throw error

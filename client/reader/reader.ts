@@ -288,8 +288,10 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   async #partitionsOf(name: string, partition: number | undefined) {
     const mayWait = this.#mayWaitFor(name)
-    if (partition !== undefined && !mayWait) return [{ topic: name, partition }]
-    const { asOf } = this.#settings
+    const { asOf, untilEnd } = this.#settings
+    // The metadata request also makes the broker catch up, so that the end covers all acknowledged records.
+    const needsEnd = untilEnd && asOf === undefined
+    if (partition !== undefined && !mayWait && !needsEnd) return [{ topic: name, partition }]
     let epochs: readonly PartitionEpoch[]
     try {
       epochs = await this.#epochsOf(name, asOf === undefined)

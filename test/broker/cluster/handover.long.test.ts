@@ -140,6 +140,9 @@ it.each(['are killed', 'hang', 'are cut off from each other too'])(
     // Each of these waits for longer than a handover takes.
     for (let i = 0; i < 2; i++)
       await expect(reader.client.admin().listTopics({ timeoutMs: 4000 })).rejects.toThrow()
+    // A new reader gets what this node has.
+    for await (const record of reader.client.read('t', { from: 'beginning', until: 'end' }))
+      reader.values.push(record)
     expect(reader).toMatchObject({ opened: [url], values: [] })
     expect(socket.closed).toBe(false)
   },
@@ -186,7 +189,11 @@ it('a broker that loses its bucket hands over its clients and the sequencer, unl
   await onB.client.producer().send('t', { value: 'y' })
   deny('key-b')
   const values: unknown[] = []
-  for await (const { value } of onB.client.read('t', { from: 'beginning', until: 'end' }))
+  for await (const { value } of onB.client.read('t', {
+    partition: 0,
+    from: 'beginning',
+    until: 'end',
+  }))
     values.push(value)
   expect(values).toEqual(['x', 'x', 'y'])
   expect(onB.opened).toEqual([b, a])
