@@ -11,10 +11,10 @@ export const operatorBugs: readonly PlantedBug[] = [
     scenario: 'operator',
   },
   {
-    name: 'operator: a replica is in sync as soon as its node is up',
-    file: 'broker/cluster/repair/replica-tracker.ts',
-    find: `< replicaLagMsMax`,
-    replace: `<= Infinity`,
+    name: 'operator: a replica need not have the entries that it missed',
+    file: 'broker/cluster/repair/inventories.ts',
+    find: `leaf.to ?? highest('tail')`,
+    replace: `Math.min(leaf.to ?? highest('tail'), ...replicas.map(each => each.status?.tail ?? Infinity))`,
     scenario: 'operator',
   },
   {

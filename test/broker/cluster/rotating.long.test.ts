@@ -221,6 +221,6 @@ it('reports two neighbors that are down, and recovers when one returns', async (
   await pending
   await eventually(() => through('n1', client => client.admin().removeNode('n4')))
   await settledOn(['n1', 'n2', 'n3', 'n5', 'n6'])
-  expect((await segments()).flatMap(({ placement }) => placement).join()).not.toContain('n4@')
+  expect((await segments()).flatMap(({ nodes: servers }) => servers)).not.toContain('n4')
   expect(await readWithSdk('n3', 'events')).toEqual(['without n4', 'during the outage'])
 })
