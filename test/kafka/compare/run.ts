@@ -10,6 +10,7 @@
 //
 // Fails if a difference is not listed in known-differences.ts, or a listed one no longer occurs.
 
+import { forEachConcurrent } from '../../../wire/async/map-concurrent.ts'
 import { suites } from './all-suites.ts'
 import { compare, type Difference, matchesRow, report } from './differences.ts'
 import { knownDifferences, type Row, sometimes } from './known-differences.ts'
@@ -86,12 +87,13 @@ async function runOne(one: Run, i: number): Promise<void> {
   differences.push(...found.differences)
 }
 
-let next = 0
-await Promise.all(
-  Array.from({ length: concurrency }, async () => {
-    for (let i = next++; i < runs.length; i = next++) await runOne(runs[i] as Run, i)
-  }),
-)
+// Kafka verifies concurrent transactional writes together, and picks their error code for the version of one of them.
+const runsAlone = ({ suite, name }: Run): boolean =>
+  `${suite.api.name}: ${name}` === 'Produce: a transaction without added partitions'
+await forEachConcurrent([...runs.entries()], concurrency, async ([i, run]) => {
+  if (!runsAlone(run)) await runOne(run, i)
+})
+for (const [i, run] of runs.entries()) if (runsAlone(run)) await runOne(run, i)
 await Promise.all(addresses.map(address => tearDown(address, own)))
 
 const rows = knownDifferences.flatMap(({ rows }) => rows)
