@@ -20,7 +20,7 @@ export const runList: TestList = {
         'leases/faults tables/table-model verifiable/proof zookeeper/differential',
       'broker/cli': 'admin/health',
       'broker/cluster': 'decommission handover members repair/repair storage',
-      'broker/engine': 'checkpoint-crash',
+      'broker/engine': 'check-store checkpoint-crash',
       'broker/gateway': 'bad-input',
       'broker/kafka': 'groups-failover share/share-consumers',
       'broker/maintenance': 'cleaner/cleaning',

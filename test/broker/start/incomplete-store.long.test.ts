@@ -1,4 +1,4 @@
-// Starts of real brokers on stores that lack objects or fail for a while. check-store.test.ts covers more layouts.
+// Starts of real brokers on stores that lack objects or fail for a while. See also check-store.long.test.ts.
 
 import { rm } from 'node:fs/promises'
 import { join } from 'node:path'
