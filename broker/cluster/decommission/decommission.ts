@@ -53,7 +53,7 @@ export class Decommission {
 
   /** Starts moving the node's replicas. Idempotent. @throws UNKNOWN_NODE, TOO_FEW_NODES, UNSUPPORTED_VERSION */
   async drain(node: NodeId): Promise<DrainStatus> {
-    const voters = await this.refresh(node)
+    const voters = await this.refreshForRemoval(node)
     this.options.broker.levels.require('draining a node', operationsLevel)
     await this.startDraining(node, draining => {
       this.checkVotes(voters, node)
@@ -88,7 +88,7 @@ export class Decommission {
       const message = `node ${node} cannot remove itself: send the request to another node`
       throw new LogloomError('INVALID_REQUEST', message, { node })
     }
-    await this.check(await this.refresh(node), node, force)
+    await this.check(await this.refreshForRemoval(node), node, force)
     const isUp = this.options.members().some(member => member.node === node)
     if (isUp && !force) this.checkRemaining(node, this.options.log.chain.draining ?? [])
     const wasDraining = this.isDraining(node)
@@ -135,6 +135,16 @@ export class Decommission {
     const { members } = await metaStore.known()
     if (peers.joining.has(node) || members.some(member => nodeOf(member) === node)) return members
     throw new LogloomError('UNKNOWN_NODE', `node ${node} is not in the cluster`, { node })
+  }
+
+  /** If the metastore has no quorum, TOO_FEW_NODES says why. */
+  private async refreshForRemoval(node: NodeId): Promise<readonly MetaStoreMember[]> {
+    try {
+      return await this.refresh(node)
+    } catch (error) {
+      this.checkVotes(this.options.metaStore.members, node)
+      throw error
+    }
   }
 
   private isDraining(node: NodeId): boolean {
