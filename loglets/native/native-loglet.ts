@@ -78,22 +78,9 @@ export class NativeLoglet implements Loglet {
 
   constructor(options: NativeLogletOptions) {
     this.options = options
-    const { id, placement, net, clock, random, readOrder, timeouts } = options
     const knownTail = (): number => this.committed
     const closing = this.closer.signal
-    const undecided = { since: undefined }
-    this.context = {
-      id,
-      placement,
-      net,
-      clock,
-      random,
-      readOrder,
-      timeouts,
-      knownTail,
-      closing,
-      undecided,
-    }
+    this.context = { ...options, knownTail, closing, undecided: { since: undefined } }
     // One listener per request.
     setMaxListeners(0, closing)
   }
