@@ -2,7 +2,10 @@
 // stays open meanwhile, so a client keeps its subscriptions if no broker can write.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { warn } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
+import { isTransient } from '../base/failures.ts'
 import type { Link } from './link.ts'
 
 export interface BrokerSearchOptions {
@@ -32,8 +35,7 @@ export class BrokerSearch {
     // The broker repeats its report, so this is a new outage.
     if (overdueMs > backoff.maxMs) this.#attempts = 0
     this.#dueAtMs = Number.POSITIVE_INFINITY
-    // Whatever kept a broker from responding, it is no better than the current one.
-    const found = await Promise.any(urls().map(url => this.#check(url))).catch(() => undefined)
+    const found = await Promise.any(urls().map(url => this.#check(url))).catch(reportUnexpected)
     this.#dueAtMs = clock.nowMs() + backoffMs(backoff, this.#attempts++)
     return found
   }
@@ -43,10 +45,19 @@ export class BrokerSearch {
     const { channel } = await open(url)
     try {
       const { status, ready } = await channel.request('health', {}, { timeoutMs })
-      if (status === 'unavailable' && ready !== true) throw new Error(`${url} is unavailable`)
+      if (status === 'unavailable' && ready !== true)
+        throw new LogloomError('LOG_UNAVAILABLE', `${url} is unavailable`)
       return url
     } finally {
       channel.close()
     }
+  }
+}
+
+/** Brokers may be down or unavailable, and the client may be closed during a search. */
+function reportUnexpected({ errors }: AggregateError): undefined {
+  for (const error of errors as readonly LogloomError[]) {
+    if (isTransient(error) || error.code === 'CONNECTION_CLOSED') continue
+    warn(`cannot fail over to another broker: ${error.message}`, 'LOGLOOM_CONNECTION')
   }
 }
