@@ -55,7 +55,7 @@ export class S3MetaStore implements MetaStore {
 
   get writeDelayMs(): number {
     return this.client.limitsRewrites
-      ? Math.max(0, this.writtenAt + rewriteMs - this.clock.now())
+      ? Math.max(0, rewriteMs - (this.clock.now() - this.writtenAt))
       : 0
   }
 
