@@ -1,0 +1,41 @@
+// The interface between the load generator and one system's client library. A driver implements what its scenarios
+// need. An error in the background, such as a failed consumer, is left unhandled, so that it ends the generator.
+
+import type { Load } from '../load.ts'
+
+export interface Driver {
+  /**
+   * Producers outlive their senders, so that a load does not pay for a new connection or producer id.
+   * @param position the index of the target, which offsets the round-robin over partitions
+   * @param producer the index among the load's `producers`
+   */
+  sender(load: Load, position: number, producer: number): Sender
+  /** Creates an empty topic, or the system's equivalent. */
+  create?(topic: string, partitions: number): Promise<void>
+  drop?(topic: string): Promise<void>
+  /** Iterates over the first records of a topic, as an application would. `json` parses and checks events. */
+  read?(topic: string, records: number, as: 'bytes' | 'json'): Promise<void>
+  /**
+   * Reads a topic from its start in a new consumer group, and passes each parsed value to an async handler.
+   * @returns a function that leaves the group
+   */
+  join?(topic: string, handle: (value: unknown) => Promise<void>): Promise<() => Promise<void>>
+}
+
+/** Creates and sends the records of one load. */
+export interface Sender {
+  /** Records per call. */
+  readonly records: number
+  /** Makes one call, and resolves on its ack. */
+  send(): Promise<unknown>
+  readonly buffer?: ProducerBuffer
+}
+
+export interface ProducerBuffer {
+  /** Adds one record, without observing its ack. */
+  enqueue(): void
+  isFull(): boolean
+  ready(): Promise<void>
+  /** @throws if any enqueued record has failed */
+  flush(): Promise<void>
+}

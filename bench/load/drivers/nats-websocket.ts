@@ -1,0 +1,21 @@
+// Publishes to core NATS over WebSocket. NATS sends no acks, so a load must wait for the deliveries instead.
+
+import { recordSource } from '../records.ts'
+import { openNatsSocket } from '../subscribers.ts'
+import type { Driver } from './driver.ts'
+
+export async function natsWebSocketDriver(url: string): Promise<Driver> {
+  const socket = await openNatsSocket(url, '', () => {})
+  return {
+    sender: ({ topic, records }) => {
+      const next = recordSource(records)
+      return {
+        records: 1,
+        send: async () => {
+          const text = next().value as string
+          socket.send(`PUB ${topic} ${text.length}\r\n${text}\r\n`)
+        },
+      }
+    },
+  }
+}

@@ -1,0 +1,105 @@
+// Drives Logloom through the SDK of this build or of another one.
+
+import { randomUUID } from 'node:crypto'
+import { join } from 'node:path'
+import { pathToFileURL } from 'node:url'
+import type { Client, Producer } from '../../../client/index.ts'
+import type { Load, ProducerSettings, Target } from '../load.ts'
+import { checkEvent, recordSource } from '../records.ts'
+import type { Driver, Sender } from './driver.ts'
+
+interface WatchedProducer {
+  readonly producer: Producer
+  /** The first error of any record. */
+  failure?: Error
+}
+
+export async function sdkDriver({ url, checkout }: Target & { driver: 'sdk' }): Promise<Driver> {
+  const { connect } = await importSdk(checkout)
+  const client = await connect(url)
+  const producers = new Map<string, WatchedProducer>()
+  return {
+    sender: (load, position, index) => {
+      const name = JSON.stringify([load.producer, index])
+      const watched = producers.get(name) ?? watchedProducer(client, load.producer)
+      producers.set(name, watched)
+      return createSender(watched, load, position)
+    },
+    create: async (topic, partitions) => {
+      await client.admin().createTopic({ topic, partitions })
+    },
+    drop: async topic => {
+      await client.admin().deleteTopic(topic)
+    },
+    read: async (topic, records, as) => {
+      let read = 0
+      const range = { from: 'beginning', until: 'end' } as const
+      const reader =
+        as === 'json' ? client.read(topic, { ...range, as }) : client.read(topic, { ...range, as })
+      for await (const { value } of reader) {
+        if (as === 'json') checkEvent(value)
+        if (value !== null && ++read === records) return
+      }
+      throw new Error(`received ${read} of ${records} records`)
+    },
+    join: async (topics, handle) => {
+      const groupId = randomUUID()
+      const consumer = client.consumer({ groupId, topics, as: 'json', autoOffsetReset: 'earliest' })
+      const running = consumer.run(({ value }) => handle(value))
+      return async () => {
+        await consumer.close()
+        await running
+      }
+    },
+  }
+}
+
+function importSdk(
+  checkout: string | undefined,
+): Promise<typeof import('../../../client/index.ts')> {
+  if (checkout === undefined) return import('../../../client/index.ts')
+  return import(pathToFileURL(join(checkout, 'dist/client/index.js')).href)
+}
+
+function watchedProducer(client: Client, settings: ProducerSettings = {}): WatchedProducer {
+  const onRejected = (error: Error): void => {
+    watched.failure ??= error
+  }
+  const watched: WatchedProducer = { producer: client.producer({ ...settings, onRejected }) }
+  return watched
+}
+
+function createSender(watched: WatchedProducer, load: Load, position: number): Sender {
+  const { producer } = watched
+  const { topic, batchRecords, partitions } = load
+  const bufferBytes = load.producer?.maxInflightBytes ?? Infinity
+  const next = recordSource(load.records)
+  let calls = position
+  const nextOptions = (): { partition: number } | undefined =>
+    partitions === undefined ? undefined : { partition: calls++ % partitions }
+  const sendBatch = (length: number): Promise<unknown> => {
+    const options = nextOptions()
+    const entries = Array.from({ length }, () => {
+      const { key, value } = next()
+      const entry = key === undefined ? { topic, value } : { topic, key, value }
+      return options === undefined ? entry : Object.assign(entry, options)
+    })
+    return producer.sendBatch(entries)
+  }
+  return {
+    records: batchRecords ?? 1,
+    send:
+      batchRecords === undefined
+        ? () => producer.send(topic, next(), nextOptions())
+        : () => sendBatch(batchRecords),
+    buffer: {
+      enqueue: () => void producer.enqueue(topic, next(), nextOptions()),
+      isFull: () => producer.inflightBytes >= bufferBytes,
+      ready: () => producer.ready(),
+      flush: async () => {
+        await producer.flush()
+        if (watched.failure !== undefined) throw watched.failure
+      },
+    },
+  }
+}
