@@ -7,7 +7,8 @@ import type { BenchContext } from './context.ts'
 export type Mode = 'tiny' | 'short' | 'full'
 
 export const groups = [
-  'workloads',
+  'sdk',
+  'java',
   'switch',
   'peers',
   'tables',

@@ -26,6 +26,7 @@ import { retainedBatches } from './scale/retained-batches.ts'
 import { sendMemory } from './scale/send-memory.ts'
 import { topics } from './scale/topics.ts'
 import type { Scenario } from './scenario.ts'
+import { sdk } from './sdk/scenario.ts'
 import { sql } from './sql/scenario.ts'
 import { storage } from './storage/scenario.ts'
 import { storageStart } from './storage/start.ts'
@@ -39,6 +40,7 @@ import { workloads } from './workloads/scenario.ts'
 import { zookeeper } from './zookeeper/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
+  sdk,
   workloads,
   switchScenario,
   saturatedScenario,

@@ -48,10 +48,10 @@ export function requireKafkaHome(): string {
   return KAFKA_HOME
 }
 
-/** All jars of an installation: those in `libs` of an Apache distribution, or in the folder itself. */
+/** All jars of an installation: those in `libs`, as in an Apache distribution, in `lib`, or in the folder itself. */
 export function jarsOf(home: string): string {
-  const libs = join(home, 'libs')
-  return `${existsSync(libs) ? libs : home}/*`
+  const folder = ['libs', 'lib'].map(name => join(home, name)).find(path => existsSync(path))
+  return `${folder ?? home}/*`
 }
 
 /** Java options to run a program from these jars and log to stderr. */

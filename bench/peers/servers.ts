@@ -129,6 +129,22 @@ export async function startNats(
   return { urls, pids, version: `nats-server ${version}` }
 }
 
+/** Starts core NATS with a WebSocket listener. @throws NotRunError */
+export async function startNatsWebSocket(
+  context: BenchContext,
+): Promise<{ readonly url: string; readonly pid: number; readonly version: string }> {
+  const version = versionOf(NATS_SERVER, /v([\d.]+)/)
+  const [port = 0, clientPort] = await freePorts(2)
+  const file = join(context.directory('nats'), 'nats.conf')
+  const listeners = [
+    `listen: "127.0.0.1:${clientPort}"`,
+    `websocket { listen: "127.0.0.1:${port}", no_tls: true }`,
+  ]
+  writeFileSync(file, `${listeners.join('\n')}\n`)
+  const pid = await startServer(context, NATS_SERVER, ['-c', file], port)
+  return { url: `ws://127.0.0.1:${port}`, pid, version: `nats-server ${version}` }
+}
+
 /** Starts a program and waits until it listens on `port`. @returns its pid */
 export async function startServer(
   context: BenchContext,

@@ -31,7 +31,7 @@ const short: WorkloadsParams = {
 
 export const workloads = scenario<WorkloadsParams, WorkloadsResult>({
   name: 'workloads',
-  group: 'workloads',
+  group: 'java',
   title: 'Small batches, many partitions',
   params: {
     tiny: { ...short, rounds: 1, warmUps: 0, partitions: [4], producers: 4, scale: 0.02 },

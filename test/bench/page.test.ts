@@ -74,10 +74,10 @@ describe('the page', () => {
     const upgraded = { ...late, machine: { ...late.machine, node: 'v22' } }
     const results = new Map([ok('a', early), ok('b', upgraded), ok('c', early)])
     const { markdown } = benchmarksPage([fake('a'), fake('b'), fake('c')], results)
-    expect(markdown).toContain('Machine: 2 × x, 4 GB of memory, linux, ext4.')
     expect(markdown).toContain(
-      '| b | late | 2026-02-01 | Node v22 |\n| a, c | early | 2026-01-01 | Node v20 |',
+      'Machine: 2 × x, 4 GB of memory, linux, ext4, Node v20. For `b`: Node v22.',
     )
+    expect(markdown).toContain('| b | late | 2026-02-01 |\n| a, c | early | 2026-01-01 |')
   })
 
   it('shows why a scenario failed, along with its earlier figures', () => {
@@ -228,6 +228,7 @@ describe('scenarios', () => {
       }
     // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, or kcat and jq.
     const needInstallation = [
+      'sdk',
       'workloads',
       'kafka',
       'kafka-loglet',
@@ -243,6 +244,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(30 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(80 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(90 * 60)
   })
 })

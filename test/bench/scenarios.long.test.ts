@@ -33,7 +33,7 @@ async function bench(
       // In runs this short, the optimizing compiler only costs CPU time.
       JAVA_TOOL_OPTIONS: '-XX:TieredStopAtLevel=1',
       ...zookeeperHome,
-      ...(args.includes('kafka-loglet') ? kafkaHome : {}),
+      ...(args.includes('kafka-loglet') || args.includes('sdk') ? kafkaHome : {}),
     },
     stdio: ['ignore', 'ignore', 'pipe'],
   })
@@ -79,6 +79,7 @@ describe('npm run bench', () => {
           expect(page).toContain('| put | etcd |')
         const section = page.split('\n### ').find(part => part.startsWith(title)) ?? ''
         expect(section).toContain('|')
+        if (name === 'sdk' && process.env.CI === 'true') expect(section).not.toContain('Not run')
         expect(section).not.toMatch(/NaN|undefined|\{plot:|\[object/)
         for (const [, file = ''] of section.matchAll(/\(benchmarks\/([^)]*)\)/g)) {
           const svg = readFileSync(join(root, 'docs/benchmarks', file), 'utf8')

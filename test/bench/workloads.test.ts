@@ -61,9 +61,7 @@ function pageOf(measuredResult: WorkloadsResult): string {
 describe('the workloads section', () => {
   const page = pageOf(result)
 
-  it('comes first and stays within the line limit', () => {
-    expect(scenarios[0]).toBe(workloads)
-    expect(/^### .*/m.exec(page)?.[0]).toContain('`workloads`')
+  it('stays within the line limit', () => {
     expect(page.split('\n').filter(line => line.length > 120)).toEqual([])
   })
 

@@ -1,0 +1,70 @@
+// The compared clients and servers. Each side has its own server, so that none pays for another's deferred work.
+
+import { readFileSync } from 'node:fs'
+import { createRequire } from 'node:module'
+import { pathToFileURL } from 'node:url'
+import { packageVersion } from '../../broker/host/package-version.ts'
+import { startBroker } from '../brokers.ts'
+import type { BenchContext } from '../context.ts'
+import { jarsOf, kafkaVersionOf, requireKafkaHome, startKafka } from '../kafka/kafka-server.ts'
+import type { Target } from '../load/load.ts'
+import { startNatsWebSocket } from '../peers/servers.ts'
+import type { SideName } from './result.ts'
+
+export interface Side {
+  readonly name: SideName
+  readonly target: Target
+  /** The server's process. */
+  readonly pid: number
+  /** The server's WebSocket URL, if it is Logloom. */
+  readonly logloomUrl?: string
+  readonly versions: readonly string[]
+  /** The topics that have been created on the server. */
+  readonly topics: Set<string>
+}
+
+/**
+ * Starts a side's server with default settings. It runs until `context` ends.
+ * @param baseline the built checkout of the side `baseline`
+ * @throws NotRunError if the server is not installed
+ */
+export async function startSide(
+  name: SideName,
+  baseline: string | undefined,
+  context: BenchContext,
+): Promise<Side> {
+  const common = { name, topics: new Set<string>() }
+  if (name === 'nats') {
+    const { url, pid, version } = await startNatsWebSocket(context)
+    return { ...common, target: { driver: 'nats-websocket', url }, pid, versions: [version] }
+  }
+  if (name === 'plt/kafka') {
+    const home = requireKafkaHome()
+    const server = await startKafka(jarsOf(home), context.directory('kafka'))
+    context.defer(() => server.stop())
+    const versions = [kafkaClientVersion(), `Kafka ${kafkaVersionOf(home)}`]
+    const target = { driver: 'kafka', url: server.bootstrap } as const
+    return { ...common, target, pid: server.pid, versions }
+  }
+  const checkout = name === 'baseline' ? baseline : undefined
+  const { url, process } = await startBroker(context, { checkout, gauges: false })
+  const isKafkaClient = name === 'plt/logloom'
+  return {
+    ...common,
+    target: isKafkaClient
+      ? { driver: 'kafka', url: new URL(url).host }
+      : { driver: 'sdk', url, checkout },
+    pid: process.pid,
+    logloomUrl: url,
+    versions: [`Logloom ${packageVersion()}`, ...(isKafkaClient ? [kafkaClientVersion()] : [])],
+  }
+}
+
+function kafkaClientVersion(): string {
+  const name = '@platformatic/kafka'
+  const manifest = new URL(
+    '../package.json',
+    pathToFileURL(createRequire(import.meta.url).resolve(name)),
+  )
+  return `${name} ${(JSON.parse(readFileSync(manifest, 'utf8')) as { version: string }).version}`
+}
