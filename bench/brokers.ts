@@ -65,11 +65,11 @@ export async function commitState(admin: Admin): Promise<void> {
   await admin.trimLog(0)
 }
 
-/** The bare loop: see speed/loop-server.ts. */
+/** The bare loop: see limits/loop-server.ts. */
 export async function startLoop(context: BenchContext): Promise<Server> {
   const directory = context.directory('loop')
   const gauges = join(directory, 'gauges.json')
-  const process = startProcess(scriptOf('speed/loop-server.js'), [directory], {
+  const process = startProcess(scriptOf('limits/loop-server.js'), [directory], {
     env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges },
     preload: [gaugesUrl],
     flags: nodeFlags,

@@ -30,6 +30,12 @@ export function anonymousBytesOf(pid: number): number {
   return fieldOf(readFileSync(`/proc/${pid}/status`, 'utf8'), 'RssAnon') * 1024
 }
 
+/** The resident set size, and its peak since the process started. */
+export function residentBytesOf(pid: number): { readonly current: number; readonly peak: number } {
+  const status = readFileSync(`/proc/${pid}/status`, 'utf8')
+  return { current: fieldOf(status, 'VmRSS') * 1024, peak: fieldOf(status, 'VmHWM') * 1024 }
+}
+
 /** Samples a figure every 50 ms. @returns a function that stops the sampling and gives the peak */
 export function samplePeak(measure: () => number): () => number {
   let peak = 0

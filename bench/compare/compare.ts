@@ -1,15 +1,13 @@
 // `npm run bench -- --compare REV`: checks whether this build is slower than another commit. The builds alternate, each
 // with its own broker and SDK. Only ratios are printed, because background load affects both.
 
-import { join } from 'node:path'
-import { fileURLToPath } from 'node:url'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, makeRunDirectory, withContext } from '../context.ts'
-import { scriptOf, startProcess } from '../processes.ts'
+import { sdkBulkLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
 import type { Mode } from '../scenario.ts'
 import { ratioOf, type Spread } from '../stats.ts'
 import { buildCommit } from './build-commit.ts'
-import type { ClientOptions, ClientResult } from './client.ts'
 
 const params: Readonly<Record<Mode, { readonly rounds: number; readonly megabytes: number }>> = {
   tiny: { rounds: 1, megabytes: 2 },
@@ -17,6 +15,8 @@ const params: Readonly<Record<Mode, { readonly rounds: number; readonly megabyte
   full: { rounds: 9, megabytes: 300 },
 }
 const recordSizes = [100, 1024, 10_240]
+const topic = 'bench'
+const maxInflightBytes = 512 * 1024
 const workloads = ['produce', 'consume'] as const
 
 interface Side {
@@ -78,17 +78,18 @@ async function measureSide(
   records: number,
 ): Promise<RoundResult> {
   const data = context.directory('compare')
-  const root = checkout ?? fileURLToPath(new URL('../../../', import.meta.url))
-  const sdk = join(root, 'dist/client/index.js')
-  const run = async (work: ClientOptions['work']): Promise<Measured> => {
+  const load = sdkBulkLoad(topic, { value: 'bytes', bytes: recordBytes }, { maxInflightBytes })
+  const run = async (work: (typeof workloads)[number]): Promise<Measured> => {
     const broker = await startBroker(context, { loglet: 'file', data, checkout })
-    const options: ClientOptions = { sdk, url: broker.url, work, recordBytes, records }
-    const client = startProcess(scriptOf('compare/client.js'), [JSON.stringify(options)])
+    const client = await startGenerator([{ driver: 'sdk', url: broker.url, checkout }])
     context.defer(() => client.stop())
-    await client.line()
+    const pass = () =>
+      work === 'produce'
+        ? client.call('produce', load, { records })
+        : client.call('read', topic, records, 'bytes')
+    await pass()
     const before = (await broker.gauges()).cpuMs
-    client.writeLine('go')
-    const { cpuMs, seconds } = JSON.parse(await client.line()) as ClientResult
+    const { cpuMs, seconds } = await pass()
     const brokerMs = (await broker.gauges()).cpuMs - before
     await Promise.all([client.stop(), broker.stop()])
     const megabytes = (records * recordBytes) / 1e6

@@ -4,12 +4,13 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect } from '../../client/index.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
-import { type BenchProcess, scriptOf, startProcess } from '../processes.ts'
+import { tailPartitions } from '../load/common-loads.ts'
+import { type LoadGenerator, startGenerator } from '../load/generator.ts'
+import { epochMs, type LoadResult } from '../load/load.ts'
 import { blocks, count, spread, table, timesSpread } from '../report/text.ts'
 import { timelineSvg } from '../report/timeline.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
-import { FullBufferLoad } from './full-buffer-load.ts'
 
 interface Params {
   readonly rounds: number
@@ -114,50 +115,65 @@ async function measure(workload: Workload, p: Params, context: BenchContext): Pr
     args: ['--log-dirs', disks.join(',')],
     env: { BENCH_DISKS: disks.join(','), BENCH_DISKS_MB: String(p.diskMb) },
   })
-  const [client, operator] = await Promise.all([connect(broker.url), connect(broker.url)])
-  const closeClients = (): Promise<unknown> => Promise.all([client.close(), operator.close()])
-  context.defer(async () => void (await closeClients()))
-  await operator.admin().createTopic({ topic, partitions: workload.partitions })
-  const consumer = workload.hasConsumer ? await startConsumer(broker.url, workload) : undefined
-  const load = new FullBufferLoad(client, { ...workload, topic })
-  const hold = async (skipSeconds: number): Promise<number> => {
-    await sleep(skipSeconds * 1000)
-    // Acks come in bursts, one per sync. Measuring between the ends of two bursts counts whole syncs only.
-    const startMs = load.lastAckMs
-    await sleep(p.seconds * 1000)
-    return load.megabytesPerSecond(startMs, load.lastAckMs)
-  }
-  const before = await hold(p.warm)
-  const switchSecond = load.elapsedMs / 1000
+  const operator = await connect(broker.url)
+  context.defer(() => operator.close())
+  const { partitions, recordBytes, isKeyed } = workload
+  await operator.admin().createTopic({ topic, partitions })
+  const consumer = workload.hasConsumer
+    ? await tailPartitions([broker.url], topic, partitions)
+    : undefined
+  const producer = await startGenerator([{ driver: 'sdk', url: broker.url }])
+  await producer.call('start', {
+    topic,
+    records: { value: 'bytes', bytes: recordBytes, keys: isKeyed ? 'cyclic' : undefined },
+    shape: { kind: 'full-buffer', method: 'send', ready: 'always' },
+    countsErrors: true,
+    hasTimeline: true,
+  })
+  const startMs = epochMs()
+  await sleep((p.warm + p.seconds) * 1000)
+  const switchMs = epochMs()
   const { pauseMs } = await operator.admin().switchLog(to)
-  const after = await hold(p.settle)
-  const mb = Array.from({ length: Math.floor(load.elapsedMs / stepMs) }, (_, i) =>
-    load.megabytesPerSecond(i * stepMs, (i + 1) * stepMs),
-  )
-  const timeline = { switchSecond, mb }
-  await load.stop()
-  if (consumer !== undefined) await stopConsumer(consumer, load.sent * workload.recordBytes, p)
-  await closeClients()
+  await sleep((p.settle + p.seconds) * 1000)
+  const endMs = epochMs()
+  const { timeline: acks, records, errors } = await producer.call('finish')
+  const sent = records + errors
+  if (consumer !== undefined) await stopConsumer(consumer, sent * recordBytes, p)
+  await Promise.all([producer.stop(), operator.close()])
   await broker.stop()
   for (const directory of [data, ...disks]) context.remove(directory)
-  return { before, after, pauseMs, sent: load.sent, errors: load.errors, timeline }
+  // Acks come in bursts, one per sync. Measuring between the ends of two bursts counts whole syncs only.
+  const lastAckMs = (untilMs: number): number =>
+    acks.findLast(([ms]) => ms <= untilMs)?.[0] ?? startMs
+  const [before = 0, after = 0] = [switchMs, endMs].map(ms =>
+    megabytesPerSecond(acks, recordBytes, lastAckMs(ms - p.seconds * 1000), lastAckMs(ms)),
+  )
+  const mb = Array.from({ length: Math.floor((endMs - startMs) / stepMs) }, (_, i) =>
+    megabytesPerSecond(acks, recordBytes, startMs + i * stepMs, startMs + (i + 1) * stepMs),
+  )
+  const timeline = { switchSecond: (switchMs - startMs) / 1000, mb }
+  return { before, after, pauseMs, sent, errors, timeline }
 }
 
-async function startConsumer(url: string, { partitions }: Workload): Promise<BenchProcess> {
-  const args = [url, topic, String(partitions), String(partitions)]
-  const consumer = startProcess(scriptOf('speed/follow-client.js'), args)
-  await consumer.line()
-  return consumer
+/** Over the acks in `(fromMs, toMs]`. */
+function megabytesPerSecond(
+  acks: LoadResult['timeline'],
+  recordBytes: number,
+  fromMs: number,
+  toMs: number,
+): number {
+  let total = 0
+  for (const [ms, records] of acks) if (ms > fromMs && ms <= toMs) total += records
+  return (total * recordBytes) / 1000 / Math.max(1, toMs - fromMs)
 }
 
 /** @throws if the consumer did not keep up, since the figure would then not include its cost */
 async function stopConsumer(
-  consumer: BenchProcess,
+  consumer: LoadGenerator,
   producedBytes: number,
   { consumedMin = 0.9 }: Params,
 ): Promise<void> {
-  consumer.writeLine('')
-  const { bytes } = JSON.parse(await consumer.line()) as { bytes: number }
+  const bytes = await consumer.call('receivedBytes')
   await consumer.stop()
   if (bytes < consumedMin * producedBytes)
     throw new Error(`the consumer received only ${bytes} of ${producedBytes} bytes`)

@@ -9,8 +9,9 @@ import {
   requireKafkaHome,
   startKafkaCluster,
 } from '../kafka/kafka-server.ts'
+import { startGenerator } from '../load/generator.ts'
+import type { Load } from '../load/load.ts'
 import { cpuMsOf } from '../process-usage.ts'
-import { scriptOf, startProcess } from '../processes.ts'
 import { blocks } from '../report/text.ts'
 import { scenario } from '../scenario.ts'
 import { type JavaCommands, type Saturation, startJavaClient } from '../workloads/java-client.ts'
@@ -74,7 +75,7 @@ async function measureCluster(
     ...targets.map(
       (java): Producer => ({ pid: client.pid, saturate: command => java('saturate', command) }),
     ),
-    startSdk(broker.url, context),
+    await startSdk(broker.url, context),
   ]
 
   const loads: LoadResult[] = []
@@ -107,14 +108,30 @@ async function measureCluster(
   return loads
 }
 
-function startSdk(url: string, context: BenchContext): Producer {
-  const sdk = startProcess(scriptOf('kafka-loglet/sdk-producer.js'), [url])
+/** The SDK's counterpart of the Java client's `saturate` command, with that client's linger and buffer size. */
+async function startSdk(url: string, context: BenchContext): Promise<Producer> {
+  const sdk = await startGenerator([{ driver: 'sdk', url }])
   context.defer(() => sdk.stop())
   return {
     pid: sdk.pid,
-    saturate: async command => {
-      sdk.writeLine(JSON.stringify(command))
-      return JSON.parse(await sdk.line()) as Produced
+    saturate: async ({ topic, bytes, seconds, step, batchBytes }) => {
+      const batch = batchBytes === undefined ? {} : { batchSize: batchBytes }
+      const load: Load = {
+        topic,
+        records: { value: 'bytes', bytes, keys: 'random' },
+        producer: { lingerMs: 5, maxInflightBytes: 32 << 20, ...batch },
+        shape: {
+          kind: 'full-buffer',
+          method: 'enqueue',
+          ready: 'when-full',
+          stepRecords: step,
+          afterStep: step === undefined ? 'yield' : 'flush',
+        },
+      }
+      // Fetches the metadata and a producer id.
+      await sdk.call('produce', load, { records: 1 })
+      const result = await sdk.call('produce', load, { seconds })
+      return { records: result.records, recordsPerSecond: result.records / result.seconds }
     },
   }
 }

@@ -6,10 +6,14 @@ import { fileURLToPath } from 'node:url'
 import { packageVersion } from '../../broker/host/package-version.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
-import type { Command, PeerResponse } from '../peers/peer-client.ts'
-import { sendCommand } from '../peers/send-command.ts'
+import {
+  type Command,
+  type PeerClient,
+  type PeerResponse,
+  startPeerClient,
+} from '../peers/peer-client.ts'
 import { cpuMsOf } from '../process-usage.ts'
-import { type BenchProcess, scriptOf, startProcess, startProgram } from '../processes.ts'
+import { startProgram } from '../processes.ts'
 import { scenario } from '../scenario.ts'
 import { ratioOf, spreadOf } from '../stats.ts'
 import {
@@ -55,7 +59,7 @@ interface Side {
   readonly name: SideName
   readonly durability: Durability
   readonly how: string
-  readonly client: BenchProcess
+  readonly request: PeerClient
   readonly pid: number
 }
 
@@ -143,42 +147,48 @@ async function startSides(
   context.defer(() => kafkaServer.stop())
   const loglet = isSync ? 'file' : 'file,sync=1000ms'
   const { url, process } = await startBroker(context, { loglet })
-  const java = (bootstrap: string): BenchProcess =>
-    startProgram('java', [...javaOptions(jars), javaClient, bootstrap])
   const how = `loglet \`${loglet}\``
-  const started: Side[] = [
+  return [
     {
       name: 'kafka',
       how: isSync ? '`log.flush.interval.messages=1`' : 'default',
-      client: java(kafkaServer.bootstrap),
+      request: await startJavaClient(kafkaServer.bootstrap, jars, context),
       pid: kafkaServer.pid,
       durability,
     },
     {
       name: 'door',
       how,
-      client: java(new URL(url).host),
+      request: await startJavaClient(new URL(url).host, jars, context),
       pid: process.pid,
       durability,
     },
     {
       name: 'sdk',
       how,
-      client: startProcess(scriptOf('peers/client-process.js'), ['logloom', url]),
+      request: await startPeerClient(context, 'logloom', url),
       pid: process.pid,
       durability,
     },
   ]
-  for (const { client } of started) {
-    context.defer(() => client.stop())
-    await client.line()
+}
+
+async function startJavaClient(
+  bootstrap: string,
+  jars: string,
+  context: BenchContext,
+): Promise<PeerClient> {
+  const java = startProgram('java', [...javaOptions(jars), javaClient, bootstrap])
+  context.defer(() => java.stop())
+  await java.line()
+  return async command => {
+    java.writeLine(JSON.stringify(command))
+    return JSON.parse(await java.line()) as PeerResponse
   }
-  return started
 }
 
 async function measure(side: Side, p: KafkaParams, round: string): Promise<Round> {
-  const { client, durability, pid } = side
-  const request = (command: Command): Promise<PeerResponse> => sendCommand(client, command)
+  const { request, durability, pid } = side
   /** Returns MB/s and broker CPU seconds per million records. */
   const timeCommand = async (bytes: number, command: Command) => {
     const before = cpuMsOf(pid)

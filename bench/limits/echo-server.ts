@@ -3,7 +3,7 @@
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { WebSocketServer } from 'ws'
-import { socketOptions } from '../speed/options.ts'
+import { socketOptions } from '../load/socket-options.ts'
 
 const reply = Buffer.from([0x81, 0xa2, 0x69, 0x64, 0x01])
 const http = createServer()

@@ -2,11 +2,10 @@
 
 import { type Server, startBroker, startLoop } from '../brokers.ts'
 import { alternate } from '../context.ts'
-import { scriptOf, startProcess } from '../processes.ts'
+import { megabytesPerSecond, runLoad, startSubscribers } from '../load/common-loads.ts'
 import { linesSvg } from '../report/lines.ts'
 import { blocks, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { megabytesPerSecond, runLoad } from '../speed/options.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
 
 interface Params {
@@ -111,14 +110,13 @@ async function measure(
   consumers: number,
   seconds: number,
 ): Promise<{ produced: number; delivered: number }> {
-  const topic = isBroker ? 'bench' : '-'
+  const topic = 'bench'
   if (isBroker) await runLoad({ ...shape, url, hello: true, topic, seconds: 0.01 })
-  const follower = startProcess(scriptOf('speed/follow-client.js'), [url, topic, String(consumers)])
+  const protocol = isBroker ? 'logloom' : 'loop'
+  const follower = await startSubscribers({ protocol, urls: [url], topic, count: consumers })
   try {
-    await follower.line()
     const load = await runLoad({ ...shape, url, hello: isBroker, topic, seconds })
-    follower.writeLine('count')
-    const { bytes } = JSON.parse(await follower.line()) as { bytes: number }
+    const bytes = await follower.call('receivedBytes')
     return { produced: megabytesPerSecond(load), delivered: bytes / 1e6 / load.seconds }
   } finally {
     await follower.stop()

@@ -2,13 +2,15 @@
 
 import { type Server, startBroker, startLoop } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
+import { runLoad, runPaced } from '../load/common-loads.ts'
+import type { Latency } from '../load/load.ts'
+import { scriptOf, startProcess } from '../processes.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { type PacedResult, runLoad, runPaced } from '../speed/options.ts'
-import type { Pace } from '../speed/pace.ts'
 import { medianOf, ratioOf, type Spread, spreadOf } from '../stats.ts'
 import { syncLoop } from './hardware.ts'
 import type { PacedDiskOptions } from './paced-disk.ts'
+import type { Pace } from './schedule.ts'
 
 interface Params {
   readonly rounds: number
@@ -37,12 +39,14 @@ const sides = [
   { side: 'broker', name: 'broker, `file`' },
 ] as const
 
-async function pacedDisk(context: BenchContext, pace: Pace): Promise<PacedResult> {
+async function pacedDisk(context: BenchContext, pace: Pace): Promise<Latency> {
   const directory = context.directory('paced')
   const options: PacedDiskOptions = { ...pace, directory, bytes: shape.batchBytes }
+  const writer = startProcess(scriptOf('limits/paced-disk.js'), [JSON.stringify(options)])
   try {
-    return await runPaced('limits/paced-disk.js', options)
+    return JSON.parse(await writer.line()) as Latency
   } finally {
+    await writer.stop()
     context.remove(directory)
   }
 }
@@ -75,12 +79,11 @@ export const halfLoad = scenario<Params, Result>({
     }
     await runLoad({ ...loadOf(loop), seconds: p.seconds / 2 })
     const rate = medianOf(full) / 2
-    const measure = (side: (typeof sides)[number]['side']): Promise<PacedResult> => {
+    const measure = (side: (typeof sides)[number]['side']): Promise<Latency> => {
       const pace = { rate, seconds: p.seconds }
       if (side === 'disk') return syncLoop(context, shape.batchBytes, 1, p.seconds)
       if (side === 'paced') return pacedDisk(context, pace)
-      const { inFlight: _, ...load } = loadOf(side === 'loop' ? loop : broker)
-      return runPaced('speed/paced-client.js', { ...load, ...pace })
+      return runPaced({ ...loadOf(side === 'loop' ? loop : broker), ...pace })
     }
     const results = await alternate(context, p.rounds, sides, ({ side }) => measure(side))
     const disk = (results[1] ?? []).map(m => m.p99)

@@ -3,10 +3,10 @@
 import { closeSync, fdatasync, openSync, write } from 'node:fs'
 import { join } from 'node:path'
 import { alternate, type BenchContext } from '../context.ts'
+import { runLoad } from '../load/common-loads.ts'
 import { scriptOf, startProcess } from '../processes.ts'
 import { bytesText, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { runLoad } from '../speed/options.ts'
 import { quantileOf, type Spread, spreadOf } from '../stats.ts'
 
 interface Params {

@@ -4,8 +4,8 @@
 
 import { fdatasync, openSync, writev } from 'node:fs'
 import { join } from 'node:path'
-import { type Pace, Schedule } from '../speed/pace.ts'
 import { quantileOf } from '../stats.ts'
+import { type Pace, Schedule } from './schedule.ts'
 
 export interface PacedDiskOptions extends Pace {
   readonly directory: string

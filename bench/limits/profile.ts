@@ -6,11 +6,11 @@ import type { Profiler } from 'node:inspector'
 import { join } from 'node:path'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { alternate, type BenchContext } from '../context.ts'
+import { type FramesResult, runLoad } from '../load/common-loads.ts'
 import { type BenchProcess, scriptOf, startProcess } from '../processes.ts'
 import { barsSvg } from '../report/bars.ts'
 import { blocks, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { type LoadResult, runLoad } from '../speed/options.ts'
 import { type Spread, spreadOf } from '../stats.ts'
 import { type Part, parts, sharesOf } from './profile-shares.ts'
 
@@ -124,7 +124,7 @@ async function start(context: BenchContext, name: string, command?: string): Pro
   const options = { env: { BENCH_PROFILE_FILE: file }, preload: [profiler] }
   const process =
     command === undefined
-      ? startProcess(scriptOf('speed/loop-server.js'), [data], options)
+      ? startProcess(scriptOf('limits/loop-server.js'), [data], options)
       : startProcess(
           command,
           ['start', '--data', data, '--port', '0', '--format', 'json', '--loglet', 'file'],
@@ -137,7 +137,7 @@ async function start(context: BenchContext, name: string, command?: string): Pro
   return { name, url, process, file, hello }
 }
 
-function load({ url, hello }: Server, seconds: number): Promise<LoadResult> {
+function load({ url, hello }: Server, seconds: number): Promise<FramesResult> {
   return runLoad({ ...shape, url, hello, topic: 'bench', seconds })
 }
 

@@ -5,10 +5,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { connect, type NewAclBinding } from '../../client/index.ts'
 import { type Server, startBroker } from '../brokers.ts'
-import type { BenchContext } from '../context.ts'
+import { alternate, type BenchContext } from '../context.ts'
+import { type FramesResult, framesLoad, framesResult } from '../load/common-loads.ts'
+import { withGenerator } from '../load/generator.ts'
+import type { FramesTarget } from '../load/load.ts'
 import { blocks, table, timesSpread } from '../report/text.ts'
 import { NotRunError, type Section, scenario } from '../scenario.ts'
-import { runInterleaved } from '../speed/options.ts'
 import { medianOf, quantileOf, type Spread, spreadOf } from '../stats.ts'
 
 interface Params {
@@ -75,18 +77,26 @@ export const securityCost = scenario<Params, Result>({
       await startSecured(context, 'TLS', { tls }),
       await startSecured(context, 'tokens, ACLs and TLS', { tokens: true, tls }),
     ]
-    const sides = brokers.map(({ server, credential }) => ({ url: server.url, ...credential }))
+    const sides = brokers.map(
+      ({ server, credential }): FramesTarget => ({
+        driver: 'frames',
+        url: server.url,
+        hello: true,
+        ...credential,
+      }),
+    )
     const cpuNow = (): Promise<readonly number[]> =>
       Promise.all(brokers.map(async ({ server }) => (await server.gauges()).cpuMs))
     const rows: Row[] = []
-    for (const { name: shape, ...load } of shapes) {
-      await runInterleaved({ ...load, ...p, sides, topic, rounds: warmUps, warmUps: 0 })
+    for (const load of shapes) {
+      const shape = load.name
+      await runSlices(sides, load, { ...p, rounds: warmUps }, context)
       const before = await cpuNow()
-      const results = await runInterleaved({ ...load, ...p, sides, topic, warmUps: 0 })
+      const results = await runSlices(sides, load, p, context)
       const after = await cpuNow()
-      const rates = results.map(slices => slices.map(slice => slice.requests / slice.seconds))
+      const rates = results.map(slices => slices.map(slice => slice.batches / slice.seconds))
       results.forEach((slices, i) => {
-        const requests = slices.reduce((sum, slice) => sum + slice.requests, 0)
+        const requests = slices.reduce((sum, slice) => sum + slice.batches, 0)
         rows.push({
           side: sideNames[i] as string,
           shape,
@@ -103,6 +113,23 @@ export const securityCost = scenario<Params, Result>({
   },
   section,
 })
+
+/** One client loads the brokers in short alternating time slices, so that background load affects them alike. */
+function runSlices(
+  sides: readonly FramesTarget[],
+  shape: (typeof shapes)[number],
+  { rounds, turnMs }: Params,
+  context: BenchContext,
+): Promise<readonly (readonly FramesResult[])[]> {
+  const frames = { ...shape, topic }
+  const load = framesLoad(frames, { kind: 'closed', callers: shape.inFlight })
+  const limit = { seconds: turnMs / 1000 }
+  return withGenerator(sides, generator =>
+    alternate(context, rounds, [...sides.keys()], async target =>
+      framesResult(frames, await generator.call('produce', { ...load, target }, limit)),
+    ),
+  )
+}
 
 /** Median and quartiles of the per-round ratios. */
 function quartilesOf(values: readonly number[], base: readonly number[]): Spread {

@@ -2,9 +2,18 @@
 
 import { type Server, startBroker, startLoop } from '../brokers.ts'
 import { alternate } from '../context.ts'
+import {
+  type FramesResult,
+  type FramesRun,
+  framesResult,
+  megabytesPerSecond,
+  recordsPerSecond,
+  runLoad,
+  sdkBulkLoad,
+} from '../load/common-loads.ts'
+import { produceOnce } from '../load/generator.ts'
 import { blocks, bytesText, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { megabytesPerSecond, recordsPerSecond, runLoad } from '../speed/options.ts'
 import { ratioOf, type Spread, spreadOf } from '../stats.ts'
 
 interface Params {
@@ -58,10 +67,8 @@ export const throughput = scenario<Params, Result>({
     ): Promise<{ mb: number; records: number; p50: number; p99: number; delay: number }> => {
       const load = { ...shape, url: server.url, hello: i > 0, topic: 'bench', recordBytes: bytes }
       await server.gauges()
-      const result = await runLoad(
-        { ...load, seconds },
-        i === sideNames.length - 1 ? 'sdk' : 'frames',
-      )
+      const run = i === sideNames.length - 1 ? runWithSdk : runLoad
+      const result = await run({ ...load, seconds })
       const { delayP99: delay } = await server.gauges()
       const { p50, p99 } = result
       return { mb: megabytesPerSecond(result), records: recordsPerSecond(result), p50, p99, delay }
@@ -90,6 +97,16 @@ export const throughput = scenario<Params, Result>({
   },
   section,
 })
+
+/** Shows what an application pays for encoding, batching and tickets, compared with pre-encoded frames. */
+async function runWithSdk(run: FramesRun): Promise<FramesResult> {
+  const { url, topic, recordBytes: bytes, batchBytes: batchSize, seconds } = run
+  const maxInflightBytes = 2 * shape.inFlight * batchSize
+  const load = sdkBulkLoad(topic, { value: 'text', bytes }, { batchSize, maxInflightBytes })
+  const result = await produceOnce({ driver: 'sdk', url }, load, { seconds })
+  // The latency is not measured, and JSON has no NaN.
+  return { ...framesResult(run, result), p50: -1, p99: -1 }
+}
 
 function section({ rows }: Result): Section {
   const labels = ['bare loop', '`file`', '`striped:auto:file` (default)', '`file`, SDK']

@@ -102,6 +102,12 @@ export interface Load {
 /** No call starts after this time, or once this many records have been sent. */
 export type Limit = { readonly seconds: number } | { readonly records: number }
 
+/** In ms. */
+export interface Latency {
+  readonly p50: number
+  readonly p99: number
+}
+
 export interface LoadResult {
   /** Acked or received. */
   readonly records: number
@@ -109,8 +115,8 @@ export interface LoadResult {
   readonly seconds: number
   /** CPU time of the generator's threads. */
   readonly cpuMs: number
-  /** Latency of one call in ms, for closed-loop and paced loads with at least one ack. */
-  readonly latency?: { readonly p50: number; readonly p99: number } | undefined
+  /** Latency of one call, for closed-loop and paced loads with at least one ack. */
+  readonly latency?: Latency | undefined
   /** Failed calls. */
   readonly errors: number
   readonly firstError?: string | undefined

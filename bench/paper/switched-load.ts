@@ -1,8 +1,7 @@
 // Measures the throughput of several loglets on one running cluster by switching its log between them.
 
 import { connect } from '../../client/index.ts'
-import { scriptOf, startProcess } from '../processes.ts'
-import { megabytesPerSecond, runLoad } from '../speed/options.ts'
+import { megabytesPerSecond, runLoad, tailPartitions } from '../load/common-loads.ts'
 
 const shape = { hello: true, topic: 'bench', recordBytes: 1024, batchBytes: 65_536 } as const
 const warmSeconds = 0.2
@@ -37,9 +36,8 @@ export async function throughputWith(
 
 /** MB/s on the current loglet while a consumer on the same broker tails the topic. */
 export async function throughputWithConsumer(load: Load, seconds: number): Promise<number> {
-  const consumer = startProcess(scriptOf('speed/follow-client.js'), [load.url, shape.topic])
+  const consumer = await tailPartitions([load.url], shape.topic, 1)
   try {
-    await consumer.line()
     return await throughputOf(load, seconds)
   } finally {
     await consumer.stop()

@@ -1,52 +1,27 @@
-// The interface that the compared clients implement, and the command loop that drives one: one JSON command per line on
-// stdin, one response per line on stdout.
+// The commands that the comparisons on one partition send to a client, and their loads for each Node client. Kafka's
+// Java client implements the same commands in ../kafka/JavaClient.java.
 
-import { createInterface } from 'node:readline'
-import { setTimeout as sleep } from 'node:timers/promises'
-import { quantileOf } from '../stats.ts'
-
-export interface PeerClient {
-  /** Creates an empty stream: a topic with one partition, a key, or the broker's equivalent. */
-  create(stream: string): Promise<void>
-  drop(stream: string): Promise<void>
-  /** Sends one record and resolves on its ack. */
-  send(stream: string, value: Buffer): Promise<void>
-  /**
-   * Sends records until `isOver`, using the client's recommended bulk method, with at most `inFlightBytes` unacked.
-   * @returns the record count, once all are acked
-   */
-  produce(
-    stream: string,
-    value: Buffer,
-    inFlightBytes: number,
-    isOver: () => boolean,
-  ): Promise<number>
-  /** Iterates over the first `records` of a stream, as an application would. */
-  consume(stream: string, records: number): Promise<void>
-  close(): Promise<void>
-}
+import type { BenchContext } from '../context.ts'
+import { latencyOf, sdkBulkLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
+import type { Load } from '../load/load.ts'
 
 export type PeerKind = 'logloom' | 'redis' | 'nats' | 'kafka'
 
-export type Command =
-  | {
-      readonly do: 'produce'
-      readonly stream: string
-      readonly bytes: number
-      readonly inFlightBytes: number
-      readonly seconds: number
-    }
-  | { readonly do: 'consume'; readonly stream: string; readonly records: number }
-  | {
-      readonly do: 'latency'
-      readonly stream: string
-      readonly bytes: number
-      /** Records per second. */
-      readonly rate: number
-      readonly seconds: number
-    }
-  | { readonly do: 'create'; readonly stream: string }
-  | { readonly do: 'drop'; readonly stream: string }
+export type Command = { readonly stream: string } & (
+  | { readonly do: 'create' | 'drop' }
+  | { readonly do: 'consume'; readonly records: number }
+  /** Uses the client's recommended bulk method, with at most `inFlightBytes` unacked. */
+  | (Timed & { readonly do: 'produce'; readonly inFlightBytes: number })
+  /** Sends `rate` single records per second. */
+  | (Timed & { readonly do: 'latency'; readonly rate: number })
+)
+
+interface Timed {
+  /** Of each record. */
+  readonly bytes: number
+  readonly seconds: number
+}
 
 export interface PeerResponse {
   readonly records?: number
@@ -55,109 +30,46 @@ export interface PeerResponse {
   readonly p99?: number
 }
 
-/** Keeps many `send` calls in flight, for clients that pipeline the commands of one event loop tick. */
-export async function pipelined(
-  send: () => Promise<unknown>,
-  inFlightMax: number,
-  isOver: () => boolean,
-): Promise<number> {
-  let sent = 0
-  let inFlight = 0
-  const failures: Error[] = []
-  let wake: (() => void) | undefined
-  const settled = (): void => {
-    inFlight--
-    // Refill half of the window at a time, so that each socket write carries several records.
-    if (inFlight <= inFlightMax / 2) wake?.()
-  }
-  const drainTo = (limit: number): Promise<void> =>
-    new Promise(resolve => {
-      if (inFlight <= limit) resolve()
-      else
-        wake = () => {
-          if (inFlight <= limit) resolve()
-        }
-    })
-  while (!isOver() && failures.length === 0) {
-    while (inFlight < inFlightMax) {
-      inFlight++
-      sent++
-      send().then(settled, (error: Error) => {
-        failures.push(error)
-        settled()
+export type PeerClient = (command: Command) => Promise<PeerResponse>
+
+const batchBytes = 65_536
+
+/** Starts a load generator that runs until `context` ends. */
+export async function startPeerClient(
+  context: BenchContext,
+  kind: PeerKind,
+  url: string,
+): Promise<PeerClient> {
+  const generator = await startGenerator([{ driver: kind === 'logloom' ? 'sdk' : kind, url }])
+  context.defer(() => generator.stop())
+  return async command => {
+    const { stream } = command
+    if (command.do === 'consume') return generator.call('read', stream, command.records, 'bytes')
+    if (command.do === 'produce' || command.do === 'latency') {
+      const result = await generator.call('produce', loadFor(kind, command), {
+        seconds: command.seconds,
       })
+      return { records: result.records, seconds: result.seconds, ...latencyOf(result) }
     }
-    await drainTo(inFlightMax / 2)
-  }
-  await drainTo(0)
-  if (failures[0] !== undefined) throw failures[0]
-  return sent
-}
-
-const words = 'the quick brown fox jumps over the lazy dog 0123456789 '
-
-export function valueOf(bytes: number): Buffer {
-  return Buffer.from(words.repeat(Math.ceil(bytes / words.length)).slice(0, bytes))
-}
-
-async function execute(client: PeerClient, command: Command): Promise<PeerResponse> {
-  const { stream } = command
-  const start = performance.now()
-  const elapsed = (): number => (performance.now() - start) / 1000
-  switch (command.do) {
-    case 'create':
-      await client.create(stream)
-      return {}
-    case 'drop':
-      await client.drop(stream)
-      return {}
-    case 'latency':
-      return atRate(client, command)
-    case 'consume':
-      await client.consume(stream, command.records)
-      return { records: command.records, seconds: elapsed() }
-    case 'produce':
-    default: {
-      const { bytes, inFlightBytes, seconds } = command
-      const isOver = (): boolean => elapsed() >= seconds
-      const records = await client.produce(stream, valueOf(bytes), inFlightBytes, isOver)
-      return { records, seconds: elapsed() }
-    }
+    await (command.do === 'create'
+      ? generator.call('create', stream, 1)
+      : generator.call('drop', stream))
+    return {}
   }
 }
 
-/** Open-loop load: sends each record when it is due, regardless of outstanding acks. */
-async function atRate(
-  client: PeerClient,
-  { stream, bytes, rate, seconds }: Command & { do: 'latency' },
-): Promise<PeerResponse> {
-  const value = valueOf(bytes)
-  const total = Math.round(rate * seconds)
-  const latencies: number[] = []
-  const pending: Promise<void>[] = []
-  const startedAt = performance.now()
-  while (pending.length < total) {
-    const dueNow = Math.min(total, Math.floor(((performance.now() - startedAt) / 1000) * rate) + 1)
-    while (pending.length < dueNow) {
-      const due = startedAt + (pending.length / rate) * 1000
-      pending.push(
-        client.send(stream, value).then(() => {
-          latencies.push(performance.now() - due)
-        }),
-      )
-    }
-    await sleep(1)
-  }
-  await Promise.all(pending)
-  return { p50: quantileOf(latencies, 0.5), p99: quantileOf(latencies, 0.99) }
-}
-
-/** Executes commands until stdin ends. */
-export async function serveCommands(client: PeerClient): Promise<void> {
-  process.stdout.write('ready\n')
-  for await (const line of createInterface({ input: process.stdin })) {
-    const response = await execute(client, JSON.parse(line) as Command)
-    process.stdout.write(`${JSON.stringify(response)}\n`)
-  }
-  await client.close()
+function loadFor(kind: PeerKind, command: Command & Timed & { do: 'produce' | 'latency' }): Load {
+  const { stream: topic, bytes } = command
+  const records = { value: 'bytes', bytes } as const
+  const producer = { acks: 'all', lingerMs: 0 } as const
+  const common = { topic, records, partitions: 1, producer }
+  if (command.do === 'latency')
+    return { ...common, shape: { kind: 'paced', perSecond: command.rate } }
+  const { inFlightBytes } = command
+  if (kind === 'logloom')
+    return sdkBulkLoad(topic, records, { maxInflightBytes: inFlightBytes, batchSize: batchBytes })
+  // The Kafka client sends one batch per call. The others pipeline single records.
+  const batchRecords = kind === 'kafka' ? Math.max(1, Math.floor(batchBytes / bytes)) : 1
+  const inFlight = Math.max(1, Math.floor(inFlightBytes / (batchRecords * bytes)))
+  return { ...common, batchRecords, shape: { kind: 'pipelined', inFlight } }
 }

@@ -2,10 +2,14 @@
 // durability, each with its own client library.
 
 import { alternate, type BenchContext } from '../context.ts'
-import { type BenchProcess, scriptOf, startProcess } from '../processes.ts'
 import { NotRunError, scenario } from '../scenario.ts'
 import { ratioOf, spreadOf } from '../stats.ts'
-import type { Command, PeerKind, PeerResponse } from './peer-client.ts'
+import {
+  type PeerClient,
+  type PeerKind,
+  type PeerResponse,
+  startPeerClient,
+} from './peer-client.ts'
 import {
   inFlightBytes,
   latencyBytes,
@@ -14,7 +18,6 @@ import {
   type PeersResult,
 } from './result.ts'
 import { peersSection } from './section.ts'
-import { sendCommand } from './send-command.ts'
 import { type Durability, peerServers } from './servers.ts'
 
 const kinds: readonly PeerKind[] = ['logloom', 'redis', 'nats', 'kafka']
@@ -39,7 +42,7 @@ interface Side {
   readonly durability: Durability
   readonly version: string
   readonly how: string
-  readonly client: BenchProcess
+  readonly request: PeerClient
 }
 
 interface Round {
@@ -108,14 +111,10 @@ async function startSide(
   context: BenchContext,
 ): Promise<Side> {
   const { url, version, durability: how } = await peerServers[kind](context, durability)
-  const client = startProcess(scriptOf('peers/client-process.js'), [kind, url])
-  context.defer(() => client.stop())
-  await client.line()
-  return { kind, durability, version, how, client }
+  return { kind, durability, version, how, request: await startPeerClient(context, kind, url) }
 }
 
-async function measure({ client }: Side, p: PeersParams, round: number): Promise<Round> {
-  const request = (command: Command): Promise<PeerResponse> => sendCommand(client, command)
+async function measure({ request }: Side, p: PeersParams, round: number): Promise<Round> {
   const produce: number[] = []
   const consume: number[] = []
   for (const bytes of p.sizes) {

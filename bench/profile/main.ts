@@ -7,8 +7,8 @@ import { cpus } from 'node:os'
 import { join } from 'node:path'
 import { startBroker, startCluster, urlOfSequencer } from '../brokers.ts'
 import { type BenchContext, makeRunDirectory, withContext } from '../context.ts'
+import { runLoad } from '../load/common-loads.ts'
 import { cpuMsOf } from '../process-usage.ts'
-import { runLoad } from '../speed/options.ts'
 
 const seconds = Number(process.argv[2] ?? 5)
 interface Side {

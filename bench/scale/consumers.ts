@@ -3,7 +3,7 @@
 import { connect } from '../../client/index.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
-import { scriptOf, startProcess } from '../processes.ts'
+import { tailPartitions } from '../load/common-loads.ts'
 import { blocks, count, number, spread, table } from '../report/text.ts'
 import { NotRunError, type Section, scenario } from '../scenario.ts'
 import { type Spread, spreadOf } from '../stats.ts'
@@ -93,15 +93,9 @@ async function withConsumers(
   const client = await connect(server.url)
   await client.admin().createTopic({ topic: 'bench', partitions: count })
   await client.close()
-  const follower = startProcess(scriptOf('speed/follow-client.js'), [
-    server.url,
-    'bench',
-    String(count),
-    String(count),
-  ])
-  context.defer(() => follower.stop())
   try {
-    await follower.line()
+    const follower = await tailPartitions([server.url], 'bench', count)
+    context.defer(() => follower.stop())
   } catch (error) {
     if (/EMFILE|ENFILE/.test((error as Error).message))
       throw new NotRunError(`${count} connections need more open files than \`ulimit -n\` allows`)

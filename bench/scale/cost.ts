@@ -1,8 +1,9 @@
 // A broker's cost per acked record: its process CPU time as measured by the kernel.
 
 import type { Server } from '../brokers.ts'
-import { type LoadOptions, type LoadResult, runLoad, runPaced } from '../speed/options.ts'
-import type { PacedOptions } from '../speed/paced-client.ts'
+import { type FramesRun, runLoad, runPaced } from '../load/common-loads.ts'
+
+type Load = Omit<FramesRun, 'url' | 'hello'>
 
 export interface Cost {
   readonly recordsPerSecond: number
@@ -16,10 +17,10 @@ export interface Cost {
 /** Runs a load at full speed and measures its cost. */
 export async function costOf(
   server: Server,
-  load: Omit<LoadOptions, 'url' | 'hello'>,
+  load: Load & { readonly inFlight: number },
 ): Promise<Cost> {
   const { cpuMs: before } = await server.gauges()
-  const result: LoadResult = await runLoad({ ...load, url: server.url, hello: true })
+  const result = await runLoad({ ...load, url: server.url, hello: true })
   const cpuMs = (await server.gauges()).cpuMs - before
   const { records, bytes, seconds, p50, p99 } = result
   return {
@@ -34,11 +35,10 @@ export async function costOf(
 /** Like `costOf` for a fixed-rate load, whose latency counts from when each batch was due. */
 export async function pacedCostOf(
   server: Server,
-  load: Omit<PacedOptions, 'url' | 'hello'>,
+  load: Load & { readonly rate: number },
 ): Promise<Pick<Cost, 'cpuUs' | 'p99'>> {
   const { cpuMs: before } = await server.gauges()
-  const options: PacedOptions = { ...load, url: server.url, hello: true }
-  const { p99, records = Number.NaN } = await runPaced('speed/paced-client.js', options)
+  const { p99, records } = await runPaced({ ...load, url: server.url, hello: true })
   const cpuMs = (await server.gauges()).cpuMs - before
   return { cpuUs: (cpuMs * 1000) / records, p99 }
 }

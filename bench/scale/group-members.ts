@@ -187,7 +187,7 @@ async function joinAll(server: Server, members: number, partitions: number): Pro
   const joining = startProcess(scriptOf('scale/join-client.js'), args)
   try {
     await joining.line()
-    const producer = client.producer()
+    const producer = client.producer({ lingerMs: 5 })
     const before = await sendWhile(producer, sleep(quietMs))
     joining.writeLine('join')
     const joined = joining.line()

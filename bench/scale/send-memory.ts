@@ -1,18 +1,24 @@
 // Memory of a program that sends faster than the broker accepts records.
 
 import { startBroker } from '../brokers.ts'
-import { scriptOf, startProcess } from '../processes.ts'
+import { withGenerator } from '../load/generator.ts'
+import { residentBytesOf } from '../process-usage.ts'
 import { blocks, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import type { SendOptions, SendResult } from './send-client.ts'
 
 interface Params {
   readonly records: readonly number[]
 }
 
-interface Row extends SendResult {
+interface Row {
   readonly records: number
+  /** Whether the client awaits `producer.ready()` before each send. */
   readonly isReady: boolean
+  /** Peak growth of the resident set size. */
+  readonly memoryBytes: number
+  readonly acked: number
+  readonly failed: number
+  readonly seconds: number
 }
 
 interface Result {
@@ -34,17 +40,30 @@ export const sendMemory = scenario<Params, Result>({
     for (const records of p.records)
       for (const isReady of [false, true]) {
         const server = await startBroker(context, { loglet: 'file' })
-        const options: SendOptions = { url: server.url, records, isReady }
-        const client = startProcess(scriptOf('scale/send-client.js'), [JSON.stringify(options)])
-        const result = JSON.parse(await client.line()) as SendResult
-        await client.stop()
+        rows.push(await measure(server.url, records, isReady))
         await server.stop()
-        rows.push({ ...result, records, isReady })
       }
     return { rows }
   },
   section,
 })
+
+function measure(url: string, records: number, isReady: boolean): Promise<Row> {
+  const load = {
+    topic: 'bench',
+    records: { value: 'numbered', bytes: 100 },
+    shape: { kind: 'full-buffer', method: 'send', ready: isReady ? 'always' : 'never' },
+    countsErrors: true,
+  } as const
+  return withGenerator([{ driver: 'sdk', url }], async generator => {
+    await generator.call('produce', load, { records: 1 })
+    const before = residentBytesOf(generator.pid).current
+    const result = await generator.call('produce', load, { records })
+    const memoryBytes = residentBytesOf(generator.pid).peak - before
+    const { records: acked, errors: failed, seconds } = result
+    return { records, isReady, memoryBytes, acked, failed, seconds }
+  })
+}
 
 function section({ rows }: Result): Section {
   return {

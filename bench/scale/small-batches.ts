@@ -1,8 +1,10 @@
 // Fills a topic with single-record batches as fast as a broker takes them, from pre-encoded `publish` frames.
 
 import { encodeBatch, packFrame } from '../../wire/index.ts'
-import { clientFrame, rawLink } from '../speed/raw-link.ts'
-import { helloFrame, retryIfThrottled } from '../speed/replies.ts'
+import { connectFrames } from '../load/drivers/frames.ts'
+import { clientFrame } from '../load/drivers/raw-link.ts'
+import { Meter } from '../load/meter.ts'
+import { runShape } from '../load/shapes.ts'
 
 export const batchesPerRequest = 100
 /** Values vary in size, and partitions in order, so that delta encoding gains no more than it would in practice. */
@@ -17,32 +19,22 @@ export type Fill = (url: string, batches: number) => Promise<void>
 export function smallBatchFill(topic: string, partitions: number): Fill {
   const frames = framesOf(topic, partitions)
   return async (url, batches) => {
-    const requests = batches / batchesPerRequest
-    let onReply: (reply: Buffer) => void = () => {}
-    const link = await rawLink(url, reply => onReply(reply))
-    const send = (index: number): void => link.send(frames[index % frames.length] as Uint8Array)
+    // In this process, because the frames take long to create and are used for many fills.
+    const connection = await connectFrames({
+      driver: 'frames',
+      url,
+      hello: true,
+      isPremasked: true,
+    })
+    const sender = connection.sender(frames, batchesPerRequest)
     try {
-      await new Promise((resolve, reject) => {
-        link.lost.catch(reject)
-        onReply = resolve
-        link.send(clientFrame(helloFrame))
-      })
-      await new Promise<void>((resolve, reject) => {
-        link.lost.catch(reject)
-        let [sent, acked] = [0, 0]
-        onReply = reply => {
-          try {
-            if (retryIfThrottled(reply, send)) return
-            if (++acked === requests) resolve()
-            else if (sent < requests) send(sent++)
-          } catch (error) {
-            reject(error)
-          }
-        }
-        while (sent < Math.min(inFlight, requests)) send(sent++)
-      })
+      await runShape(
+        { kind: 'closed', callers: inFlight },
+        [sender],
+        new Meter({ records: batches }),
+      )
     } finally {
-      link.close()
+      connection.close()
     }
   }
 }

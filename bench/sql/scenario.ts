@@ -7,9 +7,9 @@ import { nodeFlags } from '../../broker/cli/start/node-flags.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { cli, startBroker } from '../brokers.ts'
 import { alternate, type BenchContext, flushPageCache } from '../context.ts'
+import { type FramesResult, runPaced } from '../load/common-loads.ts'
 import { type BenchProcess, scriptOf, startProcess, startProgram } from '../processes.ts'
 import { NotRunError, scenario } from '../scenario.ts'
-import { type PacedResult, runPaced } from '../speed/options.ts'
 import type { FileResult } from './duckdb-file.ts'
 import { type Cost, costOf } from './meter.ts'
 import { checkTotals, groupBy, loadOrders } from './orders.ts'
@@ -42,7 +42,7 @@ export const sql = scenario<Params, Result>({
     const sizes: Size[] = []
     for (const records of p.records) sizes.push(await measure(url, client, records, p, context))
     const load = { ...producerLoad, url, hello: true, topic: 'live', seconds: p.producerSeconds }
-    const produce = (): Promise<PacedResult> => runPaced('speed/paced-client.js', load)
+    const produce = (): Promise<FramesResult> => runPaced(load)
     await produce()
     const [idle = [], querying = []] = await alternate(
       context,

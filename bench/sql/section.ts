@@ -1,9 +1,9 @@
 // The results of the SQL scenario, and their section of the report.
 
+import type { Latency } from '../load/load.ts'
 import { goalsText } from '../report/goals.ts'
 import { blocks, bytesText, count, number, spread, table } from '../report/text.ts'
 import type { Section } from '../scenario.ts'
-import type { PacedResult } from '../speed/options.ts'
 import { medianOf, spreadOf } from '../stats.ts'
 import type { Cost } from './meter.ts'
 import { groupBy, partitions } from './orders.ts'
@@ -33,7 +33,7 @@ export interface Size {
 
 export interface Result {
   readonly sizes: readonly Size[]
-  readonly producers: Readonly<Record<'idle' | 'querying', readonly PacedResult[]>>
+  readonly producers: Readonly<Record<'idle' | 'querying', readonly Latency[]>>
 }
 
 export const producerLoad = { rate: 1000, recordBytes: 100, batchBytes: 1000 } as const
@@ -62,7 +62,7 @@ export function section({ sizes, producers }: Result): Section {
       ]
     }),
   )
-  const latencies = (name: string, results: readonly PacedResult[]): readonly string[] => [
+  const latencies = (name: string, results: readonly Latency[]): readonly string[] => [
     name,
     spread(spreadOf(results.map(({ p50 }) => p50))),
     spread(spreadOf(results.map(({ p99 }) => p99))),

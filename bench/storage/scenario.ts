@@ -114,12 +114,12 @@ function withWarmLoad<T>(
 ): Promise<T> {
   return Load.during(fullLoad(target, name, p), async load => {
     await load.run(p.warmSeconds)
-    await load.control('pause')
+    await load.pause()
     return work(async () => {
       flushPageCache()
-      await load.control('resume')
+      await load.resume()
       const measured = await sample(target, load, p.seconds, p)
-      await load.control('pause')
+      await load.pause()
       return measured
     })
   })

@@ -5,8 +5,8 @@ import { type Client, connect } from '../../client/index.ts'
 import { verifiableConfigKey } from '../../wire/verifiable.ts'
 import { startBroker } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
+import { recordsPerSecond, runLoad } from '../load/common-loads.ts'
 import { scenario } from '../scenario.ts'
-import { recordsPerSecond, runLoad } from '../speed/options.ts'
 import { type Params, pacedRate, type Result, section, valueBytes } from './section.ts'
 
 /** A broker with the topics `ledger` and `other`. */

@@ -4,9 +4,8 @@ import { connect } from '../../client/index.ts'
 import { commitState, startBroker } from '../brokers.ts'
 import { type BenchContext, flushPageCache } from '../context.ts'
 import { startKafka } from '../kafka/kafka-server.ts'
-import { sendCommand } from '../peers/send-command.ts'
+import { startGenerator } from '../load/generator.ts'
 import { trackUsage } from '../process-usage.ts'
-import { scriptOf, startProcess } from '../processes.ts'
 import type { JavaCall, JavaClient, Traffic } from './java-client.ts'
 import { type Cost, type SideName, unsyncedLoglet } from './result.ts'
 
@@ -59,17 +58,16 @@ async function logloom(name: SideName, context: BenchContext): Promise<Broker> {
   const { url, process } = await startBroker(context, { ...loglet, gauges: false })
   const client = await connect(url)
   context.defer(() => client.close())
-  const sdk = startProcess(scriptOf('peers/client-process.js'), ['logloom', url])
+  const sdk = await startGenerator([{ driver: 'sdk', url }])
   context.defer(() => sdk.stop())
-  await sdk.line()
   return {
     bootstrap: new URL(url).host,
     pid: process.pid,
     commitState: () => commitState(client.admin()),
-    readWithSdk: async (stream, records) => {
+    readWithSdk: async (topic, records) => {
       // The process does no other I/O.
       const usage = trackUsage(sdk.pid)
-      await sendCommand(sdk, { do: 'consume', stream, records })
+      await sdk.call('read', topic, records, 'bytes')
       const { readBytes, writtenBytes } = usage()
       return { sent: writtenBytes, received: readBytes }
     },

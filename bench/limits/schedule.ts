@@ -1,4 +1,4 @@
-// A fixed-rate schedule for load generators. Latency counts from when a request was due, not when it was sent, to avoid
+// A fixed-rate schedule for paced-disk.ts. Latency counts from when a request was due, not when it was sent, to avoid
 // coordinated omission.
 
 export interface Pace {

@@ -8,7 +8,7 @@ import { fdatasync, openSync, writev } from 'node:fs'
 import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { type WebSocket, WebSocketServer } from 'ws'
-import { socketOptions } from './options.ts'
+import { socketOptions } from '../load/socket-options.ts'
 
 const directory = process.argv[2]
 if (directory === undefined) throw new Error('usage: loop-server DIRECTORY')
