@@ -3,7 +3,6 @@
 import { type Server, startBroker, startLoop } from '../brokers.ts'
 import { alternate, type BenchContext } from '../context.ts'
 import { runLoad, runPaced } from '../load/common-loads.ts'
-import type { Latency } from '../load/load.ts'
 import { scriptOf, startProcess } from '../processes.ts'
 import { blocks, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
@@ -15,6 +14,11 @@ import type { Pace } from './schedule.ts'
 interface Params {
   readonly rounds: number
   readonly seconds: number
+}
+
+interface Latency {
+  readonly p50: number
+  readonly p99: number
 }
 
 interface Side {

@@ -4,6 +4,8 @@
 import { Agent, request } from 'node:http'
 import { openConnection } from '../../client/connection/open-connection.ts'
 import { type Server, startBroker } from '../brokers.ts'
+import { Meter } from '../load/meter.ts'
+import { runShape } from '../load/shapes.ts'
 import { blocks, count, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
 import { medianOf, type Spread, spreadOf } from '../stats.ts'
@@ -92,10 +94,12 @@ async function measureWrites(
   for (let round = 0; round <= rounds; round++)
     for (const [i, write] of writes.entries()) {
       const before = (await server.gauges()).cpuMs
-      const { requests, seconds } = await runFor(write, turnMs)
+      const meter = new Meter({ seconds: turnMs / 1000 })
+      const sender = { records: recordsPerRequest, send: write }
+      await runShape({ kind: 'closed', callers: inFlight }, [sender], meter)
+      const { records: written, seconds } = meter.take()
       const after = (await server.gauges()).cpuMs
       if (round === 0) continue
-      const written = requests * recordsPerRequest
       rates[i]?.push(written / seconds)
       cpuUs[i]?.push(((after - before) * 1000) / written)
     }
@@ -108,20 +112,6 @@ async function measureWrites(
     publishCpuUs: medianOf(cpuUs[0] ?? []),
     httpCpuUs: medianOf(cpuUs[1] ?? []),
   }
-}
-
-/** Keeps `inFlight` requests in flight for `ms`. */
-async function runFor(write: Write, ms: number): Promise<{ requests: number; seconds: number }> {
-  const start = performance.now()
-  let requests = 0
-  const worker = async (): Promise<void> => {
-    while (performance.now() - start < ms) {
-      await write()
-      requests++
-    }
-  }
-  await Promise.all(Array.from({ length: inFlight }, worker))
-  return { requests, seconds: (performance.now() - start) / 1000 }
 }
 
 function post(agent: Agent, url: URL, body: string): Promise<void> {

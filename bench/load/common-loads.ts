@@ -76,7 +76,7 @@ export function framesResult({ recordBytes }: Frames, result: LoadResult): Frame
 
 /** NaN if nothing was timed. */
 export function latencyOf({ latency }: LoadResult): Latency {
-  return latency ?? { p50: Number.NaN, p99: Number.NaN }
+  return latency ?? { p50: Number.NaN, p99: Number.NaN, max: Number.NaN }
 }
 
 /** The SDK at full speed on one partition: it enqueues until `maxInflightBytes` are unacked. */
@@ -87,6 +87,22 @@ export function sdkBulkLoad(
 ): Load {
   const shape = { kind: 'full-buffer', method: 'enqueue', ready: 'when-full' } as const
   return { topic, records, shape, partitions: 1, producer: { lingerMs: 5, ...producer } }
+}
+
+/** Single records that the SDK sends without lingering, to observe latency during other work. */
+export function probeLoad(topic: string, bytes: number, shape: Shape): Load {
+  return { topic, records: { value: 'text', bytes }, shape, producer: { lingerMs: 0 } }
+}
+
+/** Runs `load` until `work` is done. @throws if a send fails */
+export async function latencyDuring(
+  generator: LoadGenerator,
+  load: Load,
+  work: () => Promise<void>,
+): Promise<Latency> {
+  await generator.call('start', load)
+  await work()
+  return latencyOf(await generator.call('finish'))
 }
 
 /** Starts a process whose subscribers tail a topic. Its command `receivedBytes` gives their progress. */

@@ -39,6 +39,8 @@ export interface ClosedLoop {
   readonly kind: 'closed'
   /** For each target. */
   readonly callers: number
+  /** A pause after each call. */
+  readonly pauseMs?: number
 }
 
 /** Refills a window of calls when half of it is free, for clients that join the calls of one event loop turn. */
@@ -106,6 +108,7 @@ export type Limit = { readonly seconds: number } | { readonly records: number }
 export interface Latency {
   readonly p50: number
   readonly p99: number
+  readonly max: number
 }
 
 export interface LoadResult {

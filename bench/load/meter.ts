@@ -64,7 +64,11 @@ export class Meter {
       latency:
         latencies.length === 0
           ? undefined
-          : { p50: quantileOf(latencies, 0.5), p99: quantileOf(latencies, 0.99) },
+          : {
+              p50: quantileOf(latencies, 0.5),
+              p99: quantileOf(latencies, 0.99),
+              max: quantileOf(latencies, 1),
+            },
       timeline: [...timeline],
     }
   }

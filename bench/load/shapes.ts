@@ -3,7 +3,7 @@
 import { setImmediate, setTimeout as sleep } from 'node:timers/promises'
 import { Counter } from './counter.ts'
 import type { Sender } from './drivers/driver.ts'
-import type { FullBuffer, Paced, Pipelined, Shape } from './load.ts'
+import type { ClosedLoop, FullBuffer, Paced, Pipelined, Shape } from './load.ts'
 import type { Meter } from './meter.ts'
 
 const defaultStepRecords = 100
@@ -23,12 +23,12 @@ export async function runShape(
     senders.flatMap(sender => {
       if (shape.kind === 'pipelined') return [pipelined(shape, sender, meter)]
       if (shape.kind === 'full-buffer') return [fullBuffer(shape, sender, meter)]
-      return Array.from({ length: shape.callers }, () => closedLoop(sender, meter))
+      return Array.from({ length: shape.callers }, () => closedLoop(shape, sender, meter))
     }),
   )
 }
 
-async function closedLoop(sender: Sender, meter: Meter): Promise<void> {
+async function closedLoop({ pauseMs }: ClosedLoop, sender: Sender, meter: Meter): Promise<void> {
   for (let start = performance.now(); !meter.isOver(start); start = performance.now()) {
     meter.sent += sender.records
     try {
@@ -37,6 +37,7 @@ async function closedLoop(sender: Sender, meter: Meter): Promise<void> {
     } catch (error) {
       meter.fail(error)
     }
+    if (pauseMs !== undefined) await sleep(pauseMs)
   }
 }
 

@@ -4,6 +4,8 @@ import { connect } from '../../client/index.ts'
 import { nodeDisk } from '../../loglets/ports/node-disk.ts'
 import { startBroker, startCluster, urlOfSequencer } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { probeLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
 import { histogramSvg } from '../report/histogram.ts'
 import { blocks, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
@@ -58,15 +60,9 @@ async function measure(
   context: BenchContext,
 ): Promise<Times> {
   const client = await connect(url)
-  const stop = new AbortController()
-  context.defer(async () => {
-    stop.abort()
-    await client.close()
-  })
-  const producer = client.producer({ lingerMs: 0 })
-  const work = (async () => {
-    while (!stop.signal.aborted) await producer.send('bench', { value: 'x' })
-  })()
+  context.defer(() => client.close())
+  const producer = await startGenerator([{ driver: 'sdk', url }])
+  await producer.call('start', probeLoad('bench', 1, { kind: 'closed', callers: 1 }))
   const root = context.directory('control')
   const file = await nodeDisk(root).open('sync', { create: true })
   const bytes = new Uint8Array(controlBytes)
@@ -83,8 +79,8 @@ async function measure(
     if (i % 50 === 49) context.tick(`${name}: ${i + 1} of ${p.switches}`)
   }
   await file.close()
-  stop.abort()
-  await work
+  await producer.call('finish')
+  await producer.stop()
   await client.close()
   return { name, pausesMs, totalsMs }
 }

@@ -4,9 +4,10 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { connect, type Producer } from '../../client/index.ts'
 import { encodeBatch } from '../../wire/index.ts'
 import { startBroker } from '../brokers.ts'
+import { latencyDuring, probeLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
 import { blocks, count, number, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { quantileOf } from '../stats.ts'
 
 interface Params {
   readonly keys: readonly number[]
@@ -57,25 +58,24 @@ export const compaction = scenario<Params, Result>({
       }
       // The first scrape loads the metrics code.
       await removedNow()
-      const other = client.producer({ lingerMs: 0 })
+      const other = await startGenerator([{ driver: 'sdk', url: server.url }])
+      const probe = probeLoad('others', 100, { kind: 'closed', callers: 1, pauseMs: 3 })
       // Creates the topic.
-      await other.send('others', { value: 'first' })
-      const stopped = { now: false }
-      const latencies = sendUntilStopped(other, stopped)
-      const startedAt = performance.now()
-      // A configuration change triggers a compaction check.
-      await admin.alterTopic('keys', { 'min.cleanable.dirty.ratio': '0' })
-      let removed = 0
-      // The last batch is not compacted.
-      while (removed < keys - recordsPerBatch) {
-        await sleep(100)
-        removed = await removedNow()
-      }
-      const seconds = (performance.now() - startedAt) / 1000
-      stopped.now = true
-      const ms = await latencies
-      const [p50, p99, most] = [quantileOf(ms, 0.5), quantileOf(ms, 0.99), quantileOf(ms, 1)]
-      rows.push({ keys, removed, seconds, p50, p99, most })
+      await other.call('produce', probe, { records: 1 })
+      let [removed, seconds] = [0, 0]
+      const { p50, p99, max } = await latencyDuring(other, probe, async () => {
+        const startedAt = performance.now()
+        // A configuration change triggers a compaction check.
+        await admin.alterTopic('keys', { 'min.cleanable.dirty.ratio': '0' })
+        // The last batch is not compacted.
+        while (removed < keys - recordsPerBatch) {
+          await sleep(100)
+          removed = await removedNow()
+        }
+        seconds = (performance.now() - startedAt) / 1000
+      })
+      rows.push({ keys, removed, seconds, p50, p99, most: max })
+      await other.stop()
       await client.close()
       await server.stop()
     }
@@ -110,19 +110,4 @@ async function fill(producer: Producer, keys: number): Promise<void> {
     if (pending.size >= inFlight) await Promise.race(pending)
   }
   await Promise.all(pending)
-}
-
-/** @returns each send's latency in ms */
-async function sendUntilStopped(
-  producer: Producer,
-  stopped: { readonly now: boolean },
-): Promise<number[]> {
-  const latencies: number[] = []
-  while (!stopped.now) {
-    const startedAt = performance.now()
-    await producer.send('others', { value: 'x'.repeat(100) })
-    latencies.push(performance.now() - startedAt)
-    await sleep(3)
-  }
-  return latencies
 }

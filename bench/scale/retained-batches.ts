@@ -7,11 +7,14 @@ import { setTimeout as sleep } from 'node:timers/promises'
 import { type Admin, type Client, connect } from '../../client/index.ts'
 import { commitState, type Server, startBroker } from '../brokers.ts'
 import type { BenchContext } from '../context.ts'
+import { latencyDuring, probeLoad } from '../load/common-loads.ts'
+import { startGenerator } from '../load/generator.ts'
+import type { Latency } from '../load/load.ts'
 import { anonymousBytesOf, trackUsage } from '../process-usage.ts'
 import { goalsText } from '../report/goals.ts'
 import { blocks, bytesText, count, number, spread, table } from '../report/text.ts'
 import { type Section, scenario } from '../scenario.ts'
-import { quantileOf, type Spread, spreadOf } from '../stats.ts'
+import { type Spread, spreadOf } from '../stats.ts'
 import { type Fill, smallBatchFill, valueBytes } from './small-batches.ts'
 
 interface Params {
@@ -35,13 +38,6 @@ interface Memory {
 interface Checkpoint {
   readonly writtenBytes: number
   readonly ms: number
-}
-
-/** From when a record was due to its ack, in ms. */
-interface Latency {
-  readonly p50: number
-  readonly p99: number
-  readonly max: number
 }
 
 interface Expiry {
@@ -250,13 +246,14 @@ async function expireHalf(
   // Retention stops within one batch of the limit.
   const hasExpired = ({ bytes }: { readonly bytes: number }): boolean =>
     bytes < limit + 2 * valueBytes.max
-  const other = await connect(server.url)
+  const other = await startGenerator([{ driver: 'sdk', url: server.url }])
+  const probe = probeLoad('probe', 100, { kind: 'paced', perSecond: 1000 / probeIntervalMs })
   const baseline = (): Promise<void> => sleep(p.baselineSeconds * 1000)
   // Warm-up after the restart.
-  await latencyDuring(other, baseline)
-  const before = await latencyDuring(other, baseline)
+  await latencyDuring(other, probe, baseline)
+  const before = await latencyDuring(other, probe, baseline)
   let [seconds, expiredBatches] = [0, 0]
-  const during = await latencyDuring(other, async () => {
+  const during = await latencyDuring(other, probe, async () => {
     step('expiry')
     const startedAt = performance.now()
     await admin.alterTopic(topic, { 'retention.bytes': String(limit) })
@@ -271,29 +268,8 @@ async function expireHalf(
     step('trim')
     await admin.trimLog(deadLsn, slow)
   })
-  await other.close()
+  await other.stop()
   return { expiredBatches, seconds, before, during }
-}
-
-/** Produces at a fixed rate until `work` is done. */
-async function latencyDuring(client: Client, work: () => Promise<void>): Promise<Latency> {
-  const producer = client.producer({ lingerMs: 0 })
-  const value = 'x'.repeat(100)
-  const acks: Promise<number>[] = []
-  const startedAt = performance.now()
-  const dueAt = (): number => startedAt + acks.length * probeIntervalMs
-  const timer = setInterval(() => {
-    for (let due = dueAt(); due <= performance.now(); due = dueAt()) {
-      const ack = producer.send('probe', { value }).then(() => performance.now() - due)
-      // A failure is reported below.
-      ack.catch(() => {})
-      acks.push(ack)
-    }
-  }, 1)
-  await work().finally(() => clearInterval(timer))
-  const ms = await Promise.all(acks)
-  await producer.close()
-  return { p50: quantileOf(ms, 0.5), p99: quantileOf(ms, 0.99), max: quantileOf(ms, 1) }
 }
 
 function section({ rows }: Result, p: Params): Section {
