@@ -36,12 +36,14 @@ import { tableCalls } from './tables/calls.ts'
 import { tableRows } from './tables/rows.ts'
 import { tableWatchers } from './tables/watchers.ts'
 import { verifiable } from './verifiable/scenario.ts'
+import { producerSettings } from './workloads/producer-settings.ts'
 import { workloads } from './workloads/scenario.ts'
 import { zookeeper } from './zookeeper/scenario.ts'
 
 export const scenarios: readonly Scenario[] = [
   sdk,
   workloads,
+  producerSettings,
   switchScenario,
   saturatedScenario,
   switchDisks,

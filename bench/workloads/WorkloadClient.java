@@ -183,11 +183,13 @@ public class WorkloadClient {
       latencies.sort(null);
       double batchBytes = metric(producer.metrics(), "producer-metrics", "batch-size-avg");
       double batches = metric(producer.metrics(), "producer-topic-metrics", "byte-total") / batchBytes;
+      double blockedSeconds = metric(producer.metrics(), "producer-metrics", "bufferpool-wait-time-ns-total") / 1e9;
       return Map.of(
           "records", records,
           "recordsPerSecond", records / seconds,
           "batchRecords", (records + 1) / batches,
           "batchBytes", batchBytes,
+          "blockedShare", blockedSeconds / seconds,
           "p50", latencies.get(latencies.size() / 2),
           "p99", latencies.get((int) (latencies.size() * 0.99)));
     }
@@ -228,6 +230,8 @@ public class WorkloadClient {
     var config = config();
     if (command.has("codec")) config.put("compression.type", command.get("codec").asText());
     if (command.has("batchBytes")) config.put("batch.size", integer("batchBytes"));
+    var settings = command.path("settings");
+    settings.fieldNames().forEachRemaining(name -> config.put(name, settings.get(name).asText()));
     return new KafkaProducer<>(config, new ByteArraySerializer(), new ByteArraySerializer());
   }
 

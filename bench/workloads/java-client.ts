@@ -39,6 +39,8 @@ export interface JavaCommands {
     readonly step?: number
     /** Overrides `batch.size`. */
     readonly batchBytes?: number
+    /** Other producer settings, by their Kafka names. */
+    readonly settings?: Readonly<Record<string, number>>
   }
   readonly traffic: object
   readonly close: object
@@ -56,6 +58,8 @@ export interface Saturation {
   /** Mean batch size. */
   readonly batchRecords: number
   readonly batchBytes: number
+  /** The share of the time in which `send` waited for `buffer.memory`. */
+  readonly blockedShare: number
   /** From `send` to the ack, in ms. */
   readonly p50: number
   readonly p99: number
@@ -74,8 +78,8 @@ export interface JavaClient {
   callsTo(bootstrap: string): JavaCall
 }
 
-export function startJavaClient(context: BenchContext, jars: string): JavaClient {
-  const java = startProgram('java', [...javaOptions(jars), '-Xms512M', source])
+export function startJavaClient(context: BenchContext, jars: string, heap = '512M'): JavaClient {
+  const java = startProgram('java', [...javaOptions(jars), `-Xms${heap}`, `-Xmx${heap}`, source])
   context.defer(() => java.stop())
   return {
     pid: java.pid,

@@ -50,7 +50,7 @@ export interface WorkloadResult {
 export const syncedSideNames = ['flush', 'default', 'kafka'] as const
 export type SyncedSideName = (typeof syncedSideNames)[number]
 
-export interface Throughput extends Omit<Saturation, 'records'> {
+export interface Throughput extends Omit<Saturation, 'records' | 'blockedShare'> {
   /** CPU time divided by elapsed time. */
   readonly clientCores: number
   readonly brokerCores: number

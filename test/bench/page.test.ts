@@ -230,6 +230,7 @@ describe('scenarios', () => {
     const needInstallation = [
       'sdk',
       'workloads',
+      'workloads-settings',
       'kafka',
       'kafka-loglet',
       'paper-move',

@@ -5,6 +5,7 @@ import { benchmarksPage } from '../../bench/report/page.ts'
 import type { StoredResult } from '../../bench/results.ts'
 import { scenarios } from '../../bench/scenarios.ts'
 import { goalsTable } from '../../bench/workloads/goals.ts'
+import { producerSettings } from '../../bench/workloads/producer-settings.ts'
 import type { Cost, Throughput, WorkloadsResult } from '../../bench/workloads/result.ts'
 import { workloads } from '../../bench/workloads/scenario.ts'
 
@@ -41,21 +42,21 @@ const result: WorkloadsResult = {
   },
 }
 
-function pageOf(measuredResult: WorkloadsResult): string {
+function pageOf(measuredResult: unknown, { name, params } = workloads): string {
   const machine = { cpu: 'x', memoryGb: 1, system: 'linux', node: 'v20', fileSystem: 'ext4' }
   const run = { begun: '2026-01-01T10:00:00.000Z', command: '', commit: 'abc', machine }
   const stored: StoredResult = {
-    scenario: 'workloads',
+    scenario: name,
     outcome: { kind: 'ok' },
     measured: {
       run,
       mode: 'short',
       seconds: 1,
-      params: workloads.params.short,
+      params: params.short,
       result: measuredResult,
     },
   }
-  return benchmarksPage(scenarios, new Map([['workloads', stored]])).markdown
+  return benchmarksPage(scenarios, new Map([[name, stored]])).markdown
 }
 
 describe('the workloads section', () => {
@@ -82,6 +83,20 @@ describe('the workloads section', () => {
     const alone = { versions: '', workloads: [{ name: 'keyed:1000', records: 1, rounds: logloom }] }
     expect(pageOf(alone)).toContain('| written per record | `keyed:1000` | – | 300 | 500 |')
     expect(goalsTable(alone)).not.toContain('CPU')
+  })
+})
+
+describe('the section on producer settings', () => {
+  const rounds = (recordsPerSecond: number) => [
+    { ...throughput(recordsPerSecond, 1)[0], blockedShare: 0.58, cpuUs: 12.3 },
+  ]
+  const row = { settings: { 'buffer.memory': 1 << 28 }, logloom: rounds(4e5), kafka: rounds(5e5) }
+  const page = pageOf({ versions: '', rows: [row] }, producerSettings)
+
+  it('compares each setting with the same one on Kafka, within the line limit', () => {
+    expect(page).toContain('`buffer.memory=268435456` | 0.8× (0.8–0.8) |')
+    expect(page).toContain('| Logloom | 400,000 (400,000–400,000) | 16,000 | 58% | 12.3 |')
+    expect(page.split('\n').filter(line => line.length > 120)).toEqual([])
   })
 })
 

@@ -1,0 +1,135 @@
+// The unbounded load of synced.ts with other settings of Kafka's Java producer. The producer reserves `batch.size` of
+// its `buffer.memory` for each batch, so with many partitions it can block while its batches are still small. This is
+// a scenario of its own, so that it can be measured without the other workloads.
+
+import { packageVersion } from '../../broker/host/package-version.ts'
+import { alternate, type BenchContext } from '../context.ts'
+import { jarsOf, kafkaVersionOf, requireKafkaHome } from '../kafka/kafka-server.ts'
+import { trackUsage } from '../process-usage.ts'
+import { blocks, count, number, spread, table, timesSpread } from '../report/text.ts'
+import { type Section, scenario } from '../scenario.ts'
+import { medianOf, ratioOf, spreadOf } from '../stats.ts'
+import { type Saturation, startJavaClient } from './java-client.ts'
+import { recordBytes } from './result.ts'
+import { settle, startSide } from './sides.ts'
+
+interface Params {
+  readonly rounds: number
+  readonly warmUps: number
+  readonly seconds: number
+  readonly partitions: number
+}
+
+interface Round extends Saturation {
+  /** Broker CPU time per record. */
+  readonly cpuUs: number
+}
+
+interface Row {
+  readonly settings: Readonly<Record<string, number>>
+  readonly logloom: readonly Round[]
+  readonly kafka: readonly Round[]
+}
+
+interface Result {
+  readonly versions: string
+  readonly rows: readonly Row[]
+}
+
+const variants: readonly Row['settings'][] = [
+  {},
+  { 'buffer.memory': 256 << 20 },
+  { 'linger.ms': 50 },
+]
+/** Has space for the larger buffer. */
+const clientHeap = '1G'
+
+export const producerSettings = scenario<Params, Result>({
+  name: 'workloads-settings',
+  group: 'java',
+  title: 'Producer settings for many partitions',
+  params: {
+    tiny: { rounds: 1, warmUps: 0, seconds: 0.05, partitions: 4 },
+    short: { rounds: 5, warmUps: 1, seconds: 2, partitions: 1000 },
+    full: { rounds: 9, warmUps: 2, seconds: 2, partitions: 1000 },
+  },
+  seconds: p => 25 + 2 * variants.length * (p.rounds + p.warmUps) * (p.seconds + 0.8),
+  run,
+  section,
+  printout: (result, p) => section(result, p).body,
+})
+
+async function run(p: Params, context: BenchContext): Promise<Result> {
+  const home = requireKafkaHome()
+  const jars = jarsOf(home)
+  const client = startJavaClient(context, jars, clientHeap)
+  const sides = [
+    await startSide('default', client, jars, context),
+    await startSide('kafka', client, jars, context),
+  ]
+  const cells = variants.flatMap(settings => sides.map(side => ({ settings, side })))
+  const measure = async ({ settings, side }: (typeof cells)[number]): Promise<Round> => {
+    const topic = await side.topic('events', p.partitions)
+    await settle(side)
+    const usage = trackUsage(side.pid)
+    const load = { topic, bytes: recordBytes, seconds: p.seconds, settings }
+    const saturation = await side.java('saturate', load)
+    return { ...saturation, cpuUs: (usage().cpuMs * 1000) / saturation.records }
+  }
+  await alternate(context, p.warmUps, cells, measure)
+  const results = await alternate(context, p.rounds, cells, measure)
+  return {
+    versions: `Kafka ${kafkaVersionOf(home)}, Logloom ${packageVersion()}`,
+    rows: variants.map((settings, i) => ({
+      settings,
+      logloom: results[2 * i] ?? [],
+      kafka: results[2 * i + 1] ?? [],
+    })),
+  }
+}
+
+function section({ versions, rows }: Result, p: Params): Section {
+  const rates = (rounds: readonly Round[]): readonly number[] =>
+    rounds.map(round => round.recordsPerSecond)
+  const cellsOf = (rounds: readonly Round[]): readonly string[] => {
+    const median = (key: keyof Round): number => medianOf(rounds.map(round => round[key]))
+    return [
+      spread(spreadOf(rates(rounds))),
+      number(median('batchBytes')),
+      `${Math.round(median('blockedShare') * 100)}%`,
+      number(median('cpuUs')),
+      `${number(median('p50'))} / ${number(median('p99'))}`,
+    ]
+  }
+  const titleOf = ({ settings }: Row): string =>
+    Object.entries(settings)
+      .map(([name, value]) => `\`${name}=${value}\``)
+      .join(', ') || 'defaults'
+  return {
+    body: blocks(
+      `${versions}. One Java producer sends keyed ${recordBytes} B records to ${count(p.partitions)} partitions, and
+      waits only when its buffer is full. *Blocked* is the share of the time that it waits. The brokers have default
+      settings, so Logloom syncs before the ack and Kafka does not. See
+      [producer settings](kafka.md#producer-settings-for-many-partitions).`,
+      table(
+        [
+          'producer',
+          'broker',
+          'records/s',
+          'bytes per batch',
+          'blocked',
+          'broker µs',
+          'ack p50 / p99 ms',
+        ],
+        rows.flatMap(row => [
+          [titleOf(row), 'Logloom', ...cellsOf(row.logloom)],
+          ['', 'Kafka', ...cellsOf(row.kafka)],
+        ]),
+      ),
+    ),
+    headlines: rows.map(row => ({
+      label: `Versus Kafka, default: unbounded Java producer, ${titleOf(row)}`,
+      value: timesSpread(ratioOf(rates(row.logloom), rates(row.kafka))),
+    })),
+  }
+}
