@@ -13,6 +13,7 @@ import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
+import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
@@ -146,6 +147,10 @@ export class Connection
   /** Sends a server-initiated frame whose last field is already encoded. */
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void {
     if (!this.closed) this.write(packFramePrefix(frame, lastKey), ...packed)
+  }
+
+  pushShared(message: SharedMessage): void {
+    if (!this.closed) this.afterWrite(this.output.writeShared(message))
   }
 
   reauthorize(): void {
@@ -347,8 +352,12 @@ export class Connection
   }
 
   private write(...chunks: readonly Uint8Array[]): void {
+    this.afterWrite(this.output.write(...chunks))
+  }
+
+  private afterWrite(isWithinLimit: boolean): void {
     const { outputBytesMax } = this.context.settings
-    if (this.output.write(...chunks)) this.inbound.pauseIfFull()
+    if (isWithinLimit) this.inbound.pauseIfFull()
     else
       this.close(
         closeCode.slow,

@@ -32,6 +32,7 @@ import { chosenProtocol, offeredToken } from '../security/subprotocol.ts'
 import { BatchConverter } from '../service/batch-converter.ts'
 import type { BrokerAddress, ClusterChanges, GatewayContext } from '../service/context.ts'
 import { JoinBatcher } from '../service/join-batcher.ts'
+import { PushLoop } from '../service/push-loop.ts'
 import { SharedReads } from '../service/shared-reads.ts'
 import { TopicDirectory } from '../service/topic-directory.ts'
 import { SnapshotImageCache } from '../snapshot/image-cache.ts'
@@ -167,6 +168,7 @@ export class Gateway {
       authenticator: options.authenticator,
       topics: new TopicDirectory(broker, settings, name => this.load.accounts.quotaOf(name)),
       reads: new SharedReads(broker, converter),
+      pushLoop: new PushLoop(this.clock),
       readAhead: new ReadAheadBudget(this.load.budget, this.timers),
       converter,
       schemas:

@@ -77,6 +77,7 @@ export function helloReply(context: GatewayContext, principal: Principal): Frame
       : {}),
     serverId,
     version,
+    features: ['subscribeMany'],
     codecs: [...supportedCodecs],
     ...(brokers.length > 0 ? { brokers } : {}),
     limits: {

@@ -8,7 +8,14 @@ import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
 import { credentialOf } from './hello.ts'
 import { parsers } from './parse/parsers.ts'
 import type { Session } from './session.ts'
-import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subscribe.ts'
+import {
+  parseSubscribe,
+  parseSubscribeMany,
+  parseUnsubscribe,
+  subscribe,
+  subscribeMany,
+  unsubscribe,
+} from './subscribe.ts'
 
 /** HTTP routes can run it too if `C` is {@link Caller}. */
 export interface FrameOperation<R, C extends Caller = Session> extends Operation<R, C> {
@@ -47,6 +54,11 @@ export const operations: ReadonlyMap<string, SessionOperation> = new Map([
   [
     'subscribe',
     withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),
+  ],
+  // Each partition is authorized on its own.
+  [
+    'subscribeMany',
+    withParser(parseSubscribeMany, { api: 'fetch', rule: anyPrincipal, handle: subscribeMany }),
   ],
   [
     'unsubscribe',

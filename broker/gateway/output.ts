@@ -7,13 +7,17 @@
 import type { Clock } from '../../loglets/ports/ports.ts'
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { wireLimits } from '../../wire/limits.ts'
+import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import type { Settings } from '../config/settings.ts'
 import type { MemoryBudget } from '../load/memory-budget.ts'
 import type { Reservation, ResponseBudget } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
 
-type OutputSocket = Pick<ServerSocket, 'bufferedAmount' | 'sendChunks' | 'cork' | 'uncork'>
+type OutputSocket = Pick<
+  ServerSocket,
+  'bufferedAmount' | 'sendChunks' | 'sendShared' | 'cork' | 'uncork'
+>
 
 interface Waiter {
   readonly holder: Reservation
@@ -70,14 +74,41 @@ export class Output implements ResponseBudget {
 
   /** Sends one frame, given as one or more chunks. Returns false if the buffer exceeds `outputBytesMax`. */
   write(...chunks: readonly Uint8Array[]): boolean {
-    if (!this.corked) {
-      this.corked = true
-      this.socket.cork()
-      runSoon(this.clock, () => this.flush())
-    }
-    const { batchBytesMax, outputBytesMax } = this.settings
-    const before = this.socket.bufferedAmount
+    const before = this.beginWrite()
     this.socket.sendChunks(chunks)
+    return this.endWrite(before)
+  }
+
+  /** Like {@link write}, for a frame that other connections may send too. */
+  writeShared(message: SharedMessage): boolean {
+    const before = this.beginWrite()
+    if (this.socket.sendShared === undefined) this.socket.sendChunks(message.chunks)
+    else this.socket.sendShared(message)
+    return this.endWrite(before)
+  }
+
+  /** Holds back writes until {@link flush}, which the caller MUST call in this event loop iteration. */
+  cork(): void {
+    if (this.corked) return
+    this.corked = true
+    this.socket.cork()
+  }
+
+  /** @returns the buffered bytes */
+  private beginWrite(): number {
+    if (!this.corked) {
+      this.cork()
+      this.flushSoon()
+    }
+    return this.socket.bufferedAmount
+  }
+
+  private flushSoon(): void {
+    runSoon(this.clock, () => this.flush())
+  }
+
+  private endWrite(before: number): boolean {
+    const { batchBytesMax, outputBytesMax } = this.settings
     this.recount()
     const bytes = this.countedBytes - before
     const oversized =

@@ -2,11 +2,11 @@
 // stalled by backpressure or a quota run when it clears, longest-waiting first. Subscriptions at the tail go before
 // those that catch up.
 
-import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Account } from '../load/account.ts'
 import { type ReadQuota, withinQuota } from '../load/read-quota.ts'
 import type { GatewayContext } from '../service/context.ts'
+import type { Pushable } from '../service/push-loop.ts'
 import { Replay } from '../service/replay/replay.ts'
 import { chargeQuota } from '../service/request-pipeline.ts'
 import { throttleCheckMs } from './inbound.ts'
@@ -24,19 +24,34 @@ export interface PushSource {
   end(): void
 }
 
+/** The send buffer of the connection. */
+interface PushOutput {
+  readonly isFull: boolean
+  /** Holds back writes until `flush`. */
+  cork?(): void
+  flush?(): void
+}
+
+/** Soft limit for one push. */
+const pushBytesMax = 1024 * 1024
+export const pushBytesMin = 16 * 1024
+/** Time limit per run. Small batches use much CPU time but little credit, so credit alone does not ensure fairness. */
+export const pumpMsMax = 2
 /** Fraction of `outputBytesMax` that a connection's in-flight log reads may add up to. */
 const readingShare = 1 / 2
 /** Subscriptions that catch up stop earlier, so that their slow reads do not block those at the tail. */
 const catchUpReadingShare = 3 / 8
 
-export class PushScheduler {
+export class PushScheduler implements Pushable {
   private readonly context: GatewayContext
-  private readonly output: { readonly isFull: boolean }
+  private readonly output: PushOutput
   private readonly account: Account
   private subscriptions: Map<number, PushSource> | undefined
   private sharedReplay: Replay | undefined
   private nextSubscription = 1
-  private ready: Set<PushSource> | undefined
+  private units = 0
+  /** Most connections have one ready subscription at a time, which then needs no set. */
+  private ready: PushSource | Set<PushSource> | undefined
   private stalled: Set<PushSource> | undefined
   private cancelRetry: (() => void) | undefined
   /** Expected size of the in-flight log reads. */
@@ -45,14 +60,25 @@ export class PushScheduler {
   /** When the quota has repaid the last push, and what was charged before it. */
   private resumeAt: number | undefined
 
-  constructor(context: GatewayContext, output: { readonly isFull: boolean }, account: Account) {
+  constructor(context: GatewayContext, output: PushOutput, account: Account) {
     this.context = context
     this.output = output
     this.account = account
   }
 
+  /** The number of subscriptions. Each partition of a set counts as one. */
   get size(): number {
-    return this.subscriptions?.size ?? 0
+    return this.units
+  }
+
+  /**
+   * The push size, which shrinks as total buffered output grows. It changes in powers of two, so that subscriptions can
+   * keep sharing reads.
+   */
+  get pushBytes(): number {
+    const { outputShare } = this.context.load.budget
+    const share = outputShare > Math.SQRT1_2 ? 1 : 2 ** Math.round(Math.log2(outputShare))
+    return Math.min(this.quota?.bytesMax ?? Infinity, Math.max(pushBytesMin, pushBytesMax * share))
   }
 
   get quota(): ReadQuota | undefined {
@@ -66,6 +92,20 @@ export class PushScheduler {
 
   /** @throws LIMIT_EXCEEDED, THROTTLED, CONNECTION_CLOSED */
   add<S extends PushSource>(create: (id: number) => S): S {
+    this.acquire()
+    try {
+      const subscription = create(this.nextSubscription++)
+      this.subscriptions ??= new Map()
+      this.subscriptions.set(subscription.id, subscription)
+      return subscription
+    } catch (error) {
+      this.release()
+      throw error
+    }
+  }
+
+  /** Counts one more subscription toward the limits. @throws LIMIT_EXCEEDED, THROTTLED, CONNECTION_CLOSED */
+  acquire(): void {
     const limit = this.context.settings.subscriptionsMax
     if (this.size >= limit)
       throw new LogloomError(
@@ -74,17 +114,13 @@ export class PushScheduler {
         { limit },
       )
     if (this.ended) throw new LogloomError('CONNECTION_CLOSED', 'the connection is closed')
-    const limiter = this.context.load.subscriptions
-    limiter.add(this.account)
-    try {
-      const subscription = create(this.nextSubscription++)
-      this.subscriptions ??= new Map()
-      this.subscriptions.set(subscription.id, subscription)
-      return subscription
-    } catch (error) {
-      limiter.remove(this.account, 1)
-      throw error
-    }
+    this.context.load.subscriptions.add(this.account)
+    this.units++
+  }
+
+  release(): void {
+    this.context.load.subscriptions.remove(this.account, 1)
+    this.units--
   }
 
   find(id: number): PushSource | undefined {
@@ -92,27 +128,26 @@ export class PushScheduler {
   }
 
   remove(id: number): void {
-    if (this.subscriptions?.delete(id) === true)
-      this.context.load.subscriptions.remove(this.account, 1)
+    if (this.subscriptions?.delete(id) === true) this.release()
   }
 
   reauthorize(): void {
     for (const subscription of this.subscriptions?.values() ?? []) subscription.reauthorize()
   }
 
-  mayPush(subscription: PushSource): boolean {
+  mayPush(subscription: Pick<PushSource, 'isAtTail'>): boolean {
     return (
       !this.isFull(subscription) && !this.context.load.budget.isExhausted && this.throttleMs === 0
     )
   }
 
   /** In-flight reads count too, so that they cannot overflow the send buffer by completing together. */
-  private isFull({ isAtTail }: PushSource): boolean {
+  private isFull({ isAtTail }: Pick<PushSource, 'isAtTail'>): boolean {
     const share = isAtTail ? readingShare : catchUpReadingShare
-    return (
-      this.output.isFull ||
-      this.readingBytes >= withinQuota(this.quota, this.context.settings.outputBytesMax * share)
-    )
+    if (this.output.isFull) return true
+    const { readingBytes, quota } = this
+    const bytesMax = this.context.settings.outputBytesMax * share
+    return readingBytes > 0 && readingBytes >= withinQuota(quota, bytesMax)
   }
 
   /** Awaits a read, counting its expected `bytes` as buffered output in the meantime. */
@@ -144,13 +179,14 @@ export class PushScheduler {
     return Math.max(0, Math.min(debtMs, this.resumeAt - now))
   }
 
-  /** Runs the subscription at the end of this event loop iteration. */
+  /** Runs the subscription at the end of this event loop iteration, or after the other connections that are due. */
   pumpSoon(subscription: PushSource): void {
-    if (this.ready === undefined) {
-      this.ready = new Set()
-      runSoon(this.context.broker.clock, () => this.pumpReady())
-    }
-    this.ready.add(subscription)
+    const { ready } = this
+    if (ready === undefined) {
+      this.ready = subscription
+      this.context.pushLoop.add(this)
+    } else if (ready instanceof Set) ready.add(subscription)
+    else if (ready !== subscription) this.ready = new Set([ready, subscription])
   }
 
   /** Runs the subscription once backpressure and throttling have cleared. */
@@ -165,22 +201,29 @@ export class PushScheduler {
     else this.cancelRetry ??= timers.after(waitMs, this.pumpStalled)
   }
 
-  private pumpReady(): void {
+  pumpReady(): void {
     const { ready } = this
     this.ready = undefined
     if (ready === undefined || this.ended) return
-    const served: PushSource[] = []
-    const inOrder = [...ready].sort((a, b) => Number(b.isAtTail) - Number(a.isAtTail))
-    for (const subscription of inOrder) {
-      if (this.isFull(subscription)) this.pumpLater(subscription)
-      else {
-        subscription.pump()
-        served.push(subscription)
-      }
-    }
-    // For fairness, move the subscriptions just served to the back of the queue.
-    for (const subscription of served)
-      if (this.stalled?.delete(subscription) === true) this.stalled.add(subscription)
+    this.output.cork?.()
+    if (ready instanceof Set) {
+      const inOrder = [...ready].sort((a, b) => Number(b.isAtTail) - Number(a.isAtTail))
+      for (const served of inOrder.filter(subscription => this.tryPump(subscription)))
+        this.requeue(served)
+    } else if (this.tryPump(ready)) this.requeue(ready)
+    this.output.flush?.()
+  }
+
+  private tryPump(subscription: PushSource): boolean {
+    const isFull = this.isFull(subscription)
+    if (isFull) this.pumpLater(subscription)
+    else subscription.pump()
+    return !isFull
+  }
+
+  /** For fairness, moves a subscription that was just served to the back of the queue. */
+  private requeue(subscription: PushSource): void {
+    if (this.stalled?.delete(subscription) === true) this.stalled.add(subscription)
   }
 
   /** Call when capacity is available again. */
@@ -198,7 +241,8 @@ export class PushScheduler {
     this.ended = true
     this.cancelRetry?.()
     for (const subscription of this.subscriptions?.values() ?? []) subscription.end()
-    if (this.size > 0) this.context.load.subscriptions.remove(this.account, this.size)
+    this.context.load.subscriptions.remove(this.account, this.units)
+    this.units = 0
     this.subscriptions = undefined
     this.stalled = undefined
   }

@@ -3,6 +3,7 @@
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { Account } from '../load/account.ts'
 import type { Access } from '../security/authorizer.ts'
 import type { Principal } from '../security/principal.ts'
@@ -26,6 +27,7 @@ export interface SessionConnection {
   readonly closed: boolean
   push(frame: Frame): void
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void
+  pushShared(message: SharedMessage): void
   reject(error: LogloomError): void
 }
 
@@ -97,8 +99,13 @@ export class Session implements MemberCaller, Receiver {
     this.connection.push(frame)
   }
 
+  /** Sends a frame whose last field is already encoded. */
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void {
     this.connection.pushPacked(frame, lastKey, packed)
+  }
+
+  pushShared(message: SharedMessage): void {
+    this.connection.pushShared(message)
   }
 
   /** @throws LIMIT_EXCEEDED if the lane has too much in flight */

@@ -1,22 +1,49 @@
-// Operations on subscriptions: subscribe, unsubscribe, credit (protocol.md 6.4).
+// Operations on subscriptions: subscribe, subscribeMany, unsubscribe, credit (protocol.md 6.4).
 
+import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { optUint, uint } from '../../wire/frames/fields.ts'
+import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
+import { checkTopicName } from '../../wire/topic-name.ts'
+import type { OffsetSpec } from '../engine/read/reader.ts'
 import { count } from '../load/count.ts'
 import { asOfPosition } from '../service/as-of.ts'
 import type { Caller } from '../service/caller.ts'
 import type { GatewayContext } from '../service/context.ts'
-import { existingTopic, startOffset } from '../service/fetch.ts'
-import { readFormat } from '../service/items.ts'
-import type { ReadRequest } from '../service/requests.ts'
+import { startOffset } from '../service/fetch.ts'
+import { type ReadFormat, readFormat } from '../service/items.ts'
+import { toClientError } from '../service/request-pipeline.ts'
+import type { FormatOptions, ReadRequest } from '../service/requests.ts'
+import type { CatchUp } from '../service/topic-directory.ts'
 import { lastStableOffset } from '../state/topics/topics.ts'
+import { formatOf, invalid, offsetSpec, rows, topicPartitionOf } from './parse/fields.ts'
 import { read } from './parse/records.ts'
-import type { PushScheduler } from './push-scheduler.ts'
+import type { StreamStart } from './partition-stream.ts'
+import type { PushScheduler, PushSource } from './push-scheduler.ts'
 import { type Receiver, Subscription } from './subscription.ts'
+import { type Member, SubscriptionSet } from './subscription-set.ts'
+
+type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs'>
 
 interface SubscribeRequest extends ReadRequest {
   readonly credit: number
+}
+
+interface WantedPartition {
+  readonly topic: string
+  readonly partition: number
+  readonly from: OffsetSpec
+}
+
+interface SubscribeManyRequest extends FormatOptions {
+  /** The set to add to. Without it, a new set is created with `credit` and `asOf`. */
+  readonly sub: number | undefined
+  readonly credit: number
+  readonly asOf: number | undefined
+  readonly partitions: readonly (WantedPartition & {
+    readonly slot: number
+    readonly stored: boolean | undefined
+  })[]
 }
 
 export function parseSubscribe(frame: Frame): SubscribeRequest {
@@ -26,52 +53,182 @@ export function parseSubscribe(frame: Frame): SubscribeRequest {
 export async function subscribe(
   context: GatewayContext,
   request: SubscribeRequest,
-  caller: Receiver & Pick<Caller, 'kafkaCodecs'> & { readonly pushes: PushScheduler },
+  caller: SubscribingCaller,
 ): Promise<Frame> {
   const { pushes, kafkaCodecs } = caller
-  const { from } = request
   const asOf = await asOfPosition(context, request.asOf)
-  const topic = await existingTopic(context, request.topic)
-  const state = await context.topics.findPartition(topic, request.partition)
-  const { partition } = state
-  const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
+  const start = await resolveStart(context, request, asOf, readFormat(request, kafkaCodecs))
   const credit = Math.min(request.credit, context.settings.creditBytesMax)
-  const format = readFormat(request, kafkaCodecs)
-  const next = await startOffset(context, from, topic, partition, past)
-  const until = past?.end
-  if (typeof from === 'number' && past === undefined)
-    count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
-  const subscription = pushes.add(
-    id =>
-      new Subscription(
-        context,
-        pushes,
-        caller,
-        { id, topic, partition },
-        { next, until, asOf, credit, format },
-      ),
-  )
+  const subscription = pushes.add(id => new Subscription(context, caller, id, start, credit))
   pushes.pumpSoon(subscription)
-  const partitions = topic.partitions.length
-  const end = until ?? lastStableOffset(state)
-  return { sub: subscription.id, offset: next, end, partitions, topicId: topic.id }
+  return { sub: subscription.id, ...startFields(context, start) }
 }
 
-export const parseUnsubscribe = (frame: Frame): number => uint(frame, 'sub')
+export function parseSubscribeMany(frame: Frame): SubscribeManyRequest {
+  const sub = optUint(frame, 'sub')
+  for (const field of sub === undefined ? [] : ['credit', 'asOf'])
+    if (optUint(frame, field) !== undefined)
+      throw invalid(frame, `${field} is set when the subscription is created: omit it`, field)
+  const slots = new Set<number>()
+  const partitions = rows(frame, 'partitions', row => {
+    const slot = uint(row, 'slot')
+    if (slots.has(slot)) throw invalid(frame, `slot ${slot} is listed twice`, 'partitions')
+    slots.add(slot)
+    const { topic, partition } = topicPartitionOf(row)
+    return { slot, topic, partition, from: offsetSpec(row, 'from'), stored: optBool(row, 'stored') }
+  })
+  const credit = sub === undefined ? uint(frame, 'credit') : 0
+  return { sub, credit, asOf: optUint(frame, 'asOf'), partitions, ...formatOf(frame) }
+}
+
+/** Each partition succeeds or fails on its own, in a push that follows the response. */
+export async function subscribeMany(
+  context: GatewayContext,
+  request: SubscribeManyRequest,
+  caller: SubscribingCaller,
+): Promise<Frame> {
+  // Slots are taken without an await, so that a later `unsubscribe` finds them.
+  const set =
+    request.sub === undefined
+      ? await createSet(context, request, caller)
+      : existingSet(caller.pushes, request.sub)
+  const taken = request.partitions.find(({ slot }) => set.hasSlot(slot))
+  if (taken !== undefined)
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      `slot ${taken.slot} of subscription ${set.id} is in use: choose another number`,
+      { field: 'partitions' },
+    )
+  // Requests are not read while the send buffer is full, which then bounds their deliveries too.
+  set.flush()
+  const members = request.partitions.map(({ slot }) => set.add(slot))
+  let catchingUp: Promise<void> | undefined
+  const fresh = (): Promise<void> => (catchingUp ??= context.broker.fresh())
+  const denials = new Map<string, LogloomError>()
+  const resolving: Promise<() => void>[] = []
+  for (const [i, wanted] of request.partitions.entries()) {
+    const wait = yieldIfNeeded()
+    if (wait !== undefined) await wait
+    const member = members[i]
+    if (member !== undefined) resolving.push(resolveMember(member, wanted))
+  }
+  for (const start of await Promise.all(resolving)) start()
+  caller.pushes.pumpSoon(set)
+  return { sub: set.id }
+
+  /** Never rejects. @returns a function that starts the member, or reports its error */
+  async function resolveMember(
+    member: Member,
+    wanted: SubscribeManyRequest['partitions'][number],
+  ): Promise<() => void> {
+    const fail = (cause: unknown): void =>
+      set.fail(member, toClientError(context, cause, 'subscribe'))
+    try {
+      authorize(caller, wanted.topic, denials)
+      const options = { ...request, stored: wanted.stored ?? request.stored }
+      const format = readFormat(options, caller.kafkaCodecs)
+      const start = await resolveStart(context, wanted, set.asOf, format, fresh)
+      return () => {
+        try {
+          set.start(member, start, startFields(context, start))
+        } catch (error) {
+          fail(error)
+        }
+      }
+    } catch (error) {
+      return () => fail(error)
+    }
+  }
+}
+
+async function createSet(
+  context: GatewayContext,
+  request: SubscribeManyRequest,
+  caller: Receiver,
+): Promise<SubscriptionSet> {
+  const asOf = await asOfPosition(context, request.asOf)
+  const credit = Math.min(request.credit, context.settings.creditBytesMax)
+  return caller.pushes.add(id => new SubscriptionSet(context, caller, id, { asOf, credit }))
+}
+
+/** Reports a denial once per topic. @throws AUTHORIZATION_FAILED */
+function authorize(caller: Receiver, topic: string, denials: Map<string, LogloomError>): void {
+  if (caller.access?.may('topic', topic, 'read') !== false) return
+  let denial = denials.get(topic)
+  if (denial === undefined) {
+    denial = caller.access.denial('topic', topic, 'read')
+    denials.set(topic, denial)
+    caller.reportDenied('subscribeMany', denial)
+  }
+  throw denial
+}
+
+async function resolveStart(
+  context: GatewayContext,
+  { topic: name, partition, from }: WantedPartition,
+  asOf: number | undefined,
+  format: ReadFormat,
+  fresh?: CatchUp,
+): Promise<StreamStart> {
+  checkTopicName(name)
+  const topic = await context.topics.find(name, undefined, fresh)
+  const state = await context.topics.findPartition(topic, partition, fresh)
+  const past = asOf === undefined ? undefined : context.broker.past(topic.id, partition, asOf)
+  const next = await startOffset(context, from, topic, partition, past, fresh)
+  if (typeof from === 'number' && past === undefined)
+    count(context.stats.resumes, next < state.start ? 'trimmed' : 'resumed')
+  return { topic, partition, next, until: past?.end, asOf, format }
+}
+
+function startFields(context: GatewayContext, start: StreamStart): Frame {
+  const { next, partition, topic, until } = start
+  const end = until ?? lastStableOffset(context.topics.partition(topic, partition))
+  return { offset: next, end, partitions: topic.partitions.length, topicId: topic.id }
+}
+
+interface UnsubscribeRequest {
+  readonly sub: number
+  /** The partitions to remove from a set. Without them, the subscription ends. */
+  readonly slots: readonly number[] | undefined
+}
+
+export function parseUnsubscribe(frame: Frame): UnsubscribeRequest {
+  const slots = optArray(frame, 'slots')?.map((slot, i) => {
+    if (Number.isSafeInteger(slot) && (slot as number) >= 0) return slot as number
+    throw invalid(frame, `slots[${i}] must be a non-negative integer`, 'slots')
+  })
+  return { sub: uint(frame, 'sub'), slots }
+}
 
 export function unsubscribe(
   _context: GatewayContext,
-  id: number,
+  { sub, slots }: UnsubscribeRequest,
   { pushes }: { readonly pushes: PushScheduler },
 ): Frame {
-  const subscription = pushes.find(id)
-  if (subscription === undefined)
-    throw new LogloomError('UNKNOWN_SUBSCRIPTION', `this connection has no subscription ${id}`, {
-      sub: id,
-    })
-  subscription.end()
-  pushes.remove(id)
+  if (slots === undefined) {
+    existing(pushes, sub).end()
+    pushes.remove(sub)
+  } else {
+    const set = existingSet(pushes, sub)
+    for (const slot of slots) set.remove(slot)
+  }
   return {}
+}
+
+/** @throws UNKNOWN_SUBSCRIPTION */
+function existing(pushes: PushScheduler, sub: number): PushSource {
+  const subscription = pushes.find(sub)
+  if (subscription !== undefined) return subscription
+  const message = `this connection has no subscription ${sub}`
+  throw new LogloomError('UNKNOWN_SUBSCRIPTION', message, { sub })
+}
+
+/** @throws UNKNOWN_SUBSCRIPTION, INVALID_REQUEST */
+function existingSet(pushes: PushScheduler, sub: number): SubscriptionSet {
+  const subscription = existing(pushes, sub)
+  if (subscription instanceof SubscriptionSet) return subscription
+  const message = `subscription ${sub} has no slots, because subscribeMany did not create it`
+  throw new LogloomError('INVALID_REQUEST', message, { field: 'sub' })
 }
 
 /** A one-way frame. An unknown subscription is not an error: it may just have ended. */

@@ -27,6 +27,7 @@ import type { Denial } from '../security/denial-log.ts'
 import type { SnapshotImageCache } from '../snapshot/image-cache.ts'
 import type { BatchConverter } from './batch-converter.ts'
 import type { JoinBatcher } from './join-batcher.ts'
+import type { PushLoop } from './push-loop.ts'
 import type { SharedReads } from './shared-reads.ts'
 import type { TopicDirectory } from './topic-directory.ts'
 import type { ServiceRules, TopicServiceHooks } from './topic-hooks.ts'
@@ -104,6 +105,7 @@ export interface GatewayContext {
   readonly authenticator: Authenticator
   readonly topics: TopicDirectory
   readonly reads: SharedReads
+  readonly pushLoop: PushLoop
   readonly readAhead: ReadAheadBudget
   readonly converter: BatchConverter
   /** Undefined without `schemaRegistryUrl`. */

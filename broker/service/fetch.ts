@@ -16,6 +16,7 @@ import { forTopic } from './record-limits.ts'
 import type { FetchRequest } from './requests.ts'
 import type { PartitionReader } from './sequential-reader.ts'
 import { readInTime } from './timed-read.ts'
+import type { CatchUp } from './topic-directory.ts'
 
 const maxBytesDefault = 1 << 20
 const maxWaitMsDefault = 500
@@ -122,11 +123,12 @@ export async function startOffset(
   topic: TopicState,
   partition: number,
   past: PastRange | undefined,
+  fresh: CatchUp = () => context.broker.fresh(),
 ): Promise<number> {
   const state = context.topics.partition(topic, partition)
   // An existing offset or a point-in-time read needs no catch-up.
   const isKnown = past !== undefined || (typeof spec === 'number' && spec <= state.next)
-  if (spec !== 'beginning' && !isKnown) await context.broker.fresh()
+  if (spec !== 'beginning' && !isKnown) await fresh()
   return context.broker.offsetAt(topic.id, partition, spec, past)
 }
 

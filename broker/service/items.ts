@@ -30,13 +30,19 @@ export function readFormat(
   const unconverted = stored === undefined ? announced : stored ? kafkaCodecs : []
   const codecs =
     requested === undefined ? allCodecs : allCodecs.filter(codec => requested.includes(codec))
-  return {
-    name: `${format}:${codecs.join()}:${unconverted.join()}`,
+  const name = `${format}:${codecs.join()}:${unconverted.join()}`
+  const known = formats.get(name) ?? {
+    name,
     records: format === 'records',
     codecs: new Set(codecs),
     kafkaCodecs: unconverted,
   }
+  formats.set(name, known)
+  return known
 }
+
+/** Subscriptions keep their format, so equal ones are shared. There are a few hundred at most. */
+const formats = new Map<string, ReadFormat>()
 
 const allCodecs = ['none', 'gzip', 'zstd'] as const satisfies readonly Codec[]
 

@@ -1,5 +1,5 @@
 // Shares reads between subscriptions, so that data is read and encoded only once. One append wakes all consumers at the
-// tail of a partition, and they need the same batches: each gets its own small header, followed by the same bytes.
+// tail of a partition, and they need the same batches: they share the encoded items, and often the whole message.
 //
 // Guarantees: a read is shared only within one event loop iteration, and only if each consumer would have received
 // exactly the same. Shared bytes in send buffers are not limited here: `outputBytesMax` counts them for every
@@ -8,6 +8,7 @@
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { packItemsContiguous, packItemsZeroCopy } from '../../wire/batches/batch-items.ts'
 import { packField } from '../../wire/frames/frame.ts'
+import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { Broker } from '../broker.ts'
 import type { PastResult } from '../engine/read/past-read.ts'
 import { detachFromCache } from '../engine/read/reader.ts'
@@ -30,6 +31,8 @@ export interface PackedRead {
   readonly records: number
   /** See {@link PastResult}. */
   readonly compacted: boolean
+  /** The whole messages that carry this read, by subscription. Undefined until a second subscriber gets it. */
+  messages: Map<number | string, SharedMessage> | undefined
 }
 
 export interface ReadParams {
@@ -77,7 +80,10 @@ export class SharedReads {
     const isShared = until === undefined && !format.records
     const key = isShared ? `${topicId}/${partition}/${from}/${format.name}` : ''
     const cached = isShared ? this.cache?.get(key) : undefined
-    if (cached !== undefined && isSame(cached, maxBytes)) return cached.read
+    if (cached !== undefined && isSame(cached, maxBytes)) {
+      cached.read.messages ??= new Map()
+      return cached.read
+    }
     const recordsMax = format.records ? new RecordBudget().recordsLeft : undefined
     const found =
       reader === undefined
@@ -145,6 +151,7 @@ function pack(
     bytes: result.bytes,
     records: countRecords(result),
     compacted: result.compacted === true,
+    messages: undefined,
   })
   return formatted instanceof Promise ? formatted.then(packed) : packed(formatted)
 }

@@ -60,6 +60,34 @@ export function packItemsZeroCopy(items: readonly Frame[]): readonly Uint8Array[
   return chunks.length > 0 ? chunks : [headers.subarray(0, at)]
 }
 
+const slotKey = packedKey('slot')
+const nextKey = packedKey('next')
+const bytesKey = packedKey('bytes')
+const endKey = packedKey('end')
+const compactedTrue = Uint8Array.of(...packedKey('compacted'), 0xc3)
+const itemsKey = packedKey('items')
+const deliveryHeaderBytesMax = 80
+
+/** Encodes an entry of a `deliverMany` push, except for the value of its last field, `items`. */
+export function packDeliveryHeader(
+  slot: number,
+  read: {
+    readonly next: number
+    readonly bytes: number
+    readonly end: number
+    readonly compacted: boolean
+  },
+): Uint8Array {
+  const header = Buffer.allocUnsafe(deliveryHeaderBytesMax)
+  header[0] = read.compacted ? 0x86 : 0x85
+  let at = putInteger(header, put(header, 1, slotKey), slot)
+  at = putInteger(header, put(header, at, nextKey), read.next)
+  at = putInteger(header, put(header, at, bytesKey), read.bytes)
+  at = putInteger(header, put(header, at, endKey), read.end)
+  if (read.compacted) at = put(header, at, compactedTrue)
+  return header.subarray(0, put(header, at, itemsKey))
+}
+
 function isBatch(item: Frame): item is BatchItem {
   return item.batch !== undefined
 }

@@ -20,6 +20,39 @@ export function writeBinary(stream: Writable, chunks: readonly Uint8Array[], mas
   else for (const chunk of [header, ...chunks]) stream.write(chunk)
 }
 
+/** In a {@link SharedMessage}, smaller chunks are joined, because each chunk of a write costs time for each socket. */
+const joinBelowBytes = 8192
+
+/** A server's message that is framed once, however many sockets send it. The chunks MUST NOT change. */
+export class SharedMessage {
+  readonly chunks: readonly Uint8Array[]
+  private frame: readonly Uint8Array[] | undefined
+
+  constructor(chunks: readonly Uint8Array[]) {
+    this.chunks = chunks
+  }
+
+  /** The WebSocket frame, header included. */
+  get framed(): readonly Uint8Array[] {
+    if (this.frame !== undefined) return this.frame
+    const frame: Uint8Array[] = []
+    const length = this.chunks.reduce((sum, chunk) => sum + chunk.length, 0)
+    let small: Uint8Array[] = [binaryFrameHeader(length)]
+    for (const chunk of this.chunks) {
+      if (chunk.length < joinBelowBytes) {
+        small.push(chunk)
+        continue
+      }
+      if (small.length > 0) frame.push(Buffer.concat(small))
+      small = []
+      frame.push(chunk)
+    }
+    if (small.length > 0) frame.push(Buffer.concat(small))
+    this.frame = frame
+    return frame
+  }
+}
+
 /** `masked` adds an all-zero mask, because client frames must be masked. */
 export function binaryFrameHeader(length: number, masked = false): Buffer {
   const lengthBytes = length < 126 ? 0 : length < 0x1_0000 ? 2 : 8

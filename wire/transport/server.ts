@@ -4,7 +4,7 @@
 import type { IncomingMessage } from 'node:http'
 import type { Duplex } from 'node:stream'
 import { type WebSocket, WebSocketServer } from 'ws'
-import { writeBinary } from './binary-frame.ts'
+import { type SharedMessage, writeBinary } from './binary-frame.ts'
 import { FrameGate } from './frame-gate.ts'
 import { closeReason, type FrameSocket } from './socket.ts'
 
@@ -18,6 +18,8 @@ export interface ServerSocket extends FrameSocket {
   resume(): void
   /** Sends several chunks as one message without concatenating them, for bytes shared by many sockets. */
   sendChunks(chunks: readonly Uint8Array[]): void
+  /** Like {@link sendChunks}, but reuses the WebSocket framing of a message that many sockets send. */
+  sendShared?(message: SharedMessage): void
   /** Sends a text message, ignored once the socket is closing. */
   sendText(text: string): void
   /** Buffers writes until `uncork`, so that many frames share one packet. */
@@ -195,6 +197,10 @@ export class WsStreamSocket implements ServerSocket {
   sendChunks(chunks: readonly Uint8Array[]): void {
     if (this.ws.readyState !== this.ws.OPEN) return
     writeBinary(this.stream, chunks)
+  }
+
+  sendShared({ framed }: SharedMessage): void {
+    if (this.ws.readyState === this.ws.OPEN) for (const chunk of framed) this.stream.write(chunk)
   }
 
   sendText(text: string): void {

@@ -198,6 +198,7 @@ export class PostgresConnection implements ClientConnection, SessionConnection, 
   // finish during a graceful shutdown.
   push(): void {}
   pushPacked(): void {}
+  pushShared(): void {}
   ping(): void {}
   reauthorize(): void {}
   goAway(): void {}

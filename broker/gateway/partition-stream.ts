@@ -1,0 +1,179 @@
+// A subscriber's position in one partition, and the reads that advance it. It knows nothing about credit or frames.
+
+import { LogloomError } from '../../wire/errors.ts'
+import { packField } from '../../wire/frames/frame.ts'
+import { asUnavailable } from '../engine/unavailable.ts'
+import type { Caller } from '../service/caller.ts'
+import type { GatewayContext } from '../service/context.ts'
+import type { ReadFormat } from '../service/items.ts'
+import { forTopic } from '../service/record-limits.ts'
+import type { ReplayReader } from '../service/replay/replay-reader.ts'
+import type { PackedRead } from '../service/shared-reads.ts'
+import { lastStableOffset, type PartitionState, type TopicState } from '../state/topics/topics.ts'
+import type { PushScheduler } from './push-scheduler.ts'
+
+export interface StreamStart {
+  readonly topic: TopicState
+  readonly partition: number
+  readonly next: number
+  /** The end offset of a point-in-time (`asOf`) subscription. */
+  readonly until: number | undefined
+  /** The log position of a point-in-time subscription. */
+  readonly asOf: number | undefined
+  readonly format: ReadFormat
+}
+
+/** The client of a stream. */
+export interface Subscriber extends Pick<Caller, 'access' | 'reportDenied'> {
+  readonly pushes: PushScheduler
+}
+
+export class PartitionStream {
+  readonly topic: TopicState
+  next: number
+  isAtTail: boolean
+  /** Average size of the last read's batches, gaps included; 0 before the first read. */
+  batchBytes = 0
+  private readonly context: GatewayContext
+  private readonly subscriber: Subscriber
+  private readonly state: PartitionState
+  private readonly until: number | undefined
+  private readonly asOf: number | undefined
+  private readonly format: ReadFormat
+  private readonly reader: ReplayReader
+  private readonly stopListening: () => void
+  /** The partition count last sent to the client. */
+  private partitions: number
+
+  /** `onChange` is called when the partition gets records, or its topic changes. The stream MUST be closed. */
+  constructor(
+    context: GatewayContext,
+    subscriber: Subscriber,
+    { topic, partition, next, until, asOf, format }: StreamStart,
+    onChange: () => void,
+  ) {
+    this.context = context
+    this.subscriber = subscriber
+    this.topic = topic
+    this.next = next
+    this.until = until
+    this.asOf = asOf
+    this.format = format
+    this.partitions = topic.partitions.length
+    this.state = context.topics.partition(topic, partition)
+    this.isAtTail = next >= lastStableOffset(this.state)
+    this.stopListening = context.broker.onAppend(topic.id, partition, onChange)
+    this.reader = subscriber.pushes.replay.open(this.state, next)
+  }
+
+  /** The offset up to which the subscriber may read. */
+  get end(): number {
+    return this.until ?? lastStableOffset(this.state)
+  }
+
+  /** The error that ends the stream if the client has lost its permission. */
+  get denial(): LogloomError | undefined {
+    const { access } = this.subscriber
+    const { name } = this.topic
+    return access?.may('topic', name, 'read') === false
+      ? access.denial('topic', name, 'read')
+      : undefined
+  }
+
+  /**
+   * Call this before each read. The client must learn of added partitions before any record written afterwards.
+   * @returns the topic's partition count if it has changed since the last call
+   * @throws AUTHORIZATION_FAILED, UNKNOWN_TOPIC
+   */
+  check(): number | undefined {
+    const { id, name } = this.topic
+    this.subscriber.access?.require('topic', name, 'read')
+    const count = this.context.broker.topicById(id)?.partitions.length
+    if (count === undefined)
+      throw new LogloomError('UNKNOWN_TOPIC', `topic ${name} was deleted`, { topic: name })
+    if (this.until !== undefined || count === this.partitions) return undefined
+    this.partitions = count
+    return count
+  }
+
+  /** @returns a promise, which never rejects, if a read should wait for a scan of the log; call this again then */
+  prepare(maxBytes: number): Promise<void> | undefined {
+    const isDirect = this.isAtTail || this.next < this.state.start
+    return isDirect ? undefined : this.reader.prepare(this.end, maxBytes)
+  }
+
+  /**
+   * Reads about `maxBytes` at {@link next}, which MUST be before {@link end}. One read may be in flight at a time.
+   * @throws the errors of {@link SharedReads.read}
+   */
+  read(maxBytes: number): PackedRead | Promise<PackedRead> {
+    const { context, end, next, reader, state, topic } = this
+    const start = Math.min(state.start, end)
+    if (next < start) return trimmedGap(next, start, end)
+    const reading = context.reads.read({
+      topicId: topic.id,
+      partition: state.partition,
+      from: next,
+      maxBytes,
+      until: this.until,
+      asOf: this.asOf,
+      format: forTopic(context, topic, this.format),
+      reader,
+    })
+    return reading instanceof Promise
+      ? this.subscriber.pushes.trackRead(this.expectedBytes(maxBytes), reading)
+      : reading
+  }
+
+  /** Call this when a read is pushed. */
+  advance({ bytes, end, items, next, records }: PackedRead): void {
+    this.context.stats.fetched(this.topic.name, records, bytes)
+    if (bytes > 0) this.batchBytes = Math.ceil(bytes / items)
+    this.isAtTail = next >= end
+    this.next = next
+    this.reader.advance(next)
+  }
+
+  close(): void {
+    this.reader.end()
+    this.stopListening()
+  }
+
+  /** Estimates the size of a read, which returns at least one batch however large it is. */
+  private expectedBytes(maxBytes: number): number {
+    const { broker, settings } = this.context
+    const { bytes, partition, topicId } = this.state
+    const batch = this.batchBytes === 0 ? settings.batchBytesMax : 2 * this.batchBytes
+    const first = broker.batchBytesAt(topicId, partition, this.next)
+    return Math.min(bytes, Math.max(maxBytes, batch, first))
+  }
+}
+
+/** The log was trimmed under a slow reader, which gets a `trimmed` gap instead of an error. */
+function trimmedGap(offset: number, next: number, end: number): PackedRead {
+  const packed = [packField([{ gap: 'trimmed', offset, next }])]
+  return {
+    packed,
+    items: 1,
+    next,
+    end,
+    bytes: 0,
+    records: 0,
+    compacted: false,
+    messages: undefined,
+  }
+}
+
+/** The error for the client of a failed stream. Reports denials and internal errors. */
+export function toStreamError(
+  context: GatewayContext,
+  subscriber: Subscriber,
+  error: unknown,
+): LogloomError {
+  const known = error instanceof LogloomError ? error : asUnavailable(error)
+  if (known === undefined) context.onInternalError(error, 'subscribe')
+  if (known?.code === 'AUTHORIZATION_FAILED') subscriber.reportDenied('subscribe', known)
+  return (
+    known ?? new LogloomError('INTERNAL', 'the subscription failed due to an internal broker error')
+  )
+}

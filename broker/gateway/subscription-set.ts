@@ -1,0 +1,276 @@
+// One subscription with one credit window for a set of partitions (protocol.md 6.4). The partitions that have records
+// are served round-robin, and their reads are joined into few frames.
+//
+// Guarantees: a partition that fails or waits for slow storage does not delay the others. A read starts only while
+// credit is left beyond what the reads in flight have reserved, so each partition overdraws the credit at most once
+// before it is positive again. Idle partitions cost no time.
+
+import { packDeliveryHeader } from '../../wire/batches/batch-items.ts'
+import { LogloomError } from '../../wire/errors.ts'
+import { arrayHeader, type Frame, packField, packFramePrefix } from '../../wire/frames/frame.ts'
+import { SharedMessage } from '../../wire/transport/binary-frame.ts'
+import type { GatewayContext } from '../service/context.ts'
+import type { PackedRead } from '../service/shared-reads.ts'
+import { PartitionStream, type StreamStart, toStreamError } from './partition-stream.ts'
+import { type PushSource, pumpMsMax, pushBytesMin } from './push-scheduler.ts'
+import type { Receiver } from './subscription.ts'
+
+/** A frame is sent when it reaches this size, so that the client can work while the next one is read. */
+const frameBytesSoftMax = 64 << 10
+/** Bounds the frames of deliveries that cost no credit. */
+const deliveriesPerFrameMax = 1024
+
+/** A partition of the set. */
+export interface Member {
+  /** The client's number for it. */
+  readonly slot: number
+  /** Undefined until its start offset is known. */
+  stream: PartitionStream | undefined
+  isReading: boolean
+}
+
+/** An entry of the next frame: records, or the fields of a start, a partition count or an error. */
+type Delivery = { readonly slot: number; readonly read: PackedRead } | { readonly fields: Frame }
+
+export class SubscriptionSet implements PushSource {
+  readonly id: number
+  /** The log position of a point-in-time subscription. */
+  readonly asOf: number | undefined
+  private readonly context: GatewayContext
+  private readonly receiver: Receiver
+  private readonly members = new Map<number, Member>()
+  /** The members that may have something to push, longest-waiting first. */
+  private readonly ready = new Set<Member>()
+  /** Members that catch up, and that wait because the connection has too many reads in flight. */
+  private readonly deferred = new Set<Member>()
+  private deliveries: Delivery[] = []
+  private deliveryBytes = 0
+  private credit: number
+  /** The size limits of the reads in flight. */
+  private reservedBytes = 0
+  private ended = false
+
+  constructor(
+    context: GatewayContext,
+    receiver: Receiver,
+    id: number,
+    { asOf, credit }: { readonly asOf: number | undefined; readonly credit: number },
+  ) {
+    this.context = context
+    this.receiver = receiver
+    this.id = id
+    this.asOf = asOf
+    this.credit = credit
+  }
+
+  get isAtTail(): boolean {
+    return this.ready.size > 0 || this.deferred.size === 0
+  }
+
+  hasSlot(slot: number): boolean {
+    return this.members.has(slot)
+  }
+
+  /**
+   * Adds a member, which waits for {@link start} or {@link fail}. Each counts as one subscription.
+   * @returns undefined if it exceeds a limit, which is reported as its error
+   */
+  add(slot: number): Member | undefined {
+    if (this.ended) return undefined
+    try {
+      // The first member takes the set's own unit.
+      if (this.members.size > 0) this.receiver.pushes.acquire()
+    } catch (error) {
+      if (!(error instanceof LogloomError)) throw error
+      this.deliveries.push({ fields: { slot, error: error.toWire() } })
+      return undefined
+    }
+    const member: Member = { slot, stream: undefined, isReading: false }
+    this.members.set(slot, member)
+    return member
+  }
+
+  /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first. */
+  start(member: Member, start: StreamStart, fields: Frame): void {
+    if (!this.has(member)) return
+    member.stream = new PartitionStream(this.context, this.receiver, start, () => this.wake(member))
+    this.deliveries.push({ fields: { slot: member.slot, ...fields } })
+    this.wake(member)
+  }
+
+  /** Removes a member and reports why. */
+  fail(member: Member, error: LogloomError): void {
+    if (!this.has(member)) return
+    this.remove(member.slot)
+    this.deliveries.push({ fields: { slot: member.slot, error: error.toWire() } })
+  }
+
+  /** An unknown slot is not an error: it may just have failed. */
+  remove(slot: number): void {
+    const member = this.members.get(slot)
+    if (member === undefined) return
+    this.members.delete(slot)
+    this.ready.delete(member)
+    this.deferred.delete(member)
+    member.stream?.close()
+    if (this.members.size > 0) this.receiver.pushes.release()
+  }
+
+  addCredit(bytes: number): void {
+    this.credit = Math.min(this.credit + bytes, this.context.settings.creditBytesMax)
+    this.receiver.pushes.pumpSoon(this)
+  }
+
+  end(): void {
+    this.ended = true
+    for (const slot of this.members.keys()) this.remove(slot)
+    this.deliveries = []
+  }
+
+  reauthorize(): void {
+    const errors = new Map<string, LogloomError>()
+    for (const member of this.members.values()) {
+      const { stream } = member
+      if (stream === undefined) continue
+      const { name } = stream.topic
+      let error = errors.get(name)
+      if (error === undefined) {
+        const { denial } = stream
+        if (denial === undefined) continue
+        error = toStreamError(this.context, this.receiver, denial)
+        errors.set(name, error)
+      }
+      this.fail(member, error)
+    }
+    if (errors.size > 0) this.flush()
+  }
+
+  pump(): void {
+    const { pushes } = this.receiver
+    const deadline = this.context.broker.clock.now() + pumpMsMax
+    const isInTime = this.serve(this.deferred, deadline) && this.serve(this.ready, deadline)
+    this.flush()
+    if (this.availableBytes <= 0 || this.ready.size + this.deferred.size === 0) return
+    if (isInTime) pushes.pumpLater(this)
+    else pushes.pumpSoon(this)
+  }
+
+  private get availableBytes(): number {
+    return this.credit - this.reservedBytes
+  }
+
+  private has(member: Member): boolean {
+    return this.members.get(member.slot) === member
+  }
+
+  private wake(member: Member): void {
+    if (!member.isReading && !this.deferred.has(member)) this.ready.add(member)
+    this.receiver.pushes.pumpSoon(this)
+  }
+
+  /** Serves members while credit and output allow. @returns false if the time is up */
+  private serve(queue: Set<Member>, deadline: number): boolean {
+    const { pushes } = this.receiver
+    const { clock } = this.context.broker
+    for (const member of queue) {
+      if (this.availableBytes <= 0) break
+      const stream = member.stream as PartitionStream
+      const mayPush = pushes.mayPush(stream)
+      if (!mayPush && (queue === this.deferred || !pushes.mayPush(atTail))) break
+      queue.delete(member)
+      if (mayPush) this.read(member, stream)
+      else this.deferred.add(member)
+      if (clock.now() >= deadline) return false
+    }
+    return true
+  }
+
+  private read(member: Member, stream: PartitionStream): void {
+    try {
+      const partitions = stream.check()
+      if (partitions !== undefined)
+        this.deliveries.push({ fields: { slot: member.slot, partitions } })
+      if (stream.next >= stream.end) return
+      const { availableBytes } = this
+      const share = Math.floor(availableBytes / (1 + this.ready.size + this.deferred.size))
+      const { pushBytes } = this.receiver.pushes
+      const maxBytes = Math.min(availableBytes, pushBytes, Math.max(pushBytesMin, share))
+      const scanning = stream.prepare(maxBytes)
+      const read = scanning ?? stream.read(maxBytes)
+      if (read instanceof Promise) void this.addWhenRead(member, read, scanning ? 0 : maxBytes)
+      else this.addRead(member, read)
+    } catch (error) {
+      this.fail(member, toStreamError(this.context, this.receiver, error))
+    }
+  }
+
+  private async addWhenRead(
+    member: Member,
+    reading: Promise<PackedRead | void>,
+    reservedBytes: number,
+  ): Promise<void> {
+    member.isReading = true
+    this.reservedBytes += reservedBytes
+    try {
+      const read = await reading
+      if (!this.has(member)) return
+      if (read !== undefined) this.addRead(member, read)
+      // Changes during the read did not wake it.
+      if (read?.items !== 0) this.ready.add(member)
+    } catch (error) {
+      if (this.has(member)) this.fail(member, toStreamError(this.context, this.receiver, error))
+    } finally {
+      member.isReading = false
+      this.reservedBytes -= reservedBytes
+      this.flush()
+      this.receiver.pushes.pumpSoon(this)
+    }
+  }
+
+  private addRead(member: Member, read: PackedRead): void {
+    if (read.items === 0) return
+    const stream = member.stream as PartitionStream
+    stream.advance(read)
+    this.credit -= read.bytes
+    this.deliveries.push({ slot: member.slot, read })
+    this.deliveryBytes += read.bytes
+    if (stream.next < stream.end) this.ready.add(member)
+    // Only sent frames count toward a quota, whose push size can be far below a frame.
+    const bytesMax = Math.min(frameBytesSoftMax, this.receiver.pushes.pushBytes)
+    if (this.deliveryBytes >= bytesMax || this.deliveries.length >= deliveriesPerFrameMax)
+      this.flush()
+  }
+
+  /** Sends the pending deliveries. */
+  flush(): void {
+    const { deliveries, id, receiver } = this
+    const [first] = deliveries
+    if (first === undefined) return
+    const throttleMs = receiver.pushes.charge(this.deliveryBytes)
+    this.deliveries = []
+    this.deliveryBytes = 0
+    // Subscribers that run the same code have the same ids and slots.
+    const isShared = 'read' in first && deliveries.length === 1 && throttleMs === 0
+    const shared = isShared ? first.read.messages : undefined
+    const key = isShared ? `${id}/${first.slot}` : ''
+    const message = shared?.get(key) ?? packDeliveries(id, deliveries, throttleMs)
+    shared?.set(key, message)
+    receiver.pushShared(message)
+  }
+}
+
+const atTail = { isAtTail: true }
+
+function packDeliveries(
+  sub: number,
+  deliveries: readonly Delivery[],
+  throttleMs: number,
+): SharedMessage {
+  const frame: Frame = { op: 'deliverMany', sub }
+  if (throttleMs > 0) frame.throttleMs = throttleMs
+  const chunks = [packFramePrefix(frame, 'deliveries'), arrayHeader(deliveries.length)]
+  for (const delivery of deliveries)
+    if ('fields' in delivery) chunks.push(packField(delivery.fields))
+    else chunks.push(packDeliveryHeader(delivery.slot, delivery.read), ...delivery.read.packed)
+  return new SharedMessage(chunks)
+}
