@@ -160,7 +160,6 @@ export class Client {
     const settings = consumerSettings(options)
     const consumer = new Consumer<never, never>(
       this.#connection,
-      this.#readers,
       this.#deadLetters,
       settings,
       closed => this.#consumers.delete(closed),

@@ -11,7 +11,7 @@ import { partitionKey } from './base/positions.ts'
 import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
 import type { OffsetCommit } from './consumer/group-member.ts'
-import { type OffsetSource, origins } from './consumer/group-record.ts'
+import { type OffsetSource, originOf } from './consumer/group-record.ts'
 import type { Producer } from './producer/producer.ts'
 import { type BatchEntry, type SendBatchOptions, sendOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
@@ -142,7 +142,7 @@ export class Transaction {
    */
   commit(consumed: object): void {
     this.#attempt.assertOpen()
-    const origin = origins.get(consumed)
+    const origin = originOf(consumed)
     if (origin === undefined)
       throw invalidRequest('tx.commit expects a record or batch from a consumer')
     const { consumer, commit, check } = origin

@@ -19,23 +19,33 @@ export interface PushCost {
   readonly gaps: number
 }
 
-/**
- * The cost of a validated `deliver` push that arrived in a message of `messageBytes`.
- * @throws BAD_FRAME if the message is larger than the push declares
- */
-export function costOf(frame: Frame, messageBytes: number): PushCost {
-  const items = frame['items'] as readonly Frame[]
+const noItems: readonly Frame[] = []
+
+/** The cost of a validated `deliver` push, or of an entry of `deliverMany`. */
+export function costOf(delivery: Frame): PushCost {
+  const items = (delivery['items'] as readonly Frame[] | undefined) ?? noItems
   let batches = 0
   for (const item of items) if (item['gap'] === undefined) batches++
   // No batch is smaller than its header, whatever the push declares.
-  const bytes = Math.max(Number(frame['bytes']), batches * batchHeaderBytes)
-  const max = bytes + frameOverheadMax + items.length * itemOverheadMax
-  if (messageBytes > max)
+  const bytes = items.length && Math.max(Number(delivery['bytes']), batches * batchHeaderBytes)
+  return { bytes, batches, gaps: items.length - batches }
+}
+
+/** @throws BAD_FRAME if a message is larger than its deliveries declare */
+export function checkMessageSize(costs: readonly PushCost[], messageBytes: number): void {
+  let bytes = 0
+  let items = 0
+  for (const cost of costs) {
+    bytes += cost.bytes
+    items += cost.batches + cost.gaps
+  }
+  // A delivery without items, such as an error, counts as one.
+  const max = bytes + frameOverheadMax + (items + costs.length - 1) * itemOverheadMax
+  if (items > 0 && messageBytes > max)
     throw badPush(
-      `a push of ${messageBytes} bytes that declares ${bytes} in ${items.length} items, which allow at most ${max}`,
+      `a push of ${messageBytes} bytes that declares ${bytes} in ${items} items, which allow at most ${max}`,
       { limit: max, actual: messageBytes },
     )
-  return { bytes, batches, gaps: items.length - batches }
 }
 
 export class CreditWindow {
@@ -43,6 +53,10 @@ export class CreditWindow {
 
   constructor(credit: number) {
     this.#credit = credit
+  }
+
+  get bytes(): number {
+    return this.#credit
   }
 
   add(bytes: number): void {

@@ -50,6 +50,7 @@ export interface LinkOptions {
 }
 
 const protocolVersion = 1
+const subscriptionPushes = new Set<unknown>(['deliver', 'deliverMany', 'changes', 'end'])
 const laneDepthMax = 5
 /**
  * Bytes of pushes that may arrive before the `subscribe` response, on top of twice its credit. The slack is needed
@@ -67,6 +68,7 @@ export class Link {
   readonly serverId: string
   readonly version: string
   readonly limits: BrokerLimits
+  readonly features: ReadonlySet<string>
   /** URLs of the other brokers of the same log, as last advertised. */
   brokers: readonly string[]
   /** The credential's lifetime in ms from the handshake, or undefined if it never expires. */
@@ -81,6 +83,7 @@ export class Link {
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
+    this.features = new Set(Array.isArray(hello['features']) ? hello['features'] : [])
     this.brokers = advertisedUrls(hello['brokers'])
     this.credentialMs = credentialMs((hello['auth'] ?? {}) as Frame)
     const limits = (hello['limits'] ?? {}) as { readonly [key: string]: unknown }
@@ -119,9 +122,9 @@ export class Link {
     })
   }
 
-  /** Like {@link subscribe}, for the rows of a table. @returns the subscription's id */
-  watch(fields: Frame, sink: PushSink, o: RequestOptions): Promise<number> {
-    return this.#open('watch', fields, o, response => {
+  /** Like {@link subscribe}, for a set of partitions or the rows of a table. @returns the subscription's id */
+  open(op: 'subscribeMany' | 'watch', fields: Frame, sink: PushSink, o: RequestOptions) {
+    return this.#open(op, fields, o, response => {
       const sub = uintOf(response, 'sub')
       this.#attach(sub, sink)
       return sub
@@ -160,6 +163,11 @@ export class Link {
     this.#pushes.detach(sub)
     const forget = (): void => this.#pushes.forget(sub)
     this.channel.request('unsubscribe', { sub }, { timeoutMs: 10_000 }).then(forget, forget)
+  }
+
+  /** Removes partitions from a set. Nothing waits for the response, since their late deliveries are dropped. */
+  removeSlots(sub: number, slots: readonly number[]): void {
+    this.channel.send({ op: 'unsubscribe', id: 0, sub, slots })
   }
 
   /** Routes a group member's pushes to `sink`. @returns a function that unregisters it */
@@ -259,7 +267,7 @@ class PushRouter {
       )
       return
     }
-    if (frame['op'] !== 'deliver' && frame['op'] !== 'changes' && frame['op'] !== 'end') return
+    if (!subscriptionPushes.has(frame['op'])) return
     const sub = frame['sub'] as number
     const sink = this.#sinks.get(sub)
     if (sink) sink(frame, messageBytes)

@@ -14,7 +14,10 @@ const topicPartitionsMax = 200_000
 /** Validates a push, ignoring unknown types. @throws BAD_FRAME */
 export function checkPush(frame: Frame): void {
   const { op } = frame
-  if (op === 'deliver') checkDelivery(frame)
+  if (op === 'deliver') {
+    uintOf(frame, 'sub')
+    checkDelivery(frame)
+  } else if (op === 'deliverMany') checkDeliveries(frame)
   else if (op === 'changes') checkChanges(frame)
   else if (op === 'end') {
     uintOf(frame, 'sub')
@@ -167,13 +170,25 @@ export function checkSqlPage(frame: Frame): Frame {
 
 /** Checks that the items are in offset order, and that `next` is after them. */
 function checkDelivery(frame: Frame): void {
-  uintOf(frame, 'sub')
   if (frame['partitions'] !== undefined) partitionCount(frame)
   const from = itemsEnd(frame)
   if (from === 0) return
   uintOf(frame, 'bytes')
   uintOf(frame, 'end')
   if (uintOf(frame, 'next') < from) throw badField('next', 'after all items')
+}
+
+function checkDeliveries(frame: Frame): void {
+  uintOf(frame, 'sub')
+  if (!Array.isArray(frame['deliveries'])) throw badField('deliveries', 'a list')
+  for (const delivery of rowsOf(frame, 'deliveries')) {
+    uintOf(delivery, 'slot')
+    if (delivery['error'] !== undefined) wireErrorOf(delivery)
+    if (delivery['offset'] !== undefined)
+      for (const key of ['offset', 'end', 'topicId']) uintOf(delivery, key)
+    if (delivery['items'] !== undefined) checkDelivery(delivery)
+    else if (delivery['partitions'] !== undefined) partitionCount(delivery)
+  }
 }
 
 function checkChanges(frame: Frame): void {

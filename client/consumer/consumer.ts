@@ -2,7 +2,7 @@
 //
 // Delivery is at least once, in offset order per partition. Rebalancing is cooperative: revoked partitions are
 // committed before they are released, and the others are never paused. Handlers can take any amount of time, because
-// membership depends only on the connection. GroupMember and Reader handle the protocol.
+// membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { LogloomError } from '../../wire/index.ts'
 import { checkRun } from '../base/check-options.ts'
@@ -15,9 +15,11 @@ import { topicName } from '../base/topic.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
-import type { ReadableTopic } from '../reader/decoder.ts'
+import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
+import { decoderOf, type ReadableTopic } from '../reader/decoder.ts'
 import { reportMissingTopic } from '../reader/missing-topic.ts'
-import type { Readers } from '../reader/read-topics.ts'
+import { readSettings } from '../reader/read-options.ts'
+import { SubscriptionSet } from '../reader/subscription-set.ts'
 import { ConsumerEvents, type ConsumerListener } from './consumer-events.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import type { DeadLetters } from './dead-letter.ts'
@@ -30,18 +32,21 @@ import {
   type OwnedPartition,
 } from './group-member.ts'
 import {
+  batchOf,
   checkedOffset,
+  DeliveredRecord,
   type GroupBatch,
   type GroupRecord,
   type OffsetToCommit,
   type Origin,
-  origins,
-  recordOf,
+  originOf,
+  type PartitionCommits,
   type TakenBatch,
 } from './group-record.ts'
 import { HeldPartition } from './held-partition.ts'
 import { LoopBody } from './loop-body.ts'
 import { OffsetCommitter } from './offset-committer.ts'
+import { type AnyBatch, PartitionReader } from './partition-reader.ts'
 import { type Handler, Runner, type RunOptions, runOptions } from './runner.ts'
 import { StallCheck } from './stall-check.ts'
 
@@ -54,7 +59,7 @@ const missingTopicsMax = 100
  */
 export class Consumer<V = string, K = string> {
   readonly #connection: Connection
-  readonly #readers: Readers
+  readonly #set: SubscriptionSet
   readonly #deadLetterPolicy: DeadLetterPolicy
   readonly #settings: ConsumerSettings
   readonly #onClosed: (consumer: Consumer<never, never>) => void
@@ -84,16 +89,15 @@ export class Consumer<V = string, K = string> {
   /** Use {@link Client.consumer} instead. */
   constructor(
     connection: Connection,
-    readers: Readers,
     deadLetters: DeadLetters,
     settings: ConsumerSettings,
     onClosed: (consumer: Consumer<never, never>) => void,
   ) {
     this.#connection = connection
-    this.#readers = readers
     this.#deadLetterPolicy = new DeadLetterPolicy(deadLetters, settings)
     this.#settings = settings
     this.#onClosed = onClosed
+    this.#set = new SubscriptionSet(connection, partitions => this.#window(partitions))
     this.#committer = new OffsetCommitter(connection, settings.groupId, () => this.#joined())
     this.#stallCheck = new StallCheck(connection, this.#events, settings.stalledAfterMs)
     this.#body = new LoopBody(connection.clock)
@@ -143,11 +147,10 @@ export class Consumer<V = string, K = string> {
    * record.commit()` before leaving the loop to avoid a redelivery.
    */
   [Symbol.asyncIterator](): AsyncGenerator<GroupRecord<V, K>, void, void> {
-    return interruptible(this.#records(), () => this.#onLoopExit())
-  }
-
-  async *#records(): AsyncGenerator<GroupRecord<V, K>, void, void> {
-    for await (const batch of this.#batches(true)) yield* batch.records
+    return interruptible(
+      this.#iterate(taken => this.#deliverSingly(taken), true),
+      () => this.#onLoopExit(),
+    )
   }
 
   /**
@@ -157,7 +160,9 @@ export class Consumer<V = string, K = string> {
    * With `one`, each batch holds a single record. Use only one of iteration, `batches` and {@link run}, and only once.
    */
   batches(options: { readonly one?: boolean } = {}): AsyncGenerator<GroupBatch<V, K>, void, void> {
-    return interruptible(this.#batches(options.one === true), () => this.#onLoopExit())
+    const isSingle = options.one === true
+    const deliver = (taken: TakenBatch) => this.#deliverBatches(taken, isSingle)
+    return interruptible(this.#iterate(deliver, isSingle), () => this.#onLoopExit())
   }
 
   #onLoopExit(): void {
@@ -165,9 +170,12 @@ export class Consumer<V = string, K = string> {
     void this.close()
   }
 
-  async *#batches(isSingle: boolean): AsyncGenerator<GroupBatch<V, K>, void, void> {
+  /** Yields the records or batches into which `deliver` turns each batch that is taken. */
+  async *#iterate<T extends GroupRecord<V, K> | GroupBatch<V, K>>(
+    deliver: (taken: TakenBatch) => Iterable<T>,
+    isSingle: boolean,
+  ): AsyncGenerator<T, void, void> {
     this.#claim()
-    this.#deadLetterPolicy.start()
     const { tracing } = this.#connection
     const group = this.groupId
     /** Ends the span that covers the application's processing. */
@@ -175,15 +183,15 @@ export class Consumer<V = string, K = string> {
     try {
       for (;;) {
         const received = tracing?.startReceive()
-        const taken = await this.#take()
+        const taken = this.#poll() ?? (await this.#take())
         if (taken === undefined) return
         const { held, seekEpoch } = taken
-        received?.({ group, records: taken.batch.records })
-        for (const batch of isSingle ? this.#deliverSingly(taken) : [this.#deliverWhole(taken)]) {
-          const { records } = batch
+        received?.({ group, records: taken.records })
+        for (const item of deliver(taken)) {
+          const records = 'records' in item ? item.records : [item as GroupRecord<V, K>]
           endSpan = tracing?.startProcess({ group, records, isSingle })
           this.#body.begin()
-          yield batch as GroupBatch<V, K>
+          yield item
           endSpan?.()
           endSpan = undefined
           for (const { offset } of records) held.finish(offset, seekEpoch)
@@ -197,27 +205,34 @@ export class Consumer<V = string, K = string> {
     }
   }
 
-  #deliverWhole({ held, batch }: TakenBatch): GroupBatch<unknown, unknown> {
-    for (const { offset } of batch.records) held.deliver(offset, batch.next)
-    return batch
+  *#deliverBatches(taken: TakenBatch, isSingle: boolean): Generator<GroupBatch<V, K>> {
+    const records = taken.records as readonly GroupRecord<V, K>[]
+    const { next } = taken.source
+    if (isSingle) {
+      for (const record of this.#deliverSingly(taken))
+        yield batchOf(taken, [record], record === records.at(-1) ? next : record.offset + 1, false)
+    } else {
+      this.#deliverWhole(taken)
+      yield batchOf(taken, records, next, true)
+    }
+  }
+
+  #deliverWhole({ held, records, source }: TakenBatch): void {
+    for (const { offset } of records) held.deliver(offset, source.next)
   }
 
   /**
-   * Yields the records as single-record batches until the partition is paused or revoked. The rest is kept for later,
-   * or left to the partition's next owner.
+   * Yields the records until the partition is paused or revoked. The rest is kept for later, or left to the partition's
+   * next owner.
    */
-  *#deliverSingly(taken: TakenBatch): Generator<GroupBatch<unknown, unknown>> {
-    const { held, seekEpoch, batch, source } = taken
-    const { records } = batch
-    for (const [i, record] of records.entries()) {
+  *#deliverSingly({ held, seekEpoch, records, source }: TakenBatch): Generator<GroupRecord<V, K>> {
+    for (let i = 0; i < records.length; i++) {
+      const record = records[i] as GroupRecord<V, K>
       const state = this.#closing === undefined ? held.stateOf(seekEpoch) : 'over'
       if (state === 'paused') held.putBack(source, i)
       if (state !== 'ready') return
-      const next = i === records.length - 1 ? batch.next : record.offset + 1
-      held.deliver(record.offset, next)
-      const single = { ...batch, records: [record], next, commit: () => record.commit() }
-      origins.set(single, origins.get(record) as Origin)
-      yield single
+      held.deliver(record.offset, i === records.length - 1 ? source.next : record.offset + 1)
+      yield record
     }
   }
 
@@ -232,8 +247,9 @@ export class Consumer<V = string, K = string> {
     const traced = this.#connection.tracing?.wrapHandler(this.groupId, handler) ?? handler
     const runner = new Runner<V, K>(traced, options, {
       onFailure,
-      take: async () => {
-        const taken = await this.#take()
+      changed: this.#changed,
+      poll: () => {
+        const taken = this.#poll()
         if (taken !== undefined) this.#deliverWhole(taken)
         return taken
       },
@@ -241,7 +257,7 @@ export class Consumer<V = string, K = string> {
       isEnding: () => this.#closing !== undefined,
     })
     this.#claim()
-    this.#deadLetterPolicy.start(onFailure)
+    this.#deadLetterPolicy.onFailure = onFailure
     // If `join` was called earlier, partitions of the dead-letter topic may already be assigned.
     for (const held of this.#held.values())
       if (this.#deadLetterPolicy.isDeadLetterTopic(held.topic)) held.stop()
@@ -270,7 +286,7 @@ export class Consumer<V = string, K = string> {
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
     const commits = offsets.map((each): OffsetCommit => {
       const { topic, partition, offset, metadata } = checkedOffset(each)
-      const origin = origins.get(each)
+      const origin = originOf(each)
       if (origin !== undefined) {
         origin.check()
         return origin.commit
@@ -350,7 +366,6 @@ export class Consumer<V = string, K = string> {
   async #close(hasTimeout: boolean): Promise<void> {
     const deadline = this.#closeDeadline
     this.#cancelTick?.()
-    this.#deadLetterPolicy.start()
     this.#changed.notify()
     for (const held of this.#held.values()) held.stop()
     // Let running handlers and the loop body finish.
@@ -416,7 +431,10 @@ export class Consumer<V = string, K = string> {
       const held = this.#held.get(partitionKey(entry))
       if (held === undefined) fresh.push(entry)
       else if (held.revoking) held.regained = entry
-      else held.allow(entry)
+      else {
+        held.allow(entry)
+        if (held.hasBuffered) this.#ready.add(held)
+      }
     }
     const toRelease: OwnedPartition[] = []
     const revoked: HeldPartition[] = []
@@ -506,7 +524,7 @@ export class Consumer<V = string, K = string> {
   }
 
   #read(held: HeldPartition, offset: number | undefined): void {
-    const { autoOffsetReset, maxBytes, read } = this.#settings
+    const { autoOffsetReset, read } = this.#settings
     const { topic, partition } = held
     if (this.#deadLetterPolicy.isDeadLetterTopic(topic)) return
     if (offset === undefined && autoOffsetReset === 'error') {
@@ -521,83 +539,92 @@ export class Consumer<V = string, K = string> {
       return
     }
     const from = offset ?? (autoOffsetReset === 'earliest' ? 'beginning' : 'end')
-    const options = {
-      ...read,
-      onInvalid: this.#deadLetterPolicy.forReader(held.abort.signal),
-      partition,
+    const onInvalid = this.#deadLetterPolicy.forReader(held.abort)
+    const reader = new PartitionReader(this.#connection, held, {
       from,
-      maxBytes: Math.max(1, Math.floor(maxBytes / Math.max(1, this.#held.size))),
-    }
-    const reader = this.#readers.open(this.#typed.get(topic) ?? topic, options, held)
-    held
-      .read(reader, () => {
+      set: this.#set,
+      window: this.#window(this.#held.size),
+      settings: readSettings([topic], { onInvalid, ...read }),
+      decoder: decoderOf(this.#typed.get(topic) ?? topic, read),
+      onStart: start => {
+        held.onStart(start)
         held.lastDeliveryMs = this.#connection.clock.nowMs()
-        if (held.hasBuffered) this.#ready.add(held)
         this.#advanced.add(held)
-        this.#changed.notify()
         // Commit the start offset. Otherwise the partition's next owner might resolve `latest` to a later offset.
         if (offset === undefined && this.#settings.autoCommit && held.committed === undefined)
           this.#committer.commitStart(held)
         else this.#commitAtEpochEnd(held)
-      })
-      .catch((error: unknown) => {
-        const isExpected = held.revoking || this.#deadLetterPolicy.isDeadLetterTopic(topic)
-        if (this.#holds(held) && !isExpected) this.#fail(error as Error)
-      })
-  }
-
-  /** The next batch, round-robin across partitions, or undefined once the consumer is closed. */
-  async #take(): Promise<TakenBatch | undefined> {
-    for (;;) {
-      if (this.#closing !== undefined) return undefined
-      if (this.#failure !== undefined) throw this.#failure
-      for (const held of this.#ready) {
-        this.#ready.delete(held)
-        if (held.paused || held.revoking || !held.hasBuffered) continue
-        const taken = this.#open(held)
-        if (held.hasBuffered) this.#ready.add(held)
-        return taken
-      }
-      await this.#changed.wait()
-    }
-  }
-
-  #open(held: HeldPartition): TakenBatch {
-    const source = held.take(this.#connection.clock.nowMs())
-    if (source === undefined) throw new Error('no batch is buffered')
-    const { topic, partition, generation, seekEpoch } = held
-    const { signal } = held.abort
-    const originAt = (offset: number, isWhole: boolean): Origin => ({
-      consumer: this,
-      commit: { topic, partition, generation, offset: offset + 1 },
-      check: () => {
-        if (isWhole || !this.#isByKey || held.isFirst(offset)) return
-        throw new LogloomError(
-          'INVALID_REQUEST',
-          `${topic}[${partition}]: ${offset} cannot be committed while earlier records are in flight`,
-          { topic, partition, offset },
-          {
-            hint: "run with order: 'partition', with concurrency 1, or leave commits to autoCommit",
-          },
-        )
       },
+      onReadable: () => {
+        this.#ready.add(held)
+        this.#changed.notify()
+      },
+      onError: error => this.#fail(error as Error),
     })
-    const committing = (origin: Origin) => async (): Promise<void> => {
-      origin.check()
-      await this.#committer.commit([origin.commit])
+    held.read(reader)
+  }
+
+  /** A partition's share of the bytes that are queued and in flight. */
+  #window(partitions: number): WindowBounds {
+    const bytes = Math.floor(this.#settings.maxBytes / Math.max(1, partitions))
+    return windowShare(bytes, bytes)
+  }
+
+  /** The next batch, or undefined once the consumer is closed. */
+  async #take(): Promise<TakenBatch | undefined> {
+    while (this.#closing === undefined) {
+      const taken = this.#poll()
+      if (taken !== undefined) return taken
+      if (this.#closing === undefined) await this.#changed.wait()
     }
-    const records = source.records.map((record): GroupRecord<unknown, unknown> => {
-      const origin = originAt(record.offset, false)
-      const groupRecord = recordOf(record, signal, committing(origin))
-      origins.set(groupRecord, origin)
-      return groupRecord
-    })
-    this.#events.lag(held, source.end - source.next)
-    const origin = originAt(source.next - 1, true)
-    const { next } = source
-    const batch = { topic, partition, records, next, signal, commit: committing(origin) }
-    origins.set(batch, origin)
-    return { held, seekEpoch, batch, source }
+    return undefined
+  }
+
+  /** The next batch that is available now, round-robin across partitions. @throws the consumer's failure */
+  #poll(): TakenBatch | undefined {
+    for (const held of this.#ready) {
+      if (this.#closing !== undefined || this.#failure !== undefined) break
+      this.#ready.delete(held)
+      if (held.paused || held.revoking) continue
+      const source = held.take(this.#connection.clock.nowMs())
+      if (held.hasBuffered) this.#ready.add(held)
+      if (source !== undefined) return this.#open(held, source)
+    }
+    if (this.#closing === undefined && this.#failure !== undefined) throw this.#failure
+    return undefined
+  }
+
+  #open(held: HeldPartition, source: AnyBatch): TakenBatch {
+    const { seekEpoch } = held
+    const { signal } = held.abort
+    const commits: PartitionCommits = {
+      originAt: (next, isBatch) => this.#originAt(held, next, isBatch),
+      commitAt: (next, isBatch) => this.#commitAt(held, next, isBatch),
+    }
+    const records = source.records.map(record => new DeliveredRecord(record, signal, commits))
+    if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
+    return { held, commits, seekEpoch, records, source }
+  }
+
+  #originAt(held: HeldPartition, next: number, isBatch: boolean): Origin {
+    const { topic, partition, generation } = held
+    const offset = next - 1
+    const check = (): void => {
+      if (isBatch || !this.#isByKey || held.isFirst(offset)) return
+      throw new LogloomError(
+        'INVALID_REQUEST',
+        `${topic}[${partition}]: ${offset} cannot be committed while earlier records are in flight`,
+        { topic, partition, offset },
+        { hint: "run with order: 'partition', with concurrency 1, or leave commits to autoCommit" },
+      )
+    }
+    return { consumer: this, commit: { topic, partition, generation, offset: next }, check }
+  }
+
+  async #commitAt(held: HeldPartition, next: number, isBatch: boolean): Promise<void> {
+    const { check, commit } = this.#originAt(held, next, isBatch)
+    check()
+    await this.#committer.commit([commit])
   }
 
   #onProgress(held: HeldPartition): void {
@@ -623,7 +650,7 @@ export class Consumer<V = string, K = string> {
   }
 
   #holds(held: HeldPartition): boolean {
-    return this.#held.get(partitionKey(held)) === held
+    return this.#held.get(held.key) === held
   }
 
   #joined(): GroupMember {

@@ -1,14 +1,13 @@
 // Decides where a consumer sends records that it cannot process, because their handler kept failing or their value
 // cannot be decoded.
 //
-// A consumer never reads its own dead-letter topics, even if its pattern matches them. The options of `run` also apply
-// to records prefetched before the call, because an undecodable record waits until the application starts consuming.
+// A consumer never reads its own dead-letter topics, even if its pattern matches them.
 
 import type { LogloomError } from '../../wire/index.ts'
 import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
-import { recordOf } from './group-record.ts'
+import { DeliveredRecord } from './group-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 
 export class DeadLetterPolicy {
@@ -16,16 +15,12 @@ export class DeadLetterPolicy {
   readonly #settings: ConsumerSettings
   /** This consumer's dead-letter topics. */
   readonly #topics = new Set<string>()
-  readonly #started: Promise<void>
-  #resolveStarted: () => void = () => {}
-  #onFailure: GiveUp | undefined
+  /** The dead-letter handler of `run`. Records are decoded only once the application consumes, so it is set by then. */
+  onFailure: GiveUp | undefined
 
   constructor(deadLetters: DeadLetters, settings: ConsumerSettings) {
     this.#deadLetters = deadLetters
     this.#settings = settings
-    this.#started = new Promise(resolve => {
-      this.#resolveStarted = resolve
-    })
     const { onInvalid } = settings
     if (typeof onInvalid === 'object') this.#topics.add(onInvalid.deadLetter)
   }
@@ -33,12 +28,6 @@ export class DeadLetterPolicy {
   /** True if this consumer writes dead letters to the topic. */
   isDeadLetterTopic(topic: string): boolean {
     return this.#topics.has(topic)
-  }
-
-  /** Call this when the application starts consuming. `run` passes its dead-letter handler. */
-  start(onFailure = this.#onFailure): void {
-    this.#onFailure = onFailure
-    this.#resolveStarted()
   }
 
   /** The dead-letter handler for records whose handler failed. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
@@ -51,18 +40,16 @@ export class DeadLetterPolicy {
   }
 
   /** The reader's policy for undecodable records: `onInvalid` if set, otherwise the dead-letter handler of `run`. */
-  forReader(signal: AbortSignal): OnInvalid {
+  forReader(abort: AbortController): OnInvalid {
     const { onInvalid, groupId: group } = this.#settings
     if (typeof onInvalid === 'object')
       return (record, error) =>
         this.#deadLetters.send(onInvalid.deadLetter, record, { group, error })
     if (onInvalid !== undefined) return onInvalid
     return async (record, error: LogloomError) => {
-      await this.#started
-      if (this.#onFailure === undefined) throw error
+      if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
-      const skipCommit = (): Promise<void> => Promise.resolve()
-      await this.#onFailure(recordOf(record, signal, skipCommit), error)
+      await this.onFailure(new DeliveredRecord(record, abort.signal, undefined), error)
     }
   }
 }

@@ -2,10 +2,12 @@
 
 import type { Frame } from '../../wire/index.ts'
 import { invalidRequest } from '../base/failures.ts'
-import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
+import type { Offset, PartitionOffset, TopicPartition } from '../base/positions.ts'
+import { headerText } from '../reader/decoder.ts'
 import type { ReadRecord, RecordFields } from '../reader/read-record.ts'
 import type { OffsetCommit } from './group-member.ts'
-import type { AnyBatch, HeldPartition } from './held-partition.ts'
+import type { HeldPartition } from './held-partition.ts'
+import type { AnyBatch } from './partition-reader.ts'
 
 /** A record delivered by a {@link Consumer}. */
 export interface GroupRecord<V, K = string> extends RecordFields<V, K> {
@@ -40,21 +42,75 @@ export interface OffsetToCommit extends PartitionOffset {
 /** A batch taken from its partition. */
 export interface TakenBatch {
   readonly held: HeldPartition
+  readonly commits: PartitionCommits
   /** The partition's seek epoch when the batch was taken. */
   readonly seekEpoch: number
-  readonly batch: GroupBatch<unknown, unknown>
+  readonly records: readonly GroupRecord<unknown, unknown>[]
   /** The batch as the reader returned it. */
   readonly source: AnyBatch
 }
 
-export function recordOf(
-  record: ReadRecord<unknown, unknown>,
-  signal: AbortSignal,
-  commit: () => Promise<void>,
-): GroupRecord<unknown, unknown> {
-  const { topic, partition, offset, timestamp, key, value, headers } = record
-  const header = (name: string): string | undefined => record.header(name)
-  return { topic, partition, offset, timestamp, key, value, headers, header, signal, commit }
+/** Commits the records of one assigned partition. */
+export interface PartitionCommits {
+  /** The origin of the record or batch that ends before `next`. */
+  originAt(next: number, isBatch: boolean): Origin
+  commitAt(next: number, isBatch: boolean): Promise<void>
+}
+
+/** The methods are bound properties, so that handlers can destructure them. */
+export class DeliveredRecord<V, K> implements GroupRecord<V, K> {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: Offset
+  readonly timestamp: number
+  readonly key: K | null
+  readonly value: V | null
+  readonly headers: ReadRecord<V, K>['headers']
+  readonly header: (name: string) => string | undefined
+  readonly signal: AbortSignal
+  readonly commit: () => Promise<void>
+  readonly #commits: PartitionCommits | undefined
+  readonly #next: number
+
+  /** Without `commits`, `commit` does nothing. */
+  constructor(
+    record: ReadRecord<V, K>,
+    signal: AbortSignal,
+    commits: PartitionCommits | undefined,
+  ) {
+    const { headers, offset } = record
+    this.topic = record.topic
+    this.partition = record.partition
+    this.offset = offset
+    this.timestamp = record.timestamp
+    this.key = record.key
+    this.value = record.value
+    this.headers = headers
+    this.header = name => headerText(headers, name)
+    this.signal = signal
+    this.commit = () => commits?.commitAt(offset + 1, false) ?? Promise.resolve()
+    this.#commits = commits
+    this.#next = offset + 1
+  }
+
+  static originOf(consumed: object): Origin | undefined {
+    return #commits in consumed ? consumed.#commits?.originAt(consumed.#next, false) : undefined
+  }
+}
+
+/** A batch to yield. With `isWhole`, its commit also covers the gap after its records. */
+export function batchOf<V, K>(
+  { commits, held }: TakenBatch,
+  records: readonly GroupRecord<V, K>[],
+  next: number,
+  isWhole: boolean,
+): GroupBatch<V, K> {
+  const { topic, partition, abort } = held
+  const end = isWhole ? next : (records.at(-1) as GroupRecord<V, K>).offset + 1
+  const commit = (): Promise<void> => commits.commitAt(end, isWhole)
+  const batch = { topic, partition, records, next, signal: abort.signal, commit }
+  batchOrigins.set(batch, commits.originAt(end, isWhole))
+  return batch
 }
 
 /** A consumer, as seen by a transaction. */
@@ -70,13 +126,18 @@ export interface Origin {
   readonly check: () => void
 }
 
-/** The origins of all records and batches that consumers have delivered. */
-export const origins = new WeakMap<object, Origin>()
+const batchOrigins = new WeakMap<object, Origin>()
+
+/** Undefined unless `consumed` is a record or batch that a consumer has delivered. */
+export function originOf(consumed: unknown): Origin | undefined {
+  if (typeof consumed !== 'object' || consumed === null) return undefined
+  return DeliveredRecord.originOf(consumed) ?? batchOrigins.get(consumed)
+}
 
 /** @throws INVALID_REQUEST */
 export function checkedOffset(given: OffsetToCommit): OffsetToCommit {
   const isObject = typeof given === 'object' && given !== null
-  if (isObject && (origins.get(given) !== undefined || Number.isSafeInteger(given.offset)))
+  if (isObject && (originOf(given) !== undefined || Number.isSafeInteger(given.offset)))
     return given
   throw invalidRequest(
     'commit expects a record or batch from this consumer, or { topic, partition, offset }',

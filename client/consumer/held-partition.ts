@@ -1,7 +1,7 @@
 // The state of one assigned partition: its reader, its in-flight records, and how far it can be committed.
 //
 //   committed     processed         position
-//   |-------------|--- in flight ---|--- buffered batch ---|
+//   |-------------|--- in flight ---|--- queued ---|
 //
 // Records can finish in any order, but only offsets before the first unfinished one can be committed. An abandoned
 // record stays unfinished permanently.
@@ -9,16 +9,16 @@
 // Each seek starts a new seek epoch. Records delivered in an earlier epoch no longer count.
 
 import { Notifier } from '../base/notifier.ts'
-import type { ReadBatch } from '../reader/read-record.ts'
-import type { Gate, Reader } from '../reader/reader.ts'
+import { partitionKey } from '../base/positions.ts'
 import type { AssignedPartition, OwnedPartition } from './group-member.ts'
+import type { AnyBatch, PartitionReader } from './partition-reader.ts'
 
-export type AnyBatch = Omit<ReadBatch<unknown, unknown>, 'resumeToken'>
-
-export class HeldPartition implements OwnedPartition, Gate {
+export class HeldPartition implements OwnedPartition {
   readonly topic: string
   readonly partition: number
   readonly generation: number
+  /** See {@link partitionKey}. */
+  readonly key: string
   /** Aborts when the partition is revoked or lost, or the consumer closes. */
   readonly abort = new AbortController()
   /** True while the partition is being revoked. No more records are delivered. */
@@ -29,10 +29,6 @@ export class HeldPartition implements OwnedPartition, Gate {
   committed: number | undefined
   /** When the reader last delivered a batch, in ms. */
   lastDeliveryMs: number
-  /** The partition's last known end offset. */
-  end: number | undefined
-  /** The next batch, until it is taken. */
-  #buffered: AnyBatch | undefined
   /** The rest of the previous batch, which was put back. */
   #rest: AnyBatch | undefined
   #paused = false
@@ -44,8 +40,7 @@ export class HeldPartition implements OwnedPartition, Gate {
   /** The offset of the first abandoned record, which caps the committable offset. */
   #limit = Number.POSITIVE_INFINITY
   readonly #inFlight = new Set<number>()
-  #reader: Reader<unknown, unknown> | undefined
-  readonly #taken = new Notifier()
+  #reader: PartitionReader | undefined
   readonly #idle = new Notifier()
   /** The group allows reading up to this offset, provided that the topic has `#partitions` partitions. */
   #until: number
@@ -61,6 +56,7 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.topic = assignment.topic
     this.partition = assignment.partition
     this.generation = assignment.generation
+    this.key = partitionKey(assignment)
     this.committed = assignment.offset
     this.#next = assignment.offset
     this.lastDeliveryMs = nowMs
@@ -79,10 +75,12 @@ export class HeldPartition implements OwnedPartition, Gate {
     return this.#partitions
   }
 
+  /** Call this with the topic's partition count, before any record written after a change. */
   onPartitionCount(partitions: number): void {
     this.#readerPartitions = partitions
   }
 
+  /** Advances to `next` without any records to deliver. */
   onSkipped(next: number): void {
     this.#next = next
     this.#onProgress()
@@ -92,7 +90,6 @@ export class HeldPartition implements OwnedPartition, Gate {
   allow({ until, partitions }: AssignedPartition): void {
     this.#until = until
     this.#partitions = partitions
-    this.#reader?.look()
     this.#onProgress()
   }
 
@@ -118,9 +115,9 @@ export class HeldPartition implements OwnedPartition, Gate {
     this.changed.notify()
   }
 
-  /** True if {@link take} would return something. */
+  /** True if {@link take} would make progress. */
   get hasBuffered(): boolean {
-    return (this.#rest ?? this.#buffered) !== undefined
+    return this.#rest !== undefined || this.#reader?.isReadable === true
   }
 
   /** Increases with each {@link seek}. */
@@ -171,43 +168,25 @@ export class HeldPartition implements OwnedPartition, Gate {
     return this.#isStopped || this.#reader !== undefined
   }
 
-  /** Reads from `reader` instead of any previous one, until it ends, fails or is replaced. */
-  async read(reader: Reader<unknown, unknown>, onBatch: () => void): Promise<void> {
+  /** Reads from `reader` until a seek or a stop. */
+  read(reader: PartitionReader): void {
     this.#reader = reader
-    try {
-      await this.#readAll(reader, onBatch)
-    } catch (error) {
-      // A reader that is replaced while opening fails with a closed error, which is expected.
-      if (this.#reader === reader) throw error
-    }
   }
 
-  async #readAll(reader: Reader<unknown, unknown>, onBatch: () => void): Promise<void> {
-    const [position] = await reader.opened()
-    if (this.#reader !== reader) return
-    this.#next ??= position?.next
-    onBatch()
-    for await (const batch of reader.batches()) {
-      if (this.#reader !== reader) return
-      this.#buffered = batch
-      this.end = batch.end
-      onBatch()
-      await this.#taken.wait()
-      if (this.#reader !== reader) return
-    }
+  /** Call this when the reader has resolved its start offset. */
+  onStart(offset: number): void {
+    this.#next ??= offset
   }
 
-  /** Takes the buffered batch. Its records count as delivered only after {@link deliver}. */
+  /** Takes the next batch, if there is one now. Its records count as delivered only after {@link deliver}. */
   take(nowMs: number): AnyBatch | undefined {
-    const batch = this.#rest ?? this.#buffered
+    const batch = this.#rest ?? this.#reader?.take()
+    this.#rest = undefined
     if (batch === undefined) return undefined
     this.lastDeliveryMs = nowMs
-    if (this.#rest !== undefined) this.#rest = undefined
-    else {
-      this.#buffered = undefined
-      this.#taken.notify()
-    }
-    return batch
+    if (batch.records.length > 0) return batch
+    this.onSkipped(batch.next)
+    return undefined
   }
 
   /** Marks a record as in flight until {@link finish}. The next record is at `next` or later. */
@@ -268,9 +247,7 @@ export class HeldPartition implements OwnedPartition, Gate {
   #closeReader(): void {
     const reader = this.#reader
     this.#reader = undefined
-    this.#buffered = undefined
     this.#rest = undefined
-    this.#taken.notify()
-    void reader?.close()
+    reader?.close()
   }
 }

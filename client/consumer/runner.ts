@@ -8,6 +8,7 @@ import { type Backoff, fullJitterMs } from '../../wire/async/backoff.ts'
 import { callHandler, LogloomError } from '../../wire/index.ts'
 import type { KnownOptions, RetryOptions } from '../base/check-options.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
+import { Notifier } from '../base/notifier.ts'
 import { clampedOption } from '../base/validate-number.ts'
 import type { GroupRecord, TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
@@ -49,10 +50,22 @@ export type GiveUp = (record: GroupRecord<unknown, unknown>, error: unknown) => 
 
 export interface RunnerContext {
   readonly onFailure: GiveUp | undefined
-  readonly take: () => Promise<TakenBatch | undefined>
+  /** The next batch, if there is one now. @throws if the input has failed */
+  readonly poll: () => TakenBatch | undefined
+  /** Notified when `poll` or `isEnding` may give another result. */
+  readonly changed: Notifier
   readonly clock: ClientClock
   /** If true, queued records are no longer started. */
   readonly isEnding: () => boolean
+}
+
+/** A record that is queued or being handled. */
+interface Task {
+  readonly taken: TakenBatch
+  readonly record: GroupRecord<unknown, unknown>
+  readonly key: string
+  /** The next record with the same key. */
+  successor: Task | undefined
 }
 
 /** Reading pauses when this many records per concurrency slot are queued. */
@@ -67,13 +80,18 @@ export class Runner<V, K> {
   readonly #attempts: number
   readonly #backoff: Backoff
   /** The last unfinished record of each key. */
-  readonly #tails = new Map<string, Promise<void>>()
-  readonly #waiters: (() => void)[] = []
+  readonly #tails = new Map<string, Task>()
+  /** The first unfinished records of their keys that wait for a slot. */
+  readonly #runnable: Task[] = []
+  /** The batch whose records are being queued, and the index of the next one. */
+  #taken: TakenBatch | undefined
+  #at = 0
   #running = 0
   #pending = 0
   readonly #pendingOf = new Map<HeldPartition, number>()
+  readonly #idle = new Notifier()
+  #inputFailure: { readonly error: unknown } | undefined
   #failure: { readonly error: unknown } | undefined
-  #onPending: (() => void) | undefined
 
   /** @throws INVALID_REQUEST for invalid numbers */
   constructor(handler: Handler<V, K>, options: RunOptions, context: RunnerContext) {
@@ -91,56 +109,63 @@ export class Runner<V, K> {
 
   /** Resolves when the input has ended and all handlers have finished. Rejects as soon as one record fails. */
   async run(): Promise<void> {
-    try {
-      await this.#takeAll()
-    } catch (error) {
-      // Reading stopped at a bad record, but the records before it can still be processed.
-      if (isRecordError(error)) await this.drained()
-      // This also prevents queued records from starting.
-      this.#failure ??= { error }
+    const { changed, isEnding } = this.#context
+    // A handler may close the consumer, which must know by then that it is running.
+    await Promise.resolve()
+    for (;;) {
+      this.#schedule()
+      if (this.#failure !== undefined) throw this.#failure.error
+      if (this.#pending === 0 && this.#inputFailure !== undefined) throw this.#inputFailure.error
+      if (this.#pending === 0 && isEnding()) return
+      await changed.wait()
     }
-    if (this.#failure === undefined) await this.drained()
-    this.#throwIfFailed()
   }
 
   /** Resolves once no handler is running. */
   async drained(): Promise<void> {
-    await Promise.all(this.#tails.values())
+    while (this.#pending > 0) await this.#idle.wait()
   }
 
-  async #takeAll(): Promise<void> {
+  /** Starts as many records as possible. */
+  #schedule(): void {
     for (;;) {
-      const failed = new Promise<undefined>(resolve => {
-        this.#onPending = () => {
-          if (this.#failure !== undefined) resolve(undefined)
-        }
-      })
-      const taken = await Promise.race([this.#context.take(), failed])
-      if (taken === undefined || this.#failure !== undefined) return
-      for (const record of taken.batch.records) {
-        while (this.#isQueueFull() && this.#failure === undefined)
-          await new Promise<void>(resolve => {
-            this.#onPending = resolve
-          })
-        if (this.#failure !== undefined) return
-        this.#dispatch(taken, record as GroupRecord<V, K>)
-      }
+      this.#fill()
+      const task = this.#running < this.concurrency ? this.#runnable.shift() : undefined
+      if (task === undefined) return
+      this.#start(task)
     }
   }
 
-  #dispatch(taken: TakenBatch, record: GroupRecord<V, K>): void {
-    // With a concurrency of 1, keep partition order, because a manual commit covers all earlier records.
-    const key = orderingKey(record, this.concurrency === 1 ? 'partition' : this.#options.order)
-    const before = this.#tails.get(key) ?? Promise.resolve()
-    const { held } = taken
-    this.#count(held, 1)
-    const done = before.then(() => this.#handle(taken, record))
-    this.#tails.set(key, done)
-    void done.then(() => {
-      if (this.#tails.get(key) === done) this.#tails.delete(key)
-      this.#count(held, -1)
-      this.#onPending?.()
-    })
+  /** Queues records until the queue is full or there are no more now. */
+  #fill(): void {
+    while (this.#failure === undefined && this.#inputFailure === undefined) {
+      const taken = this.#taken ?? this.#poll()
+      if (taken === undefined || this.#isQueueFull()) return
+      const record = taken.records[this.#at++] as GroupRecord<unknown, unknown>
+      if (this.#at === taken.records.length) this.#taken = undefined
+      // With a concurrency of 1, keep partition order, because a manual commit covers all earlier records.
+      const isByKey = this.concurrency > 1 && this.#options.order !== 'partition'
+      const key = isByKey ? orderingKey(taken.held, record) : taken.held.key
+      const task: Task = { taken, record, key, successor: undefined }
+      const tail = this.#tails.get(key)
+      if (tail === undefined) this.#runnable.push(task)
+      else tail.successor = task
+      this.#tails.set(key, task)
+      this.#count(taken.held, 1)
+    }
+  }
+
+  #poll(): TakenBatch | undefined {
+    try {
+      this.#taken = this.#context.poll()
+      this.#at = 0
+    } catch (error) {
+      // If reading stopped at a bad record, the records before it can still be processed.
+      if (isRecordError(error)) this.#inputFailure = { error }
+      else this.#failure = { error }
+      this.#context.changed.notify()
+    }
+    return this.#taken
   }
 
   #count(held: HeldPartition, delta: number): void {
@@ -159,77 +184,67 @@ export class Runner<V, K> {
     return pending >= max
   }
 
-  /** Never rejects. */
-  async #handle(taken: TakenBatch, record: GroupRecord<V, K>): Promise<void> {
-    const { held, seekEpoch } = taken
-    if (!(await this.#acquire(taken))) {
-      held.abandon(record.offset, seekEpoch)
+  #start(task: Task): void {
+    const { held, seekEpoch } = task.taken
+    const state = held.stateOf(seekEpoch)
+    if (state === 'paused') {
+      void held.changed.wait().then(() => {
+        this.#runnable.push(task)
+        this.#schedule()
+      })
       return
     }
-    try {
-      // If the partition was lost, another member will process the record.
-      const isCanceled =
-        record.signal.aborted || this.#failure !== undefined || this.#context.isEnding()
-      if (!isCanceled && (await this.#attempt(record))) held.finish(record.offset, seekEpoch)
-      else held.abandon(record.offset, seekEpoch)
-    } finally {
-      this.#release()
+    // If the partition was lost, another member will process the record.
+    if (state === 'over' || this.#failure !== undefined || this.#context.isEnding()) {
+      this.#settle(task, false)
+      return
     }
+    this.#running++
+    callHandler(this.#handler, task.record as GroupRecord<V, K>).then(
+      () => this.#onHandled(task, true),
+      async (error: unknown) => this.#onHandled(task, await this.#recover(task.record, error)),
+    )
   }
 
-  /**
-   * Waits for a free slot and, if the partition is paused, for it to resume. Returns false without taking a slot if the
-   * record must no longer be delivered.
-   */
-  async #acquire({ held, seekEpoch }: TakenBatch): Promise<boolean> {
-    for (;;) {
-      const state = held.stateOf(seekEpoch)
-      if (state === 'over') return false
-      if (state === 'paused') {
-        await held.changed.wait()
-        continue
-      }
-      if (this.#running < this.concurrency) this.#running++
-      else await new Promise<void>(resolve => this.#waiters.push(resolve))
-      if (held.stateOf(seekEpoch) === 'ready') return true
-      this.#release()
-    }
+  #onHandled(task: Task, isFinished: boolean): void {
+    this.#running--
+    this.#settle(task, isFinished)
+    this.#schedule()
   }
 
-  /** Passes a slot to the next queued record. */
-  #release(): void {
-    const next = this.#waiters.shift()
-    if (next === undefined) this.#running--
-    else next()
+  #settle({ taken: { held, seekEpoch }, record, key, successor }: Task, isFinished: boolean): void {
+    if (isFinished) held.finish(record.offset, seekEpoch)
+    else held.abandon(record.offset, seekEpoch)
+    if (successor === undefined) this.#tails.delete(key)
+    else this.#runnable.push(successor)
+    this.#count(held, -1)
+    if (this.#pending > 0) return
+    this.#idle.notify()
+    if (this.#inputFailure !== undefined || this.#context.isEnding()) this.#context.changed.notify()
   }
 
-  #throwIfFailed(): void {
-    if (this.#failure !== undefined) throw this.#failure.error
-  }
-
-  /** Returns whether the record is finished. */
-  async #attempt(record: GroupRecord<V, K>): Promise<boolean> {
+  /** Retries or dead-letters a record whose first attempt has failed. Never rejects. @returns whether it is finished */
+  async #recover(record: GroupRecord<unknown, unknown>, firstError: unknown): Promise<boolean> {
     const { clock, onFailure } = this.#context
-    for (let attempt = 0; ; attempt++) {
+    let error = firstError
+    for (let retry = 0; retry < this.#attempts && !record.signal.aborted; retry++) {
+      await sleep(clock, fullJitterMs(retry, this.#backoff, clock), record.signal)
       try {
-        await callHandler(this.#handler, record)
+        await callHandler(this.#handler, record as GroupRecord<V, K>)
         return true
-      } catch (error) {
-        if (record.signal.aborted) return false
-        if (attempt < this.#attempts) {
-          await sleep(clock, fullJitterMs(attempt, this.#backoff, clock), record.signal)
-          continue
-        }
-        try {
-          if (onFailure === undefined) throw error
-          await onFailure(record, error)
-          return true
-        } catch (last) {
-          this.#failure ??= { error: last }
-          this.#onPending?.()
-          return false
-        }
+      } catch (next) {
+        error = next
       }
+    }
+    if (record.signal.aborted) return false
+    try {
+      if (onFailure === undefined) throw error
+      await onFailure(record, error)
+      return true
+    } catch (last) {
+      this.#failure ??= { error: last }
+      this.#context.changed.notify()
+      return false
     }
   }
 }
@@ -238,11 +253,7 @@ const isRecordError = (error: unknown): boolean =>
   error instanceof LogloomError && error.details['offset'] !== undefined
 
 /** Records without a key stay in order per partition. */
-function orderingKey(
-  { topic, partition, key }: GroupRecord<unknown, unknown>,
-  order: RunOptions['order'],
-): string {
-  const name = `${topic}/${partition}`
-  if (key === null || order === 'partition') return name
-  return `${name}/${key instanceof Uint8Array ? key.join() : JSON.stringify(key)}`
+function orderingKey(held: HeldPartition, { key }: GroupRecord<unknown, unknown>): string {
+  if (key === null) return held.key
+  return key instanceof Uint8Array ? `${held.key}/${key.join()}` : `${held.key}:${key as string}`
 }

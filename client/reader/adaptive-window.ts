@@ -11,6 +11,17 @@ export interface WindowBounds {
   readonly bytesMax: number
 }
 
+const windowBytesMin = 4096
+/** The initial credit across all partitions, while the reader's speed is unknown. */
+const firstWindowBytes = 1 << 20
+
+/** One of `partitions` equal shares of `maxBytes`, which grows to `fastMaxBytes` while the reader keeps up. */
+export function windowShare(maxBytes: number, fastMaxBytes: number, partitions = 1): WindowBounds {
+  const share = (bytes: number): number =>
+    Math.max(windowBytesMin, Math.floor(bytes / Math.max(1, partitions)))
+  return { bytesMin: share(Math.min(maxBytes, firstWindowBytes)), bytesMax: share(fastMaxBytes) }
+}
+
 /**
  * Credit is returned when half of the window has been used. If that takes less than this, the window grows, so a broker
  * with twice this round-trip time can still keep the reader busy.

@@ -1,11 +1,12 @@
 // Turns one delivery into records, applying the reader's policies for gaps, corrupt batches and invalid values.
 
+import { codecOf } from '../../wire/batches/batch.ts'
 import {
   type BatchRecord,
   decodeBatch,
   decodeBatchSync,
+  type Frame,
   LogloomError,
-  readBatchHeader,
 } from '../../wire/index.ts'
 import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
 import { asLogloomError } from '../base/failures.ts'
@@ -14,72 +15,171 @@ import type { Offset } from '../base/positions.ts'
 import { type Decoder, undecodable } from './decoder.ts'
 import { KafkaDecoder } from './kafka-decoder.ts'
 import { gapOf, handleLostGap } from './lost-records.ts'
-import type { Delivery } from './partition-feed.ts'
+import type { Delivery, PartitionFeed } from './partition-feed.ts'
 import type { ReadGap, ReadSettings } from './read-options.ts'
 import { ReadRecord, type RecordSource } from './read-record.ts'
 
-export class DeliveryDecoder<V, K> {
-  /** The records decoded so far. They remain valid if `decode` throws. */
-  readonly records: ReadRecord<V, K>[] = []
-  /** True if `decode` stopped at a Kafka batch that the broker has to convert. */
-  needsConversion = false
-  readonly #kafka = new KafkaDecoder()
-  readonly #settings: ReadSettings
+/**
+ * Bytes to decode at a time, unless a single batch is larger. Decoding more would keep more objects alive, which costs
+ * more in GC than creating them.
+ */
+export const decodeBytesMax = 64 << 10
+
+/** The records of a delivery. */
+export interface Decoded<V, K> {
+  readonly records: readonly ReadRecord<V, K>[]
+  /** The next offset to read. */
+  readonly next: Offset
+  /** Why decoding stopped early. The records before that are valid, and should be delivered first. */
+  readonly failure: { readonly error: unknown } | undefined
+}
+
+/** Decodes a delivery from the feed's cursor up to `limit`, and advances the cursor. Never throws or rejects. */
+export function decodeDelivery<V, K>(
+  feed: PartitionFeed,
+  delivery: Delivery,
+  context: DecodeContext,
+  limit = Number.POSITIVE_INFINITY,
+): Decoded<V, K> | Promise<Decoded<V, K>> {
+  return new DeliveryDecoder<V, K>(feed, delivery, context, limit).run()
+}
+
+export interface DecodeContext {
+  readonly settings: DecodeSettings
+  readonly decoder: Decoder
+  readonly source: RecordSource
+}
+
+export type DecodeSettings = Pick<
+  ReadSettings,
+  'asOf' | 'onTrimmed' | 'onLost' | 'onCorrupt' | 'onInvalid' | 'onGap'
+>
+
+/** A batch's records, the error if it is corrupt, or undefined for a Kafka batch that the broker has to convert. */
+type Found = readonly BatchRecord[] | LogloomError | undefined
+
+/** It waits only for decompression and for `onInvalid`, because promises would cost more than a small batch does. */
+class DeliveryDecoder<V, K> {
+  readonly #records: ReadRecord<V, K>[] = []
+  readonly #feed: PartitionFeed
+  readonly #delivery: Delivery
+  readonly #settings: DecodeSettings
   readonly #decoder: Decoder
   readonly #source: RecordSource
+  readonly #limit: number
+  #kafka: KafkaDecoder | undefined
+  /** The index of the current item, and the offset after the previous one. */
+  #at = 0
+  #cursor: number
+  #needsConversion = false
 
-  constructor(
-    settings: ReadSettings,
-    decoders: ReadonlyMap<string, Decoder>,
-    source: RecordSource,
-  ) {
-    this.#settings = settings
-    this.#decoder = decoders.get(source.topic) as Decoder
-    this.#source = source
+  constructor(feed: PartitionFeed, delivery: Delivery, context: DecodeContext, limit: number) {
+    this.#feed = feed
+    this.#delivery = delivery
+    this.#settings = context.settings
+    this.#decoder = context.decoder
+    this.#source = context.source
+    this.#limit = limit
+    this.#cursor = feed.cursor as number
   }
 
-  /** Decodes the offsets in `[from, limit)`. @returns the next offset to read */
-  async decode(delivery: Delivery, from: number, limit: number): Promise<Offset> {
-    const { topic, partition } = this.#source
-    let cursor = from
-    for (const [i, item] of delivery.items.entries()) {
-      const base = Number(item['offset'])
-      if (base >= limit) break
-      const following = Number(item['next'] ?? delivery.items[i + 1]?.['offset'] ?? delivery.next)
-      const to = Math.min(following, limit)
-      if (item['gap'] !== undefined) {
-        const offset = Math.max(base, cursor)
-        this.#skip({ ...gapOf(topic, partition, item), offset, next: to }, delivery)
-        cursor = Math.max(cursor, following)
-        continue
-      }
-      const batch = plainBytes(item['batch'] as Uint8Array)
-      const found = await (isKafkaBatch(batch) ? this.#kafka.decode(batch) : recordsIn(batch))
-      if (found === undefined) {
-        this.needsConversion = true
-        return cursor as Offset
-      }
-      if (found instanceof LogloomError) {
-        const range = { topic, partition, offset: base, next: following }
-        this.#skip({ ...range, type: 'corrupt' }, delivery, found)
-      } else {
-        if (this.#settings.asOf !== undefined)
-          for (const hole of holesIn(found, base, cursor, to))
-            this.#skip({ topic, partition, type: 'compacted', ...hole }, delivery)
-        await this.#collect(found, base, cursor, limit)
-      }
-      cursor = Math.max(cursor, following)
+  run(): Decoded<V, K> | Promise<Decoded<V, K>> {
+    try {
+      const waiting = this.#decodeItems()
+      return waiting === undefined ? this.#end(undefined) : this.#finish(waiting)
+    } catch (error) {
+      return this.#end({ error })
     }
-    return Math.min(Math.max(cursor, delivery.next), limit) as Offset
   }
 
-  async #collect(found: readonly BatchRecord[], base: number, from: number, limit: number) {
-    const { onInvalid } = this.#settings
+  async #finish(first: Promise<void>): Promise<Decoded<V, K>> {
+    try {
+      for (let waiting: Promise<void> | undefined = first; waiting; waiting = this.#decodeItems())
+        await waiting
+    } catch (error) {
+      return this.#end({ error })
+    }
+    return this.#end(undefined)
+  }
+
+  #end(failure: Decoded<V, K>['failure']): Decoded<V, K> {
+    const records = this.#records
+    const feed = this.#feed
+    let next = Math.min(Math.max(this.#cursor, this.#delivery.next), this.#limit)
+    if (this.#needsConversion) next = this.#cursor
+    if (failure) next = (records.at(-1)?.offset ?? (feed.cursor as number) - 1) + 1
+    feed.cursor = next
+    if (this.#needsConversion) feed.convertFrom(next)
+    return { records, next: next as Offset, failure }
+  }
+
+  /** Decodes items until it has to wait. Call it again afterwards. */
+  #decodeItems(): Promise<void> | undefined {
+    const { items, next } = this.#delivery
+    while (this.#at < items.length && !this.#needsConversion) {
+      const item = items[this.#at++] as Frame
+      const base = item['offset'] as number
+      if (base >= this.#limit) break
+      const following = (item['next'] ?? items[this.#at]?.['offset'] ?? next) as number
+      const waiting = this.#decodeItem(item, base, following)
+      if (waiting !== undefined) return waiting
+    }
+    return undefined
+  }
+
+  #decodeItem(item: Frame, base: number, following: number): Promise<void> | undefined {
+    if (item['gap'] !== undefined) {
+      const { topic, partition } = this.#source
+      const offset = Math.max(base, this.#cursor)
+      this.#skip({
+        ...gapOf(topic, partition, item),
+        offset,
+        next: Math.min(following, this.#limit),
+      })
+      this.#cursor = Math.max(this.#cursor, following)
+      return undefined
+    }
+    const batch = item['batch'] as Uint8Array
+    const found = isKafkaBatch(batch)
+      ? (this.#kafka ??= new KafkaDecoder()).decode(plainBytes(batch))
+      : recordsIn(batch)
+    return found instanceof Promise
+      ? found.then(records => this.#addBatch(records, base, following))
+      : this.#addBatch(found, base, following)
+  }
+
+  #addBatch(found: Found, base: number, following: number): Promise<void> | undefined {
+    if (found === undefined) {
+      this.#needsConversion = true
+      return undefined
+    }
+    const { topic, partition } = this.#source
+    const from = this.#cursor
+    this.#cursor = Math.max(from, following)
+    if (found instanceof LogloomError) {
+      this.#skip({ topic, partition, offset: base, next: following, type: 'corrupt' }, found)
+      return undefined
+    }
+    if (this.#settings.asOf !== undefined)
+      for (const hole of holesIn(found, base, from, Math.min(following, this.#limit)))
+        this.#skip({ topic, partition, type: 'compacted', ...hole })
+    const invalid = this.#collect(found, 0, base, from)
+    return invalid && this.#handleInvalid(invalid, found, base, from)
+  }
+
+  /** Adds the records from index `start` on. @returns the first one that `onInvalid` has to handle, if any */
+  #collect(
+    found: readonly BatchRecord[],
+    start: number,
+    base: number,
+    from: number,
+  ): InvalidRecord | undefined {
     const source = this.#source
-    for (const record of found) {
+    for (let i = start; i < found.length; i++) {
+      const record = found[i] as BatchRecord
       const offset = base + record.offsetDelta
       // A batch may start before the requested offset and extend beyond the end.
-      if (offset < from || offset >= limit) continue
+      if (offset < from || offset >= this.#limit) continue
       const { timestamp } = record
       const rawKey = record.key && plainBytes(record.key)
       const rawValue = record.value && plainBytes(record.value)
@@ -88,20 +188,36 @@ export class DeliveryDecoder<V, K> {
       try {
         const key = rawKey && (this.#decoder.key(rawKey) as K)
         const value = rawValue && (this.#decoder.value(rawValue) as V)
-        this.records.push(new ReadRecord<V, K>(source, offset, timestamp, key, value, headers))
+        this.#records.push(new ReadRecord<V, K>(source, offset, timestamp, key, value, headers))
       } catch (cause) {
+        const { onInvalid } = this.#settings
         if (onInvalid === 'skip') continue
         const hint =
           "read with as: 'text' or 'bytes', fix the topic's codec, or pass onInvalid: 'skip'"
         const error = undecodable({ ...source, offset }, cause, hint)
         if (onInvalid === 'error') throw error
-        await onInvalid(new ReadRecord(source, offset, timestamp, rawKey, rawValue, headers), error)
+        const raw = new ReadRecord(source, offset, timestamp, rawKey, rawValue, headers)
+        return { index: i, handle: () => onInvalid(raw, error) }
       }
+    }
+    return undefined
+  }
+
+  async #handleInvalid(
+    first: InvalidRecord,
+    found: readonly BatchRecord[],
+    base: number,
+    from: number,
+  ): Promise<void> {
+    for (let invalid: InvalidRecord | undefined = first; invalid !== undefined; ) {
+      await invalid.handle()
+      invalid = this.#collect(found, invalid.index + 1, base, from)
     }
   }
 
   /** Reports a gap, or throws if it must not be skipped. */
-  #skip(gap: ReadGap, { compacted }: Delivery, cause?: LogloomError): void {
+  #skip(gap: ReadGap, cause?: LogloomError): void {
+    const { compacted } = this.#delivery
     const { asOf, onTrimmed, onLost, onCorrupt, onGap } = this.#settings
     const where = `${gap.topic}-${gap.partition} [${gap.offset}, ${gap.next})`
     // Compaction gaps are normally harmless, but not once compaction has passed the `asOf` position.
@@ -120,16 +236,27 @@ export class DeliveryDecoder<V, K> {
   }
 }
 
+interface InvalidRecord {
+  readonly index: number
+  readonly handle: () => unknown
+}
+
 /** A native batch's records, or the error if it is corrupt. @throws UNSUPPORTED_CODEC */
-async function recordsIn(batch: Uint8Array): Promise<readonly BatchRecord[] | LogloomError> {
+function recordsIn(batch: Uint8Array): Found | Promise<Found> {
   try {
-    const { codec } = readBatchHeader(batch)
-    return codec === 'none' ? decodeBatchSync(batch) : await decodeBatch(batch)
+    return codecOf(batch) === 'none'
+      ? decodeBatchSync(batch)
+      : decodeBatch(batch).catch(asCorruption)
   } catch (error) {
-    const failure = asLogloomError(error)
-    if (failure.code !== 'BATCH_CORRUPT') throw failure
-    return failure
+    return asCorruption(error)
   }
+}
+
+/** @throws any error but BATCH_CORRUPT */
+function asCorruption(error: unknown): LogloomError {
+  const failure = asLogloomError(error)
+  if (failure.code !== 'BATCH_CORRUPT') throw failure
+  return failure
 }
 
 /** The ranges within `[from, to)` in which the batch at `base` has no records. */

@@ -1,21 +1,23 @@
-// One partition's subscription, kept alive across reconnects.
+// One partition's subscription, kept alive across reconnects. It is part of a set if the broker supports that.
 //
 //   next offset       received         the broker's next push
 //       │ taken … queued … │◄── credit ──►│
 //
 // Deliveries are queued in offset order without omissions or duplicates. Queued and in-flight bytes stay within the
 // credit window, because credit is returned only as batches are taken (protocol.md 6.4). A server that sends more is
-// disconnected. AdaptiveWindow sizes the window, and the reader does the decoding.
+// disconnected. The reader does the decoding.
 
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type Frame, LogloomError, supportedCodecs, type WireError } from '../../wire/index.ts'
 import { asLogloomError, isTransient } from '../base/failures.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
-import { CreditWindow, checkGaps, costOf } from '../connection/credit-window.ts'
+import { checkGaps, checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
 import type { Link } from '../connection/link.ts'
-import { AdaptiveWindow, type WindowBounds } from './adaptive-window.ts'
+import type { WindowBounds } from './adaptive-window.ts'
 import { notConverted } from './kafka-decoder.ts'
+import { ReceiveWindow } from './receive-window.ts'
+import type { SetMember, SubscriptionSet } from './subscription-set.ts'
 
 /** The undecoded items of one push or part of one (protocol.md 6.2). */
 export interface Delivery {
@@ -38,8 +40,11 @@ interface QueuedDelivery extends Delivery {
 export interface FeedOptions extends TopicPartition {
   /** The start position (protocol.md 6.1). */
   readonly from: unknown
-  /** Bounds on the bytes queued and in flight. */
+  /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
   readonly window: WindowBounds
+  readonly set?: SubscriptionSet | undefined
+  /** The offset up to which it can be read now. Only a set needs it. */
+  readonly limit?: () => number
   readonly skipTrimmed: boolean
   /** Reads the partition as of this log position. */
   readonly asOf?: number | undefined
@@ -56,9 +61,11 @@ const coalescedBytesMax = 256 << 10
 const pauseMsMin = 20
 const smallPushBytes = 8 << 10
 
-export class PartitionFeed {
+export class PartitionFeed implements SetMember {
   readonly topic: string
   readonly partition: number
+  readonly label: string
+  isSuspended = false
   /** The next offset to deliver, or undefined until the broker has resolved the start position. */
   cursor: number | undefined
   /** The partition's end offset when the feed started. */
@@ -73,19 +80,17 @@ export class PartitionFeed {
   /** Detects a topic that was deleted and recreated, which has the same name but different offsets. */
   #topicId: unknown
   #link: Link | undefined
+  /** Its own subscription, or its slot in the set. */
   #sub: number | undefined
+  #slot: number | undefined
   /** Incremented when a subscription is replaced, so that its late pushes and responses are ignored. */
   #generation = 0
   /** True once the broker has been asked to convert Kafka batches. */
   #isConverted = false
-  readonly #adaptive: AdaptiveWindow
-  #queuedBytes = 0
+  readonly #window: ReceiveWindow
   #queuedBatches = 0
   #queuedGaps = 0
-  /** The credit that the broker has left. */
-  #credit = new CreditWindow(0)
-  #owedBytes = 0
-  #takenMs = Number.POSITIVE_INFINITY
+  #takenMs: number | undefined
   #attempt = 0
   #closed = false
   #cancelRetry: (() => void) | undefined
@@ -96,7 +101,9 @@ export class PartitionFeed {
     this.topic = options.topic
     this.partition = options.partition
     this.#from = options.from
-    this.#adaptive = new AdaptiveWindow(options.window)
+    this.label = `${this.topic}[${this.partition}]`
+    this.#window = new ReceiveWindow(options.window, connection.clock)
+    options.set?.add(this)
     this.#stopListening = connection.onLink(link => {
       if (link) this.#subscribe(link)
       else this.#fail(connection.closedBy as LogloomError)
@@ -111,20 +118,19 @@ export class PartitionFeed {
 
   /** Bytes of deliveries that have not been taken yet. */
   get queuedBytes(): number {
-    return this.#queuedBytes
+    return this.#window.queuedBytes
   }
 
-  /** Offset of the first queued item. */
+  /** Offset of the first queued item. A suspended feed always has one, so that {@link take} resumes it. */
   get head(): number | undefined {
     const first = this.#queue[0]
-    const item = first?.items[first.from]
-    return item && Number(item['offset'])
+    if (first !== undefined) return first.items[first.from]?.['offset'] as number
+    return this.isSuspended && !this.error ? (this.#from as number) : undefined
   }
 
   /** Changes the bounds on the bytes queued and in flight. */
   resize(window: WindowBounds): void {
-    // If the window shrinks, the difference is deducted from future credit.
-    this.#owedBytes += this.#adaptive.resize(window)
+    this.#window.size.resize(window)
   }
 
   /**
@@ -137,21 +143,36 @@ export class PartitionFeed {
     bytesMax = Number.POSITIVE_INFINITY,
   ): Delivery | undefined {
     const nowMs = this.#connection.clock.nowMs()
-    const hasPaused = nowMs - this.#takenMs >= pauseMsMin
+    const hasPaused = nowMs - (this.#takenMs ?? nowMs) >= pauseMsMin
     this.#takenMs = nowMs
-    const [queuedBytes, pushes] = [this.#queuedBytes, this.#queue.length]
+    const delivery = this.#coalesce(limit, bytesMax, hasPaused)
+    if (this.#queue.length === 0) {
+      this.#window.size.emptied()
+      if (this.isSuspended) this.#resubscribe()
+    }
+    this.#returnCredit()
+    return delivery
+  }
+
+  #coalesce(limit: number, bytesMax: number, hasPaused: boolean): Delivery | undefined {
+    const { queuedBytes } = this
+    const pushes = this.#queue.length
     const first = this.#takeFromOldest(limit, bytesMax)
     if (first === undefined || this.#queue.length !== pushes - 1 || pushes === 1) return first
-    const parts = [first]
+    const items = [...first.items]
+    let last = first
+    const window =
+      (this.#slot === undefined ? undefined : this.#options.set?.window) ?? this.#window
     for (let push = this.#queue[0]; push !== undefined; push = this.#queue[0]) {
       const max = hasPaused && push.bytes <= smallPushBytes ? coalescedBytesMax : bytesMax
-      const bytes = queuedBytes - this.#queuedBytes + push.bytes
-      const fits = bytes <= Math.min(max, this.#adaptive.bytes / 4) && push.next <= limit
+      const bytes = queuedBytes - this.queuedBytes + push.bytes
+      const fits = bytes <= Math.min(max, window.size.bytes / 4) && push.next <= limit
       const part = fits && push.compacted === first.compacted && this.#takeFromOldest(limit, max)
       if (!part) break
-      parts.push(part)
+      for (const item of part.items) items.push(item)
+      last = part
     }
-    return { ...(parts.at(-1) as Delivery), items: parts.flatMap(({ items }) => items) }
+    return { items, next: last.next, end: last.end, compacted: last.compacted === true }
   }
 
   #takeFromOldest(limit: number, bytesMax: number): Delivery | undefined {
@@ -178,14 +199,19 @@ export class PartitionFeed {
     push.bytes -= paid
     push.batches -= batches
     push.gaps -= gaps
-    this.#queuedBytes -= paid
-    this.#queuedBatches -= batches
-    this.#queuedGaps -= gaps
-    this.#owedBytes += paid
+    this.#count(-paid, -batches, -gaps)
     if (isRest) this.#queue.shift()
-    if (this.#queue.length === 0) this.#adaptive.emptied()
-    this.#returnCredit()
-    return { items: items.slice(from, to), next, end, compacted }
+    return { items: isRest && from === 0 ? items : items.slice(from, to), next, end, compacted }
+  }
+
+  #count(bytes: number, batches: number, gaps: number): void {
+    this.#window.queuedBytes += bytes
+    this.#queuedBatches += batches
+    this.#queuedGaps += gaps
+    const { set } = this.#options
+    if (set === undefined) return
+    set.window.queuedBytes += bytes
+    if (this.isSuspended) set.suspendedBytes += bytes
   }
 
   close(): void {
@@ -193,6 +219,8 @@ export class PartitionFeed {
     this.#closed = true
     this.#stopListening()
     this.#unsubscribe()
+    this.#truncate(-1)
+    this.#options.set?.delete(this)
   }
 
   /** Drops the queue and subscribes again at `offset`, this time with Kafka batches converted by the broker. */
@@ -200,8 +228,47 @@ export class PartitionFeed {
     if (this.#isConverted) this.#fail(notConverted(this.topic, this.partition))
     this.#isConverted = true
     this.#unsubscribe()
+    this.#truncate(-1)
     this.#from = offset
-    if (this.#connection.link) this.#subscribe(this.#connection.link)
+    this.#resubscribe()
+  }
+
+  isBlocked(sinceMs: number): boolean {
+    const next = this.head ?? this.#from
+    const isRead = this.#takenMs !== undefined && this.#takenMs > sinceMs
+    return (
+      !isRead && this.cursor !== undefined && Number(next) >= (this.#options.limit?.() ?? Infinity)
+    )
+  }
+
+  suspend(keepBytes: number): void {
+    // Its own subscription, to a broker without sets, blocks no other partition.
+    if (this.#link?.features.has('subscribeMany') !== true) return
+    this.#unsubscribe()
+    this.#truncate(Math.max(0, keepBytes))
+    // A view would retain the whole message, which is mostly about other partitions.
+    for (const { items } of this.#queue)
+      for (const item of items)
+        if (item['batch']) item['batch'] = new Uint8Array(item['batch'] as Uint8Array)
+    this.#setSuspended(true)
+    this.#options.onChange(this)
+  }
+
+  #setSuspended(isSuspended: boolean): void {
+    const { set } = this.#options
+    if (set === undefined || isSuspended === this.isSuspended) return
+    this.isSuspended = isSuspended
+    set.suspendedBytes += isSuspended ? this.queuedBytes : -this.queuedBytes
+  }
+
+  /** Drops the newest pushes until at most `bytesMax` are queued. The next subscription starts with them. */
+  #truncate(bytesMax: number): void {
+    while (this.#queue.length > 0 && this.queuedBytes > bytesMax) {
+      const { items, from, bytes, batches, gaps } = this.#queue.pop() as QueuedDelivery
+      this.#count(-bytes, -batches, -gaps)
+      // The first batch may start before the offset that was requested.
+      this.#from = Math.max(items[from]?.['offset'] as number, this.cursor ?? 0)
+    }
   }
 
   #unsubscribe(): void {
@@ -210,46 +277,37 @@ export class PartitionFeed {
     if (this.#link === this.#connection.link && this.#sub !== undefined) {
       this.#link?.unsubscribe(this.#sub)
     }
+    if (this.#slot !== undefined) this.#options.set?.leave(this.#slot)
     this.#sub = undefined
-    this.#queue.length = 0
-    this.#queuedBytes = 0
-    this.#queuedBatches = 0
-    this.#queuedGaps = 0
+    this.#slot = undefined
   }
 
   #returnCredit(): void {
-    // Return credit half a window at a time. A frame per delivery would double the traffic, and the other half keeps
-    // data flowing.
-    if (this.#sub === undefined || this.#owedBytes * 2 < this.#adaptive.bytes) return
-    if (this.#link !== this.#connection.link && !this.#link?.draining) return
-    this.#owedBytes += this.#adaptive.adapt(this.#connection.clock.nowMs())
-    if (this.#owedBytes <= 0) return
-    this.#credit.add(this.#owedBytes)
-    this.#link?.credit(this.#sub, this.#owedBytes)
-    this.#owedBytes = 0
+    if (this.#sub !== undefined) this.#window.returnCredit(this.#link as Link, this.#sub)
+    else this.#options.set?.onTaken()
+  }
+
+  #resubscribe(): void {
+    this.#setSuspended(false)
+    if (this.#connection.link) this.#subscribe(this.#connection.link)
   }
 
   #subscribe(link: Link): void {
     if (this.#closed || this.error) return
-    this.#cancelRetry?.()
+    this.#unsubscribe()
+    this.#setSuspended(false)
     this.#link = link
-    this.#sub = undefined
-    const { topic, partition, asOf } = this.#options
-    // The broker caps credit at its limit, so with a larger window the threshold for returning credit would never be
-    // reached.
-    const windowBytes = this.#adaptive.begin(
-      link.limits.creditBytesMax,
-      this.#connection.clock.nowMs(),
-    )
-    const credit = Math.max(0, windowBytes - this.#queuedBytes)
-    // If more is queued than the window allows, consume the excess before returning credit.
-    this.#owedBytes = Math.min(0, windowBytes - this.#queuedBytes)
-    this.#credit = new CreditWindow(credit)
-    const codecs = [...supportedCodecs]
-    const past = asOf === undefined ? {} : { asOf }
-    const format = this.#isConverted ? { stored: false } : {}
-    const fields = { topic, partition, from: this.#from, credit, codecs, ...past, ...format }
-    const generation = ++this.#generation
+    const { topic, partition, asOf, set } = this.#options
+    const fields: Frame = { topic, partition, from: this.#from }
+    if (this.#isConverted) fields['stored'] = false
+    if (set !== undefined && link.features.has('subscribeMany')) {
+      this.#slot = set.join(link, this, fields)
+      return
+    }
+    fields['credit'] = this.#window.begin(link)
+    fields['codecs'] = [...supportedCodecs]
+    if (asOf !== undefined) fields['asOf'] = asOf
+    const generation = this.#generation
     const isCurrent = (): boolean => this.#generation === generation && !this.error
     const sink = (frame: Frame, messageBytes: number): void => {
       if (isCurrent()) this.#onPush(link, frame, messageBytes)
@@ -261,19 +319,19 @@ export class PartitionFeed {
           return
         }
         this.#sub = sub
-        this.#attempt = 0
         // If everything has already been taken, nothing else would return the credit.
         this.#returnCredit()
         this.#begin(offset, end)
       },
       (error: unknown) => {
-        if (isCurrent()) this.#onError(link, asLogloomError(error))
+        if (isCurrent()) this.onError(link, asLogloomError(error))
       },
     )
   }
 
   /** From here on the feed resumes by offset, whatever the start position was. */
   #begin(offset: number, end: number): void {
+    this.#attempt = 0
     // A delivery that arrived before this response has already advanced the position.
     if (typeof this.#from !== 'number') this.#from = offset
     this.cursor ??= offset
@@ -284,24 +342,29 @@ export class PartitionFeed {
   /** @throws BAD_FRAME if it exceeds the credit granted */
   #onPush(link: Link, frame: Frame, messageBytes: number): void {
     if (frame['op'] === 'end') {
-      this.#sub = undefined
-      this.#onError(link, LogloomError.fromWire(frame['error'] as WireError))
+      this.onError(link, LogloomError.fromWire(frame['error'] as WireError))
       return
     }
+    if (frame['op'] !== 'deliver') return
+    const cost = costOf(frame)
+    checkMessageSize([cost], messageBytes)
+    this.#window.credit.spend(cost, this.label)
+    this.receive(frame, cost)
+  }
+
+  receive(frame: Frame, { bytes, batches, gaps }: PushCost): void {
     if (frame['topicId'] !== undefined && this.#isRecreated(frame['topicId'])) return
     if (frame['partitions'] !== undefined) this.#options.onPartitions?.(Number(frame['partitions']))
+    const end = frame['end'] as number
+    if (this.#slot !== undefined && frame['offset'] !== undefined)
+      this.#begin(frame['offset'] as number, end)
+    if (batches + gaps === 0) return
+    checkGaps(this.#queuedGaps + gaps, this.#queuedBatches + batches, this.label)
     const items = frame['items'] as readonly Frame[]
-    if (items.length === 0) return
-    const next = Number(frame['next'])
-    const cost = costOf(frame, messageBytes)
-    const label = `${this.topic}[${this.partition}]`
-    this.#credit.spend(cost, label)
-    checkGaps(this.#queuedGaps + cost.gaps, this.#queuedBatches + cost.batches, label)
+    const next = frame['next'] as number
     const compacted = frame['compacted'] === true
-    this.#queue.push({ items, from: 0, next, end: Number(frame['end']), compacted, ...cost })
-    this.#queuedBytes += cost.bytes
-    this.#queuedBatches += cost.batches
-    this.#queuedGaps += cost.gaps
+    this.#queue.push({ items, from: 0, next, end, compacted, bytes, batches, gaps })
+    this.#count(bytes, batches, gaps)
     this.#from = next
     this.#options.onChange(this)
   }
@@ -321,7 +384,9 @@ export class PartitionFeed {
     return true
   }
 
-  #onError(link: Link, error: LogloomError): void {
+  onError(link: Link, error: LogloomError): void {
+    this.#sub = undefined
+    this.#slot = undefined
     const start = error.details['start']
     const isAfterPosition =
       typeof this.#from !== 'number' || (typeof start === 'number' && start > this.#from)
@@ -332,7 +397,7 @@ export class PartitionFeed {
       const next = start as number
       const gap = { gap: 'trimmed', offset: this.#from, next }
       try {
-        checkGaps(this.#queuedGaps + 1, this.#queuedBatches, `${this.topic}[${this.partition}]`)
+        checkGaps(this.#queuedGaps + 1, this.#queuedBatches, this.label)
       } catch (flood) {
         this.#fail(asLogloomError(flood))
         return
@@ -369,7 +434,7 @@ export class PartitionFeed {
     if (this.#closed || this.error) return
     this.error = error
     this.#stopListening()
-    this.#cancelRetry?.()
+    this.#unsubscribe()
     this.#options.onChange(this)
   }
 }

@@ -10,7 +10,7 @@ import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { decoderOf, type ReadableTopic } from './decoder.ts'
 import { type ReadOptions, readOptions, readSettings } from './read-options.ts'
-import { type Gate, Reader } from './reader.ts'
+import { Reader } from './reader.ts'
 
 /**
  * Reads one or more topics without a consumer group. By default it returns only new records (`from: 'end'`). Reading
@@ -64,24 +64,19 @@ export class Readers {
     this.#metadata = metadata
   }
 
-  /** Reads one partition for a consumer, up to the gate's limit. */
-  open(topic: ReadableTopic, options: ReadOptions, gate: Gate): Reader<unknown, unknown> {
-    return this.#read(topic, options, { gate })
-  }
-
   /** Like `read`, but without spans, for the SDK's own reads. */
   readonly readUntraced = ((topics: ReadableTopic, options?: ReadOptions) =>
-    this.#read(topics, options ?? {}, {})) as ReadTopics
+    this.#read(topics, options ?? {}, undefined)) as ReadTopics
 
   readonly read = ((topics: ReadableTopic, options?: ReadOptions) => {
     checkOptions(readOptions, options ?? {})
-    return this.#read(topics, options ?? {}, { tracing: this.#connection.tracing })
+    return this.#read(topics, options ?? {}, this.#connection.tracing)
   }) as ReadTopics
 
   #read(
     topics: ReadableTopic | readonly ReadableTopic[],
     options: ReadOptions,
-    { gate, tracing }: { readonly gate?: Gate; readonly tracing?: Tracing | undefined },
+    tracing: Tracing | undefined,
   ): Reader<never, never> {
     if (this.#connection.closedBy) throw this.#connection.closedBy
     const list = Array.isArray(topics)
@@ -91,7 +86,6 @@ export class Readers {
     const settings = readSettings([...decoders.keys()], options)
     const reader = new Reader<never, never>(this.#connection, this.#metadata, settings, decoders, {
       signal: options.signal,
-      gate,
       tracing,
       onClosed: closed => this.#open.delete(closed),
     })

@@ -11,14 +11,14 @@ import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
-import type { Offset, Position } from '../base/positions.ts'
+import type { Offset, Position, TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { epochOf, epochsAt, limitIn } from '../connection/epochs.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Tracing } from '../tracing/tracing.ts'
-import type { WindowBounds } from './adaptive-window.ts'
+import { type WindowBounds, windowShare } from './adaptive-window.ts'
 import type { Decoder } from './decoder.ts'
-import { DeliveryDecoder } from './delivery-decoder.ts'
+import { type Decoded, decodeBytesMax, decodeDelivery } from './delivery-decoder.ts'
 import { reportMissingTopic } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
 import { type ReadSettings, startOfPartition } from './read-options.ts'
@@ -29,25 +29,7 @@ import {
   type ReadBatch,
   type ReadRecord,
 } from './read-record.ts'
-
-const windowBytesMin = 4096
-/** The initial credit across all partitions, while the reader's speed is unknown. */
-const firstWindowBytes = 1 << 20
-/**
- * Bytes to decode at a time, unless a single batch is larger. Decoding more would keep more objects alive, which costs
- * more in GC than creating them.
- */
-const decodeBytesMax = 64 << 10
-
-/** Lets a consumer limit how far a reader may read its partition. Call {@link Reader.look} after changing the limit. */
-export interface Gate {
-  /** Records at or after this offset are not delivered. */
-  readonly limit: number
-  /** Called with the topic's partition count, before any record written after a change. */
-  onPartitionCount(partitions: number): void
-  /** Called when the reader has advanced to `next` without any records to deliver. */
-  onSkipped(next: number): void
-}
+import { SubscriptionSet } from './subscription-set.ts'
 
 /** A topic whose partitions are all being read. */
 interface WholeTopic {
@@ -73,7 +55,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   readonly #signal: AbortSignal | undefined
   readonly #stop = new AbortController()
   readonly #onClosed: (reader: Reader<never, never>) => void
-  readonly #gate: Gate | undefined
+  readonly #set: SubscriptionSet
   readonly #tracing: Tracing | undefined
   readonly #whole = new Map<string, WholeTopic>()
   /** Topics that do not exist yet, with the broker's error. */
@@ -108,7 +90,6 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     decoders: ReadonlyMap<string, Decoder>,
     o: {
       signal: AbortSignal | undefined
-      gate: Gate | undefined
       /** Set to create spans for delivered records. */
       tracing: Tracing | undefined
       onClosed: (reader: Reader<never, never>) => void
@@ -119,14 +100,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#settings = settings
     this.#decoders = decoders
     this.#signal = o.signal
-    this.#gate = o.gate
+    this.#set = new SubscriptionSet(connection, feeds => this.#window(feeds), settings.asOf)
     this.#tracing = o.tracing
     this.#onClosed = o.onClosed
-  }
-
-  /** Used by consumers: rechecks how far the group allows this reader to read. */
-  look(): void {
-    this.#changed.notify()
   }
 
   /**
@@ -244,10 +220,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     const partitions = await Promise.all(topics.map(topic => this.#partitionsOf(topic, partition)))
     if (this.#closed) return
     const feeds = partitions.flat()
-    const window = this.#window(feeds.length)
     this.#setFeeds(
       feeds.map(({ topic, partition }) =>
-        this.#feed(topic, partition, startOfPartition(start, topic, partition), window),
+        this.#feed(topic, partition, startOfPartition(start, topic, partition), feeds.length),
       ),
     )
   }
@@ -257,33 +232,31 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#indexes = new Map(feeds.map((feed, i) => [feed, i]))
   }
 
-  #feed(topic: string, partition: number, from: unknown, window: WindowBounds): PartitionFeed {
+  /** `feeds` is their number, this one included. */
+  #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
     const { asOf, onTrimmed, onRetry } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
       from,
-      window,
+      window: this.#window(feeds),
+      set: feeds > 1 ? this.#set : undefined,
+      limit: () => this.#limit({ topic, partition }),
       asOf,
       skipTrimmed: onTrimmed === 'skip',
       onChange: feed => {
-        if (feed.queued > 0) this.#ready.add(feed)
+        if (feed.queued > 0 || feed.isSuspended) this.#ready.add(feed)
         if (feed.error !== undefined) this.#failed.add(feed)
         this.#changed.notify()
       },
       onRetry: error => onRetry({ topic, partition, error }),
-      onPartitions: count => {
-        this.#gate?.onPartitionCount(count)
-        this.#onPartitionCount(topic, count)
-      },
+      onPartitions: count => this.#onPartitionCount(topic, count),
     })
   }
 
   #window(feeds: number): WindowBounds {
     const { maxBytes, fastMaxBytes } = this.#settings
-    const share = (bytes: number): number =>
-      Math.max(windowBytesMin, Math.floor(bytes / Math.max(1, feeds)))
-    return { bytesMin: share(Math.min(maxBytes, firstWindowBytes)), bytesMax: share(fastMaxBytes) }
+    return windowShare(maxBytes, fastMaxBytes, feeds)
   }
 
   async #partitionsOf(name: string, partition: number | undefined) {
@@ -314,7 +287,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** A caller that specifies an offset expects the topic to exist. */
   #mayWaitFor(topic: string): boolean {
     const { untilEnd, start } = this.#settings
-    if (untilEnd || this.#gate !== undefined) return false
+    if (untilEnd) return false
     if (!start.positions) return typeof start.from !== 'number'
     return ![...start.positions.keys()].some(key => key.startsWith(`${topic}-`))
   }
@@ -387,7 +360,8 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   #add(topic: string, from: number, to: number, hasStarted: boolean): void {
     if (to <= from) return
     const { start } = this.#settings
-    const window = this.#window(this.#feeds.length + to - from)
+    const feeds = this.#feeds.length + to - from
+    const window = this.#window(feeds)
     for (const feed of this.#feeds) feed.resize(window)
     const starts = Array.from(
       { length: to - from },
@@ -395,7 +369,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     )
     // Resume tokens require a topic's partitions to be adjacent.
     const at = this.#feeds.findLastIndex(feed => feed.topic === topic) + 1
-    const added = starts.map((next, i) => this.#feed(topic, from + i, next, window))
+    const added = starts.map((next, i) => this.#feed(topic, from + i, next, feeds))
     this.#setFeeds([...this.#feeds.slice(0, at), ...added, ...this.#feeds.slice(at)])
     if (!hasStarted) return
     const nexts = this.#positions?.list().map(({ next }) => next) ?? []
@@ -418,9 +392,9 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   /** The offset up to which a feed can currently be read. */
-  #limit({ topic, partition }: PartitionFeed): number {
+  #limit({ topic, partition }: TopicPartition): number {
     const whole = this.#whole.get(topic)
-    if (!whole) return this.#gate?.limit ?? Number.POSITIVE_INFINITY
+    if (!whole) return Number.POSITIVE_INFINITY
     return whole.reportedCount > whole.loadedCount
       ? 0
       : limitIn(whole.epochs, whole.epoch, partition)
@@ -468,14 +442,15 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         if (this.#closed) return undefined
         if (this.#deferredError !== undefined) throw this.#deferredError.error
         const feed = this.#allStarted() ? this.#readyFeed() : undefined
-        const delivery = feed?.take(this.#limit(feed), decodeBytesMax)
-        if (feed && delivery) {
-          const batch = await this.#decode(feed, delivery)
+        if (feed) {
+          const delivery = feed.take(this.#limit(feed), decodeBytesMax)
+          if (delivery === undefined) continue
+          const decoding = this.#decode(feed, delivery)
+          const batch = decoding instanceof Promise ? await decoding : decoding
           const isOver = this.#settings.untilEnd && isDone(feed)
           if (isOver) feed.close()
           if (isOver || batch.next >= this.#limit(feed)) this.#advanceEpoch(feed.topic)
           if (batch.records.length > 0 && !this.#closed) return batch
-          if (!this.#closed) this.#gate?.onSkipped(batch.next)
         } else if (this.#atEnd()) {
           await this.close()
           return undefined
@@ -533,29 +508,24 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#throwIfFailed()
   }
 
-  async #decode(feed: PartitionFeed, delivery: Delivery): Promise<ReadBatch<V, K>> {
+  #decode(feed: PartitionFeed, delivery: Delivery): ReadBatch<V, K> | Promise<ReadBatch<V, K>> {
     const { topic, partition } = feed
-    const limit = this.#settings.untilEnd ? (feed.firstEnd as number) : Number.POSITIVE_INFINITY
+    const settings = this.#settings
     const snapshot = this.#snapshot(feed)
-    const source = { topic, partition, snapshot }
-    const decoder = new DeliveryDecoder<V, K>(this.#settings, this.#decoders, source)
-    const { records } = decoder
-    let next: Offset
-    try {
-      next = await decoder.decode(delivery, feed.cursor as number, limit)
-    } catch (error) {
-      const last = records.at(-1)
-      if (last === undefined) throw error
+    const decoder = this.#decoders.get(topic) as Decoder
+    const context = { settings, decoder, source: { topic, partition, snapshot } }
+    const toBatch = ({ records, next, failure }: Decoded<V, K>): ReadBatch<V, K> => {
+      if (failure !== undefined && records.length === 0) throw failure.error
       // Deliver the records before the failure first.
-      this.#deferredError = { error }
-      next = (last.offset + 1) as Offset
+      this.#deferredError = failure
+      // Partitions may have been added while decoding.
+      const { positions, at } = this.#snapshot(feed)
+      this.#positions = positions.with(at, next)
+      return new DeliveredBatch(topic, partition, records, next, delivery.end as Offset, snapshot)
     }
-    feed.cursor = next
-    if (decoder.needsConversion) feed.convertFrom(next)
-    // Partitions may have been added while decoding.
-    const { positions, at } = this.#snapshot(feed)
-    this.#positions = positions.with(at, next)
-    return new DeliveredBatch(topic, partition, records, next, delivery.end as Offset, snapshot)
+    const limit = settings.untilEnd ? feed.firstEnd : undefined
+    const decoded = decodeDelivery<V, K>(feed, delivery, context, limit)
+    return decoded instanceof Promise ? decoded.then(toBatch) : toBatch(decoded)
   }
 
   /** All feeds MUST have started. */

@@ -99,7 +99,9 @@ class Subscription {
     this.#windowBytes = credit
     this.#credit = new CreditWindow(credit)
     link
-      .watch({ ...request, credit }, (frame, bytes) => this.#onPush(frame, bytes), { timeoutMs })
+      .open('watch', { ...request, credit }, (frame, bytes) => this.#onPush(frame, bytes), {
+        timeoutMs,
+      })
       .then(
         sub => {
           if (this.#ended === undefined) this.#sub = sub

@@ -1,0 +1,234 @@
+// One subscription with one credit window for the partitions of a reader or consumer (protocol.md 6.4). Partitions
+// that join or leave together share a request.
+//
+// A partition that cannot be read for a while, for example because it is paused, would fill the window and block the
+// others. It is therefore suspended: it leaves the set, and the suspended partitions together keep at most half of the
+// window. What they drop is read again later.
+
+import { type Frame, LogloomError, supportedCodecs, type WireError } from '../../wire/index.ts'
+import { asLogloomError } from '../base/failures.ts'
+import type { Connection } from '../connection/connection.ts'
+import { checkMessageSize, costOf, type PushCost } from '../connection/credit-window.ts'
+import type { Link } from '../connection/link.ts'
+import type { WindowBounds } from './adaptive-window.ts'
+import { ReceiveWindow } from './receive-window.ts'
+
+/** A partition, as seen by its set. */
+export interface SetMember {
+  /** For error messages. */
+  readonly label: string
+  readonly queuedBytes: number
+  readonly isSuspended: boolean
+  /** True if it cannot be read now, and has not been read since `sinceMs`. */
+  isBlocked(sinceMs: number): boolean
+  /** Leaves the set, and drops the end of its queue down to `keepBytes`. */
+  suspend(keepBytes: number): void
+  /** Gets a start position, a partition count or items. @throws BAD_FRAME */
+  receive(delivery: Frame, cost: PushCost): void
+  /** Its slot is gone. */
+  onError(link: Link, error: LogloomError): void
+}
+
+interface Slot {
+  readonly member: SetMember
+  /** The value of `#grants` when it last overdrew the credit. */
+  overdrawnAt: number
+}
+
+/** How often queued bytes are checked for blocked partitions. */
+const checkMs = 100
+/** Keeps a request below the broker's limits on elements and bytes per frame. */
+const rowsPerRequest = 1000
+const rowBytesMax = 400
+
+export class SubscriptionSet {
+  readonly window: ReceiveWindow
+  /** The part of the queued bytes that belongs to suspended members. */
+  suspendedBytes = 0
+  readonly #connection: Connection
+  readonly #boundsOf: (members: number) => WindowBounds
+  readonly #asOf: number | undefined
+  /** All members, with or without a slot. */
+  readonly #members = new Set<SetMember>()
+  /** The members that are subscribed on `#link`. Numbers are not reused, so late deliveries find no slot. */
+  readonly #slots = new Map<number, Slot>()
+  /** The window does not shrink when members leave, because the suspended ones could then fill it. */
+  #membersMax = 0
+  #nextSlot = 0
+  #joining: (Frame & { readonly slot: number })[] = []
+  #leaving: number[] = []
+  #link: Link | undefined
+  #sub: number | undefined
+  #isCreating = false
+  #isSendScheduled = false
+  #grants = 0
+  #cancelCheck: (() => void) | undefined
+
+  /** `boundsOf` gives each member's share of the window. */
+  constructor(connection: Connection, boundsOf: (members: number) => WindowBounds, asOf?: number) {
+    this.#connection = connection
+    this.#boundsOf = boundsOf
+    this.#asOf = asOf
+    this.window = new ReceiveWindow(boundsOf(1), connection.clock)
+  }
+
+  add(member: SetMember): void {
+    this.#membersMax = Math.max(this.#membersMax, this.#members.add(member).size)
+  }
+
+  /** The member MUST have left, and dropped its queue. */
+  delete(member: SetMember): void {
+    this.#members.delete(member)
+    this.#scheduleSend()
+  }
+
+  /** Subscribes a member with the fields of a row of `subscribeMany`. @returns its slot */
+  join(link: Link, member: SetMember, fields: Frame): number {
+    if (link !== this.#link) this.#reset(link)
+    const slot = this.#nextSlot++
+    this.#slots.set(slot, { member, overdrawnAt: -1 })
+    this.#joining.push({ slot, ...fields })
+    this.#scheduleSend()
+    return slot
+  }
+
+  leave(slot: number): void {
+    if (!this.#slots.delete(slot)) return
+    this.#leaving.push(slot)
+    this.#scheduleSend()
+  }
+
+  /** Call this when a member's queue has shrunk. */
+  onTaken(): void {
+    if (this.window.queuedBytes === this.suspendedBytes) this.window.size.emptied()
+    this.#returnCredit()
+  }
+
+  #returnCredit(): void {
+    if (this.#link === undefined || this.#sub === undefined) return
+    if (this.window.returnCredit(this.#link, this.#sub, this.suspendedBytes)) this.#grants++
+  }
+
+  #reset(link: Link | undefined): void {
+    this.#link = link
+    this.#sub = undefined
+    this.#isCreating = false
+    this.#slots.clear()
+    this.#joining = []
+    this.#leaving = []
+  }
+
+  #scheduleSend(): void {
+    if (this.#isSendScheduled) return
+    this.#isSendScheduled = true
+    queueMicrotask(() => {
+      this.#isSendScheduled = false
+      this.#send()
+    })
+  }
+
+  #send(): void {
+    const [link, sub, count] = [this.#link, this.#sub, this.#members.size]
+    if (count === 0) {
+      this.#cancelCheck?.()
+      this.#cancelCheck = undefined
+    }
+    if (link === undefined || this.#isCreating) return
+    if (count === 0) {
+      if (sub !== undefined && link === this.#connection.link) link.unsubscribe(sub)
+      this.#reset(undefined)
+      return
+    }
+    this.window.size.resize(this.#bounds)
+    const size = Math.min(rowsPerRequest, Math.ceil(link.limits.frameBytesMax / rowBytesMax / 2))
+    if (sub === undefined) this.#leaving = []
+    else while (this.#leaving.length > 0) link.removeSlots(sub, this.#leaving.splice(0, size))
+    this.#joining = this.#joining.filter(({ slot }) => this.#slots.has(slot))
+    while (this.#joining.length > 0 && !this.#isCreating)
+      void this.#request(link, this.#joining.splice(0, size))
+    this.#returnCredit()
+    this.#scheduleCheck()
+  }
+
+  get #bounds(): WindowBounds {
+    const count = this.#membersMax
+    const { bytesMin, bytesMax } = this.#boundsOf(count)
+    return { bytesMin: bytesMin * count, bytesMax: bytesMax * count }
+  }
+
+  /** Adds partitions to the subscription, or creates it. Never rejects. */
+  async #request(link: Link, partitions: readonly { readonly slot: number }[]): Promise<void> {
+    const options = { timeoutMs: this.#connection.requestTimeoutMs }
+    const fields: Frame = { partitions, codecs: [...supportedCodecs] }
+    const isFirst = this.#sub === undefined
+    try {
+      if (isFirst) {
+        this.#isCreating = true
+        fields['credit'] = this.window.begin(link)
+        if (this.#asOf !== undefined) fields['asOf'] = this.#asOf
+        const sink = (frame: Frame, bytes: number): void => this.#onPush(link, frame, bytes)
+        const sub = await link.open('subscribeMany', fields, sink, options)
+        if (link === this.#link) this.#sub = sub
+      } else await link.channel.request('subscribeMany', { sub: this.#sub, ...fields }, options)
+    } catch (error) {
+      for (const { slot } of partitions) {
+        const member = this.#slots.get(slot)?.member
+        // After a timeout, the request may still take effect.
+        this.leave(slot)
+        member?.onError(link, asLogloomError(error))
+      }
+    }
+    if (!isFirst || link !== this.#link) return
+    this.#isCreating = false
+    this.#send()
+  }
+
+  /** @throws BAD_FRAME if it exceeds the credit granted */
+  #onPush(link: Link, frame: Frame, messageBytes: number): void {
+    if (link !== this.#link || frame['op'] !== 'deliverMany') return
+    const deliveries = frame['deliveries'] as readonly Frame[]
+    const costs = deliveries.map(costOf)
+    checkMessageSize(costs, messageBytes)
+    const { credit } = this.window
+    deliveries.forEach((delivery, i) => {
+      const cost = costs[i] as PushCost
+      const slot = this.#slots.get(delivery['slot'] as number)
+      // Reads run concurrently, so each partition may overdraw the credit once.
+      if (slot !== undefined && cost.bytes > 0 && credit.bytes <= 0) {
+        if (slot.overdrawnAt === this.#grants) credit.spend(cost, slot.member.label)
+        slot.overdrawnAt = this.#grants
+      }
+      credit.add(-cost.bytes)
+      if (delivery['error'] === undefined) slot?.member.receive(delivery, cost)
+      else {
+        this.#slots.delete(delivery['slot'] as number)
+        slot?.member.onError(link, LogloomError.fromWire(delivery['error'] as WireError))
+      }
+    })
+    this.#returnCredit()
+    this.#scheduleCheck()
+  }
+
+  #scheduleCheck(): void {
+    const { clock, closedBy } = this.#connection
+    if (this.#cancelCheck || closedBy || this.window.queuedBytes === this.suspendedBytes) return
+    this.#cancelCheck = clock.schedule(checkMs, () => {
+      this.#cancelCheck = undefined
+      if (this.window.queuedBytes === this.suspendedBytes) return
+      this.#suspendBlocked(clock.nowMs() - checkMs)
+      // A slow application takes long for half a window. Until then, no other partition would get a record.
+      const [link, sub] = [this.#link, this.#sub]
+      if (link && sub !== undefined && this.window.returnAll(link, sub)) this.#grants++
+      this.#scheduleCheck()
+    })
+  }
+
+  #suspendBlocked(sinceMs: number): void {
+    const blocked = [...this.#members].filter(member => member.isBlocked(sinceMs))
+    // If all are blocked, none is waiting for the window.
+    if (blocked.length === this.#members.size) return
+    const windowBytes = Math.min(this.#bounds.bytesMin, this.window.size.bytes)
+    for (const member of blocked)
+      if (!member.isSuspended) member.suspend(windowBytes / 2 - this.suspendedBytes)
+  }
+}
