@@ -371,7 +371,8 @@ export class Consumer<V = string, K = string> {
     // Let running handlers and the loop body finish.
     await deadline.wait(Promise.all([this.#drained, this.#body.ended(hasTimeout)]), deadline.work)
     const all = [...this.#held.values()]
-    for (const held of all) held.abort.abort(closedError('consumer'))
+    const reason = closedError('consumer')
+    for (const held of all) held.abort.abort(reason)
     // Commit even if reading a partition failed. Partitions lost with the membership are no longer in the list.
     if (this.#settings.autoCommit) await deadline.wait(this.#committer.commitProcessed(all))
     await this.#member?.close(deadline)

@@ -51,6 +51,13 @@ export class PlannedRead {
     return bytes
   }
 
+  /** The size of the batches that come from the log. */
+  get loadedBytes(): number {
+    let bytes = 0
+    for (let i = 0; i < this.size; i++) if (!this.isCached(i)) bytes += this.entries.lengthOf(i)
+    return bytes
+  }
+
   /** Whether a batch is still being read from the log. */
   get isLoading(): boolean {
     return this.sources.findLastIndex(isPending) >= 0

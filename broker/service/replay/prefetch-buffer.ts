@@ -1,15 +1,25 @@
 // The batches of one partition that have been read ahead, with their index entries, in offset order. A read uses it as
 // its index cursor and as its cache. It is valid until the partition is trimmed, compacted or relocated.
 
-import { upperBound } from '../../../loglets/upper-bound.ts'
 import type { PlannedRead } from '../../engine/read/planned-read.ts'
+import type { IndexEntries } from '../../state/index/index-entries.ts'
 import type { TopicRegistry } from '../../state/topics/topic-registry.ts'
-import { endOf, type IndexEntry, type PartitionState } from '../../state/topics/topics.ts'
+import type { IndexEntry, PartitionState } from '../../state/topics/topics.ts'
 
 /** From this size on, a batch is worth a log read of its own. */
 export const largeBatchBytes = 16 << 10
 /** The memory of a buffered batch in addition to its bytes. */
 const batchOverheadBytes = 128
+
+/** The batches `[from, to)` of one scan. They have no objects, because minor GCs would copy each of them twice. */
+interface Run {
+  readonly entries: IndexEntries
+  from: number
+  readonly to: number
+  readonly block: ArrayBufferLike
+  /** Where each batch is in the block; -1 if it is cached or unreadable. */
+  readonly starts: readonly number[]
+}
 
 export class PrefetchBuffer {
   /** Bytes of batches. */
@@ -20,10 +30,8 @@ export class PrefetchBuffer {
   endsScan = false
   private readonly state: PartitionState
   private readonly changes: number
-  private readonly entries: IndexEntry[] = []
-  /** For each entry, the memory that holds its bytes, unless it is cached or unreadable, and their offset in it. */
-  private readonly blocks: (ArrayBufferLike | undefined)[] = []
-  private readonly starts: number[] = []
+  private readonly runs: Run[] = []
+  private count = 0
 
   constructor(state: PartitionState) {
     this.state = state
@@ -35,55 +43,63 @@ export class PrefetchBuffer {
   }
 
   get isEmpty(): boolean {
-    return this.entries.length === 0
+    return this.count === 0
   }
 
   get memoryBytes(): number {
-    return this.bytes + this.entries.length * batchOverheadBytes
+    return this.bytes + this.count * batchOverheadBytes
   }
 
   /** Appends the next batches. They are copied, because a view would retain the whole log read that it is part of. */
   add(read: PlannedRead): void {
-    const contents = Array.from({ length: read.size }, (_, i) => read.contentOf(i))
-    let size = 0
-    for (const content of contents) if (content instanceof Uint8Array) size += content.length
-    const block = Buffer.allocUnsafeSlow(size)
-    let start = 0
-    for (const [i, content] of contents.entries()) {
-      const entry = read.entries.entryOf(i)
-      const isRead = content instanceof Uint8Array && content.length === entry.length
-      this.entries.push(entry)
-      this.blocks.push(isRead ? block.buffer : undefined)
-      this.starts.push(start)
-      this.bytes += entry.length
-      this.end = endOf(entry)
-      this.endsScan = content === 'cached' || entry.length >= largeBatchBytes
+    const { entries, size } = read
+    if (size === 0) return
+    const block = Buffer.allocUnsafeSlow(read.loadedBytes)
+    const starts: number[] = []
+    let used = 0
+    for (let i = 0; i < size; i++) {
+      const content = read.contentOf(i)
+      const length = entries.lengthOf(i)
+      const isRead = content instanceof Uint8Array && content.length === length
+      starts.push(isRead ? used : -1)
+      this.bytes += length
       if (!isRead) continue
-      block.set(content, start)
-      start += content.length
+      block.set(content, used)
+      used += length
     }
+    this.runs.push({ entries, from: 0, to: size, block: block.buffer, starts })
+    this.count += size
+    this.end = entries.endOf(size - 1)
+    this.endsScan = read.isCached(size - 1) || entries.lengthOf(size - 1) >= largeBatchBytes
   }
 
   /** Like {@link IndexCursor.from}. */
   *from(topics: TopicRegistry, state: PartitionState, offset: number): Generator<IndexEntry> {
-    for (const entry of this.entries) if (endOf(entry) > offset) yield entry
+    for (const { entries, from, to } of this.runs)
+      for (let i = from; i < to; i++) if (entries.endOf(i) > offset) yield entries.entryOf(i)
     yield* topics.entriesFrom(state, Math.max(offset, this.end))
   }
 
   /** The bytes of an entry that {@link from} returned, if they are here. */
-  readonly bytesOf = (entry: IndexEntry): Uint8Array | undefined => {
-    const at = upperBound(this.entries, entry.base, baseOf) - 1
-    const block = this.entries[at] === entry ? this.blocks[at] : undefined
-    return block && new Uint8Array(block, this.starts[at], entry.length)
+  readonly bytesOf = ({ base, length }: IndexEntry): Uint8Array | undefined => {
+    for (const { block, entries, starts, to } of this.runs) {
+      if (base >= entries.endOf(to - 1)) continue
+      const i = entries.floor(base)
+      const start = entries.baseOf(i) === base ? (starts[i] as number) : -1
+      return start < 0 ? undefined : new Uint8Array(block, start, length)
+    }
+    return undefined
   }
 
   /** Drops the batches that end at or before `offset`. */
   dropBefore(offset: number): void {
-    const count = upperBound(this.entries, offset, endOf)
-    for (const { length } of this.entries.splice(0, count)) this.bytes -= length
-    this.blocks.splice(0, count)
-    this.starts.splice(0, count)
+    for (let run = this.runs[0]; run !== undefined; run = this.runs[0]) {
+      for (; run.from < run.to; run.from++) {
+        if (run.entries.endOf(run.from) > offset) return
+        this.bytes -= run.entries.lengthOf(run.from)
+        this.count--
+      }
+      this.runs.shift()
+    }
   }
 }
-
-const baseOf = ({ base }: IndexEntry): number => base
