@@ -22,6 +22,8 @@ export const wireLimits = {
   replyElementsMax: 1_000_000,
   /** In-flight batches per lane. The broker remembers the same number of outcomes for deduplication. */
   producerInFlightMax: 5,
+  /** Batches in one `produceMany`. The broker validates them without yielding. */
+  batchesPerProduceMax: 256,
   /** How long a new connection may take to send its first frame. */
   helloTimeoutMs: 4500,
   /** Interval between the broker's WebSocket pings. A peer that has not responded by the next ping is disconnected. */

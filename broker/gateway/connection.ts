@@ -20,7 +20,7 @@ import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
-import { RequestPipeline, toClientError } from '../service/request-pipeline.ts'
+import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { helloReply } from './hello.ts'
@@ -28,6 +28,7 @@ import { InboundFlow, type MessageHandler } from './inbound.ts'
 import type { SessionOperation } from './operations.ts'
 import { Output } from './output.ts'
 import { preserveByteStrings } from './parse/byte-strings.ts'
+import { runProduceMany } from './produce-many.ts'
 import { Session, type SessionConnection } from './session.ts'
 import { SocketMonitor } from './socket-monitor.ts'
 import { credit } from './subscribe.ts'
@@ -298,7 +299,7 @@ export class Connection
       checkAcks(acks)
       return operation.parse(frame)
     }
-    pipeline.run({ op: String(op), operation, parse, bytes }, ({ reply, error, throttleMs }) => {
+    const respond = ({ reply, error, throttleMs }: Outcome): void => {
       const response = {
         id,
         ...(error === undefined ? reply : { error: error.toWire() }),
@@ -314,7 +315,10 @@ export class Connection
       }
       if (sent === undefined) finish()
       else void sent.then(finish)
-    })
+    }
+    const request = { op: String(op), operation, parse, bytes }
+    if (op === 'produceMany') runProduceMany(pipeline, this.inbound, request, respond)
+    else pipeline.run(request, respond)
     this.inbound.pauseIfFull()
   }
 

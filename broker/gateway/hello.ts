@@ -12,6 +12,8 @@ import type { Principal } from '../security/principal.ts'
 import type { BrokerAddress, GatewayContext } from '../service/context.ts'
 
 const protocolVersions = [1]
+/** The operations that older brokers lack, and that a client may use only if they are announced. */
+const features = ['produceMany']
 const clientNameLengthMax = 100
 
 /** What a client says about itself. */
@@ -78,6 +80,7 @@ export function helloReply(context: GatewayContext, principal: Principal): Frame
     serverId,
     version,
     codecs: [...supportedCodecs],
+    features,
     ...(brokers.length > 0 ? { brokers } : {}),
     limits: {
       frameBytesMax,

@@ -145,13 +145,13 @@ export class InboundFlow {
     this.resumeIfPossible()
   }
 
-  onRequestStart(bytes: number): void {
-    this.requests++
+  onRequestStart(bytes: number, requests = 1): void {
+    this.requests += requests
     this.bytes += bytes
   }
 
-  onRequestEnd(bytes: number): void {
-    this.requests--
+  onRequestEnd(bytes: number, requests = 1): void {
+    this.requests -= requests
     this.bytes -= bytes
   }
 

@@ -7,6 +7,7 @@ import { anyPrincipal, topic } from '../service/permissions.ts'
 import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
 import { credentialOf } from './hello.ts'
 import { parsers } from './parse/parsers.ts'
+import { parseProduceMany } from './produce-many.ts'
 import type { Session } from './session.ts'
 import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subscribe.ts'
 
@@ -44,6 +45,8 @@ export const operations: ReadonlyMap<string, SessionOperation> = new Map([
       hasByteStrings: ({ records }) => records !== undefined,
     },
   ],
+  // The parser returns one `produce` request per batch, and the rest handles each of them.
+  ['produceMany', { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation],
   [
     'subscribe',
     withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),

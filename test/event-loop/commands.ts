@@ -1,7 +1,7 @@
 // The largest allowed request of each operation, on a broker with a large state. An operation without a case fails the
 // test.
 
-import { encodeBatch } from '../../wire/index.ts'
+import { encodeBatch, wireLimits } from '../../wire/index.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
 import type { World } from './world.ts'
 
@@ -36,6 +36,12 @@ const manyRecords = (count: number, key: string | null): Uint8Array =>
     { now: 1 },
   )
 
+function joinedBatches(topic: string, records: number): Frame {
+  const batch = manyRecords(records, null)
+  const to = Array.from({ length: wireLimits.batchesPerProduceMax }, (_, partition) => partition)
+  return { topics: [{ topic, to }], batches: Buffer.concat(to.map(() => batch)) }
+}
+
 /** A topic with many small batches. */
 async function deep(world: World): Promise<{ readonly topic: string; readonly topicId: number }> {
   const topic = world.name('deep')
@@ -65,6 +71,10 @@ async function holding(world: World): Promise<{ readonly group: string; readonly
 }
 
 export const commands: Readonly<Record<string, readonly Case[]>> = {
+  produceMany: [
+    { what: 'many batches', fields: () => joinedBatches('wide', 1000) },
+    { what: 'many rejected batches', fields: () => joinedBatches('not a name', 1) },
+  ],
   produce: [
     {
       what: 'a batch of many records',

@@ -2,6 +2,7 @@
 // are not matched to operations, because the broker ignores unknown fields.
 
 import { encodeBatch } from '../../wire/batches/batch.ts'
+import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { MsgpackGenerator } from './msgpack-generator.ts'
 import type { FuzzRandom } from './random.ts'
 
@@ -244,6 +245,31 @@ const sqlFields: Readonly<Record<string, Field>> = {
 
 export const sqlOperations: readonly string[] = ['sql', 'sqlFetch', 'sqlClose']
 
+/** Usually as many batches as partitions are listed, since other requests are rejected by the parser. */
+function produceManyFields(random: FuzzRandom): Readonly<Record<string, Field>> {
+  const counts = Array.from({ length: 1 + random.below(3) }, () => random.size(8))
+  const total = counts.reduce((sum, count) => sum + count, random.oneIn(10) ? 1 : 0)
+  const batches = joinBytes(Array.from({ length: total }, () => random.pick(samples))).slice()
+  if (total > 0 && random.oneIn(4)) batches[random.below(batches.length)] = random.u32()
+  const topics: Field = generator => {
+    generator.array(counts.length)
+    for (const count of counts) {
+      const to: Field = () => {
+        generator.array(count)
+        for (let i = 0; i < count; i++) valueOf(partition, generator, random)
+      }
+      const partitions = mostlyNil(number(0, 1, 3))
+      const row = { topic, to, partitions, expect: mostlyNil(mapOf({ offset })) }
+      generator.map(Object.keys(row).length)
+      for (const [name, field] of Object.entries(row)) {
+        generator.text(name)
+        valueOf(field, generator, random)
+      }
+    }
+  }
+  return { topics, batches: generator => generator.binary(batches), acks: fields['acks'] as Field }
+}
+
 let generator: MsgpackGenerator | undefined
 
 /** A request for one of the operations; valid until the next call. */
@@ -255,7 +281,9 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
     ? tableFields
     : sqlOperations.includes(operation)
       ? sqlFields
-      : fields
+      : operation === 'produceMany'
+        ? produceManyFields(random)
+        : fields
   const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)

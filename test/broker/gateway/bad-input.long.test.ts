@@ -77,6 +77,7 @@ function restoredItems(): Uint8Array {
 /** A valid request for each operation that has fields. Tests replace one field at a time. */
 const valid: Readonly<Record<string, () => Frame>> = {
   produce: () => ({ topic: 'bad', partition: 0, batch: rawBatch([{ value: 'v' }]) }),
+  produceMany: () => ({ topics: [{ topic: 'bad', to: [0] }], batches: rawBatch([{ value: 'v' }]) }),
   publish: () => ({ records: [{ topic: 'bad', value: 'v' }] }),
   initProducer: () => ({ producerId: 1, producerEpoch: 0 }),
   fetch: () => ({ topic: 'bad', partition: 0, from: 'beginning', maxWaitMs: 0 }),
@@ -168,6 +169,7 @@ const valid: Readonly<Record<string, () => Frame>> = {
 
 const required: Readonly<Record<string, readonly string[]>> = {
   produce: ['topic', 'partition', 'batch'],
+  produceMany: ['topics', 'batches'],
   publish: ['records'],
   initProducer: [],
   fetch: ['topic', 'partition', 'from'],
@@ -246,6 +248,7 @@ const required: Readonly<Record<string, readonly string[]>> = {
 /** Optional fields, which must have the right type if present. */
 const optional: Readonly<Record<string, readonly string[]>> = {
   produce: ['expect', 'acks', 'partitions'],
+  produceMany: ['acks'],
   publish: ['expect', 'acks', 'producer'],
   initProducer: ['producerId', 'producerEpoch'],
   fetch: ['maxBytes', 'minBytes', 'maxWaitMs', 'format', 'codecs', 'asOf'],
@@ -643,6 +646,7 @@ describe('a thousand random messages', () => {
     const any = rawBatch([{ value: 'v' }])
     const fields: Readonly<Record<string, Frame>> = {
       produce: { topic: 'any', partition: 0, batch: any },
+      produceMany: { topics: [{ topic: 'any', to: [0] }], batches: any },
       publish: { records: [{ topic: 'any', value: 'v' }] },
     }
     const seeds = [...operations.keys()]

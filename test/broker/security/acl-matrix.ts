@@ -1,7 +1,7 @@
 // Runs the cells of the ACL matrix over real sockets against a broker that requires authentication. A denied request
 // must have no side effects: the hash of the replicated state stays the same.
 
-import { RawClient, type WireError } from '../gateway/raw-client.ts'
+import { type Frame, RawClient, type WireError } from '../gateway/raw-client.ts'
 import { alice, type Cell, cellsOf, type Names, type Row, type ScopeGrant } from './acl-rows.ts'
 import { SecureBroker } from './secure-broker.ts'
 
@@ -96,7 +96,8 @@ export class AclMatrix {
     for (const principal of [alice, 'User:bob', 'User:*'])
       await this.admin.call('deleteAcls', { filter: { principal } })
     this.counts.attempted++
-    const error = reply['error'] as WireError | undefined
+    const [result = reply] = row.op === 'produceMany' ? (reply['results'] as Frame[]) : []
+    const error = result['error'] as WireError | undefined
     if (allowed) {
       this.counts.allowed++
       const isPast = error === undefined || row.may?.includes(error.code) === true

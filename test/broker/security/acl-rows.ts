@@ -78,6 +78,20 @@ export const rows: readonly Row[] = [
     ],
     fields: n => ({ topic: n.topic, partition: 0, batch }),
   },
+  {
+    op: 'produceMany',
+    needs: topic('write'),
+    fields: n => ({ topics: [{ topic: n.topic, to: [0] }], batches: batch }),
+  },
+  {
+    op: 'produceMany',
+    given: 'no topic',
+    needs: n => [
+      ['topic', n.topic, 'write'],
+      ['topic', n.topic, 'create'],
+    ],
+    fields: n => ({ topics: [{ topic: n.topic, to: [0] }], batches: batch }),
+  },
   { op: 'publish', needs: topic('write'), fields: n => ({ records: [record(n)] }) },
   {
     op: 'publish',

@@ -207,7 +207,8 @@ class Fixture {
 function idOf(bytes: Uint8Array): number | undefined {
   try {
     const { id, op, acks } = unpackFrame(bytes)
-    const isSilent = op === 'credit' || ((op === 'produce' || op === 'publish') && acks === 0)
+    const isWrite = op === 'produce' || op === 'produceMany' || op === 'publish'
+    const isSilent = op === 'credit' || (isWrite && acks === 0)
     if (isSilent || typeof id !== 'number' || !Number.isSafeInteger(id) || id < 1) return undefined
     return id
   } catch {

@@ -5,9 +5,11 @@
 
 import { decodeBatchSync } from '../../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../../wire/batches/batch-builder.ts'
+import { joinBytes } from '../../../wire/bytes/join-bytes.ts'
+import { LogloomError } from '../../../wire/errors.ts'
 import { check, checkEqual } from './checks.ts'
 import type { Item, PlainRecord, TopicPartition } from './responses.ts'
-import { repeat, ServiceClient } from './service-client.ts'
+import { repeat, ServiceClient, writeErrors } from './service-client.ts'
 import type { ServiceCluster } from './service-cluster.ts'
 
 export interface TextRecord {
@@ -55,7 +57,11 @@ export class RecordModel {
 
   /** Runs the writers until the heal. */
   async write(pauseMsMax: number): Promise<void> {
-    await Promise.all([this.produce(pauseMsMax), this.publish(pauseMsMax)])
+    await Promise.all([
+      this.produce(pauseMsMax),
+      this.produceMany(pauseMsMax),
+      this.publish(pauseMsMax),
+    ])
     this.isComplete = true
   }
 
@@ -118,6 +124,55 @@ export class RecordModel {
       sequences.set(partition, baseSequence + records.length)
       for (const [i, record] of records.entries()) {
         this.add(partition, { ...record, offset: offset + i, lsn })
+      }
+    })
+  }
+
+  /** Resends only the batches that failed. A lane may have several batches in one request. */
+  private async produceMany(pauseMsMax: number): Promise<void> {
+    const { cluster } = this
+    const client = new ServiceClient(cluster)
+    const sequences = new Map<TopicPartition, number>()
+    await repeat(cluster, 3 * pauseMsMax, async () => {
+      const identity = await client.identity()
+      let unacked = Array.from({ length: 1 + cluster.rng.int(4) }, () => {
+        const partition = cluster.rng.pick(this.partitions)
+        const records = this.newRecords()
+        const baseSequence = sequences.get(partition) ?? 0
+        sequences.set(partition, baseSequence + records.length)
+        return {
+          partition,
+          records,
+          batch: builderOf(records).build({ ...identity, baseSequence }),
+        }
+      })
+      for (;;) {
+        const { offsets, results } = await client.write('produceMany', {
+          topics: unacked.map(({ partition: { topic, partition } }) => ({
+            topic,
+            to: [partition],
+          })),
+          batches: joinBytes(unacked.map(({ batch }) => batch)),
+        })
+        const failed = new Set<TopicPartition>()
+        unacked = unacked.filter(({ partition, records }, at) => {
+          const { lsn = -1, error } = results.findLast(({ from }) => from <= at) ?? {}
+          if (error === undefined) {
+            for (const [i, record] of records.entries())
+              this.add(partition, { ...record, offset: (offsets[at] ?? -1) + i, lsn })
+            return false
+          }
+          const later = failed.has(partition) ? (['OUT_OF_ORDER_SEQUENCE'] as const) : []
+          cluster.strict.expect(
+            'produceMany',
+            [...writeErrors, ...later],
+            LogloomError.fromWire(error),
+          )
+          failed.add(partition)
+          return true
+        })
+        if (unacked.length === 0) return
+        await cluster.clock.sleep(100)
       }
     })
   }

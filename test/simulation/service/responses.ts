@@ -1,5 +1,6 @@
 // The protocol's response types, with the fields that the SDK's types leave open or lack.
 
+import type { WireError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { Responses } from '../../../wire/responses/responses.ts'
 
@@ -27,6 +28,7 @@ export type Assignment = {
 type SignedCheckpoint = { checkpoint: string; key: string; end: number }
 
 interface Refined {
+  produceMany: { offsets: number[]; results: { from: number; lsn: number; error?: WireError }[] }
   fetch: { items: Item[]; next: number; end: number }
   subscribe: { sub: number; offset: number }
   searchRecords: {
