@@ -67,6 +67,8 @@ export class Link {
   readonly serverId: string
   readonly version: string
   readonly limits: BrokerLimits
+  /** The optional operations that the broker announced. */
+  readonly features: ReadonlySet<string>
   /** URLs of the other brokers of the same log, as last advertised. */
   brokers: readonly string[]
   /** The credential's lifetime in ms from the handshake, or undefined if it never expires. */
@@ -81,6 +83,8 @@ export class Link {
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
+    const { features } = hello
+    this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
     this.brokers = advertisedUrls(hello['brokers'])
     this.credentialMs = credentialMs((hello['auth'] ?? {}) as Frame)
     const limits = (hello['limits'] ?? {}) as { readonly [key: string]: unknown }

@@ -206,7 +206,8 @@ function itemsEnd(frame: Frame): number {
   return from
 }
 
-function wireErrorOf(frame: Frame): WireError {
+/** The `error` field of a frame. @throws BAD_FRAME */
+export function wireErrorOf(frame: Frame): WireError {
   const error = frame['error'] as Partial<WireError> | null | undefined
   const isError = typeof error?.code === 'string' && typeof error.message === 'string'
   if (!isError) throw badField('error', 'an error with code and message')

@@ -3,7 +3,13 @@
 // A batch opened at time t is released by the first timer at or after t + lingerMs. With lingerMs = 0, or while
 // lingering is suspended, it is released in a microtask, so records added together are still batched together. All
 // batches linger equally long, so they become due in FIFO order.
+//
+// Unless the application sets `lingerMs`, that time is only an upper bound: as in Nagle's algorithm, batches are also
+// released at the end of the event loop iteration in which no request is in flight. This stops while acks are slow, as
+// on a distant link or S3. There it would save little time, but a record that left early would cost one more request,
+// and could make the next records wait for a second write.
 
+import { nextLoopIteration } from '#platform'
 import type { ClientClock } from '../base/clock.ts'
 import type { OutgoingBatch } from './outgoing-batch.ts'
 import type { PartitionLane } from './partition-lane.ts'
@@ -14,6 +20,12 @@ interface Lingering {
   readonly dueMs: number
 }
 
+/** Acks are slow if their smoothed latency is above this, which is twice the default `lingerMs`. */
+const slowMs = 10
+/** With this bound and weight, one outlier cannot make fast acks count as slow. */
+const sampleMsMax = 30
+const sampleWeight = 0.25
+
 export class Linger {
   readonly #lingerMs: number
   readonly #clock: ClientClock
@@ -22,16 +34,47 @@ export class Linger {
   #cancel: (() => void) | undefined
   #suspensions = 0
   #releasing = false
+  readonly #requests: { readonly inFlight: number } | undefined
+  #latencyMs: number | undefined
+  #isCheckScheduled = false
 
-  constructor(lingerMs: number, clock: ClientClock) {
+  /** Without `requests`, every batch lingers for the full time. */
+  constructor(lingerMs: number, clock: ClientClock, requests?: { readonly inFlight: number }) {
+    this.#requests = requests
     this.#lingerMs = lingerMs
     this.#clock = clock
   }
 
   add(lane: PartitionLane, batch: OutgoingBatch): void {
     this.#waiting.push({ lane, batch, dueMs: this.#clock.nowMs() + this.#lingerMs })
-    if (!this.#armed) this.#arm(this.#lingerMs)
+    if (this.#isIdle) this.#checkSoon()
+    else if (!this.#armed) this.#arm(this.#lingerMs)
     if (this.#suspensions > 0) this.#releaseSoon()
+  }
+
+  /** Call this when a request has completed, with its latency if it got a response. */
+  onCompleted(latencyMs: number | undefined): void {
+    if (latencyMs !== undefined) {
+      const sampleMs = Math.min(latencyMs, sampleMsMax)
+      this.#latencyMs ??= sampleMs
+      this.#latencyMs += (sampleMs - this.#latencyMs) * sampleWeight
+    }
+    if (this.#waiting.length > 0 && this.#isIdle) this.#checkSoon()
+  }
+
+  get #isIdle(): boolean {
+    return this.#requests?.inFlight === 0 && (this.#latencyMs ?? 0) <= slowMs
+  }
+
+  /** Waits for the end of the iteration, so that callers who were woken by the same ack share a request. */
+  #checkSoon(): void {
+    if (this.#isCheckScheduled) return
+    this.#isCheckScheduled = true
+    void nextLoopIteration().then(() => {
+      this.#isCheckScheduled = false
+      if (this.#isIdle) this.releaseAll()
+      else if (!this.#armed) this.#releaseDue()
+    })
   }
 
   /** Releases all open batches now, and new ones in a microtask. @returns a function that resumes lingering */

@@ -14,17 +14,16 @@ import {
   type RecordInput,
   stampProducer,
 } from '../../wire/index.ts'
-import { type ClientClock, sleep } from '../base/clock.ts'
 import type { Lsn, Offset, TopicPartition } from '../base/positions.ts'
 import { type BatchSlot, Outcome, sealedAndRetriedOf } from '../base/records.ts'
 import type { Link } from '../connection/link.ts'
 import type { LaneItem, Stamp } from './lane.ts'
+import type { ProduceSender } from './produce-sender.ts'
 
 /** A batch's destination and request settings. */
 export interface BatchRoute extends TopicPartition {
   readonly acks: number
-  readonly requestTimeoutMs: number
-  readonly clock: ClientClock
+  readonly sender: Pick<ProduceSender, 'send'>
 }
 
 /** Preconditions and deadline of a batch. */
@@ -38,9 +37,6 @@ export interface BatchConditions {
   readonly partitions?: number | undefined
   readonly deadlineMs?: number | undefined
 }
-
-/** The only flow control with `acks: 0`: sends wait while the socket buffers more than this. */
-const unackedBufferBytesMax = 1 << 20
 
 export class OutgoingBatch implements LaneItem {
   readonly outcome = new Outcome()
@@ -155,7 +151,7 @@ export class OutgoingBatch implements LaneItem {
   }
 
   transmit(link: Link, stamp: Stamp | undefined): Promise<Frame> {
-    const { topic, partition, acks, requestTimeoutMs } = this.route
+    const { topic, partition, acks, sender } = this.route
     let batch = this.#bytes as Uint8Array
     if (stamp && !isSameStamp(stamp, this.#stamped)) {
       // An earlier attempt may still be in a socket's send buffer, so stamp a copy.
@@ -164,19 +160,11 @@ export class OutgoingBatch implements LaneItem {
       stampProducer(batch, { producerId, producerEpoch, baseSequence: sequence })
       this.#stamped = stamp
     }
-    const fields: Frame = { topic, partition, batch, acks }
-    const { expectOffset, partitions } = this.conditions
-    if (expectOffset !== undefined) fields['expect'] = { offset: expectOffset }
     // With `acks: 0` a rejection would go unnoticed, and keyless records need no ordering.
-    if (partitions !== undefined && this.#hasKeys && acks !== 0) fields['partitions'] = partitions
+    const partitions = this.#hasKeys && acks !== 0 ? this.conditions.partitions : undefined
+    const { expectOffset } = this.conditions
     this.#attempts++
-    if (acks !== 0)
-      return link.channel.request('produce', fields, {
-        timeoutMs: requestTimeoutMs,
-        zeroCopyField: 'batch',
-      })
-    link.channel.send({ op: 'produce', id: 0, ...fields })
-    return drained(link, this.route.clock)
+    return sender.send(link, { topic, partition, batch, partitions, expectOffset })
   }
 
   /** The records of a closed batch. */
@@ -229,11 +217,4 @@ function isSameStamp(a: Stamp, b: Stamp | undefined): boolean {
     a.producerId === b.producerId &&
     a.producerEpoch === b.producerEpoch
   )
-}
-
-/** Resolves once the socket's buffer has mostly drained. Browsers have no event for that, so this polls. */
-async function drained(link: Link, clock: ClientClock): Promise<Frame> {
-  const { channel } = link
-  while (channel.bufferedAmount > unackedBufferBytesMax && !channel.isClosed) await sleep(clock, 2)
-  return {}
 }

@@ -1,6 +1,6 @@
 // Producer options and their defaults. The names are Kafka's, in camelCase.
 //
-// The defaults follow Kafka 4 (KIP-1030): a 5 ms linger, idempotence, and `acks: 'all'`.
+// The defaults follow Kafka 4 (KIP-1030): a linger of up to 5 ms, idempotence, and `acks: 'all'`.
 
 import { type Codec, LogloomError, supportedCodecs } from '../../wire/index.ts'
 import type { KnownOptions } from '../base/check-options.ts'
@@ -17,7 +17,10 @@ export type Partitioner = (topic: string, key: Uint8Array | null, partitions: nu
 export interface ProducerOptions {
   /** When a record counts as written. With 0 there is no response, so losses are silent. Default: `'all'`. */
   readonly acks?: 'all' | -1 | 0 | 1
-  /** How long a batch waits for more records, in ms. Default: 5. */
+  /**
+   * How long a batch waits for more records, in ms. By default it waits for at most 5 ms, and not at all if no request
+   * is in flight and acks take at most 10 ms.
+   */
   readonly lingerMs?: number
   /** A batch is sent without lingering once it reaches this size in bytes. Default: 65536. */
   readonly batchSize?: number

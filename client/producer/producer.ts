@@ -41,6 +41,7 @@ import { Lane } from './lane.ts'
 import { Linger } from './linger.ts'
 import type { BatchConditions, OutgoingBatch } from './outgoing-batch.ts'
 import { PartitionLane, type PartitionLaneOwner } from './partition-lane.ts'
+import { ProduceSender } from './produce-sender.ts'
 import { ProducerIdSource } from './producer-id.ts'
 import {
   type BatchEntry,
@@ -74,6 +75,7 @@ export class Producer {
   readonly #ids: ProducerIdSource | undefined
   readonly #window: SendWindow
   readonly #linger: Linger
+  readonly #sender: ProduceSender
   readonly #routes = new Map<string, TopicRoute>()
   readonly #unsettled = new Set<OutgoingBatch>()
   readonly #owner: PartitionLaneOwner
@@ -106,15 +108,23 @@ export class Producer {
     this.#metadata = metadata
     this.#settings = producerSettings(options, defaults.deliveryTimeoutMs)
     this.#onClosed = defaults.onClosed
-    const { clock } = connection
-    const { maxInflightBytes, maxBlockMs, lingerMs } = this.#settings
+    const { clock, requestTimeoutMs } = connection
+    const { acks, maxInflightBytes, maxBlockMs, lingerMs } = this.#settings
     this.#ids = this.#settings.idempotent
       ? new ProducerIdSource(connection, options.transactionalId)
       : undefined
     this.#window = new SendWindow(maxInflightBytes, maxBlockMs, clock, () =>
       this.#releaseIfStalled(),
     )
-    this.#linger = new Linger(lingerMs, clock)
+    this.#sender = new ProduceSender({
+      acks,
+      requestTimeoutMs,
+      clock,
+      onCompleted: latencyMs => this.#linger.onCompleted(latencyMs),
+    })
+    // Without acks, neither the requests in flight nor the latency are known.
+    const isAdaptive = options.lingerMs === undefined && acks !== 0
+    this.#linger = new Linger(lingerMs, clock, isAdaptive ? this.#sender : undefined)
     this.#owner = this.#laneOwner()
     this.#stopListening = connection.onLink(link => {
       if (link) for (const lane of this.#lanes()) lane.lane.pump()
@@ -606,8 +616,7 @@ export class Producer {
         throw new LogloomError('UNKNOWN_PARTITION', message)
       }
       const { acks } = this.#settings
-      const { clock, requestTimeoutMs } = this.#connection
-      const key = { topic: route.name, partition, acks, requestTimeoutMs, clock }
+      const key = { topic: route.name, partition, acks, sender: this.#sender }
       const sequenced = new Lane(this.#connection, this.#ids, `${route.name}-${partition}`)
       lane = new PartitionLane(key, sequenced, this.#owner)
       route.lanes[partition] = lane

@@ -46,8 +46,8 @@ const fixedParts: TestList = {
         remote-checkpoints repair/generated rotating storage-processes storage-secrets two-disks
         lost-log-dirs unreachable`,
       'broker/start': 'backend-outage log-dirs move-cluster move-standalone ownership read-only',
-      upgrade:
-        'block-loglets checkpoints downgrade feature-gates index-migration node-removal security-snapshots',
+      upgrade: `block-loglets checkpoints downgrade feature-gates index-migration node-removal
+        produce-many security-snapshots`,
     }),
   },
   applications: {

@@ -1,10 +1,11 @@
 // An in-memory fake broker for SDK tests. It serves sections 1 to 6 of docs/protocol.md on a real socket, and injects
-// the fault that `plan` chooses for each request.
+// the fault that `plan` chooses for each request. Each batch of a `produceMany` is a `produce` with its own fault.
 
 import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { freePort } from '../../bench/free-port.ts'
+import { parseProduceMany } from '../../broker/gateway/produce-many.ts'
 import { type Frame, LogloomError, packFrame, unpackFrame, wireLimits } from '../../wire/index.ts'
 import { createSocketServer, type ServerSocket } from '../../wire/transport/server.ts'
 import { FakeLog, type Identity } from './fake-log.ts'
@@ -43,6 +44,8 @@ class Peer {
   readonly socket: ServerSocket
   readonly subscriptions = new Map<number, Subscription>()
   readonly held: Frame[] = []
+  /** Receivers of the responses for the batches of a `produceMany`, by a made-up request id. */
+  readonly parts = new Map<unknown, (response: Frame) => void>()
   greeted = false
   gone = false
   subs = 1
@@ -52,7 +55,9 @@ class Peer {
   }
 
   send(frame: Frame): void {
-    if (!this.gone) this.socket.send(packFrame(frame))
+    const collect = this.parts.get(frame['id'])
+    if (collect) collect(frame)
+    else if (!this.gone) this.socket.send(packFrame(frame))
   }
 }
 
@@ -64,6 +69,8 @@ export class FakeBroker {
   deliverBytesMax = 64 << 10
   /** The credit limit per subscription, announced in hello. */
   creditBytesMax = 1 << 24
+  /** The optional operations, announced in hello. */
+  features = ['produceMany']
   /** Requests seen, by op. */
   readonly seen = new Map<string, number>()
   /** Bytes pushed to subscriptions so far. */
@@ -169,16 +176,38 @@ export class FakeBroker {
         serverId: 'fake',
         version: '0',
         codecs: [],
+        features: this.features,
         limits,
       })
       return
     }
     if (!peer.greeted) throw new Error(`the first frame was ${op}`)
     this.seen.set(op, this.count(op) + 1)
+    if (op === 'produceMany' && this.features.includes(op)) {
+      this.#produceMany(peer, frame)
+      return
+    }
     const held = peer.held.splice(0)
     this.#obey(peer, frame, op === 'ping' ? 'serve' : this.plan(op, frame))
     for (const respond of held) peer.send(respond)
     if (!peer.gone) for (const copy of this.#copies.splice(0)) this.#response(peer, copy)
+  }
+
+  #produceMany(peer: Peer, frame: Frame): void {
+    const { id, acks } = frame
+    const requests = parseProduceMany(frame)
+    const results: Frame[] = []
+    let pending = requests.length
+    for (const [from, { expect: _, ...request }] of requests.entries()) {
+      const part = `${String(id)}/${from}`
+      peer.parts.set(part, response => {
+        peer.parts.delete(part)
+        results[from] = { ...response, from }
+        if (--pending > 0) return
+        peer.send({ id, offsets: results.map(({ offset }) => offset ?? -1), results })
+      })
+      if (!peer.gone) this.#receive(peer, { op: 'produce', id: part, acks, ...request })
+    }
   }
 
   #obey(peer: Peer, frame: Frame, fault: Fault): void {

@@ -1,9 +1,9 @@
 // A batch's buffer is sent without copying, so it must not be modified while an attempt may still be in a socket.
 
 import { expect, it } from 'vitest'
-import { systemClock } from '../../../client/base/clock.ts'
 import type { Link } from '../../../client/connection/link.ts'
 import { OutgoingBatch } from '../../../client/producer/outgoing-batch.ts'
+import type { ProduceFields } from '../../../client/producer/produce-sender.ts'
 import { BatchBuilder, type Codec, type Frame } from '../../../wire/index.ts'
 
 function batchAndSpares(codec: Codec = 'none'): {
@@ -17,8 +17,12 @@ function batchAndSpares(codec: Codec = 'none'): {
   const spares: Uint8Array[] = []
   const sent: Uint8Array[] = []
   const nothing = (): void => {}
+  const send = (_link: Link, fields: ProduceFields): Promise<Frame> => {
+    sent.push(fields.batch)
+    return new Promise(nothing)
+  }
   const batch = new OutgoingBatch(
-    { topic: 't', partition: 0, acks: 1, requestTimeoutMs: 1000, clock: systemClock },
+    { topic: 't', partition: 0, acks: 1, sender: { send } },
     60_000,
     {
       settled: nothing,
@@ -30,11 +34,7 @@ function batchAndSpares(codec: Codec = 'none'): {
   )
   batch.tryAppend({ value: 'x'.repeat(10_000) })
   const ready = new Promise<void>(resolve => batch.close(codec, resolve))
-  const request = (_op: string, fields: Frame): Promise<Frame> => {
-    sent.push(fields['batch'] as Uint8Array)
-    return new Promise(nothing)
-  }
-  return { batch, spares, sent, link: { channel: { request } } as unknown as Link, ready }
+  return { batch, spares, sent, link: {} as Link, ready }
 }
 
 const stamp = (sequence: number) => ({ producerId: 1, producerEpoch: 0, sequence })

@@ -348,7 +348,8 @@ describe('producing', () => {
     const old = client.producer({ batchSize: 1, deliveryTimeoutMs: 100 })
     const first = old.enqueue('t', { value: 'a' })
     const second = old.enqueue('t', { value: 'b' })
-    const third = old.enqueue('t', { value: 'c' })
+    // It is too large to share a request, and so a response, with the others.
+    const third = old.enqueue('t', { value: 'c'.repeat(20_000) })
     const results = await Promise.allSettled([first.acked, second.acked, third.acked])
     const codes = results.map(result =>
       result.status === 'fulfilled' ? 'acked' : (result.reason as { code: string }).code,
