@@ -68,6 +68,7 @@ export class Link {
   readonly serverId: string
   readonly version: string
   readonly limits: BrokerLimits
+  /** The optional operations that the broker announced. */
   readonly features: ReadonlySet<string>
   /** URLs of the other brokers of the same log, as last advertised. */
   brokers: readonly string[]
@@ -83,7 +84,8 @@ export class Link {
     this.#pushes = pushes
     this.serverId = stringOf(hello['serverId'])
     this.version = stringOf(hello['version'])
-    this.features = new Set(Array.isArray(hello['features']) ? hello['features'] : [])
+    const { features } = hello
+    this.features = new Set(Array.isArray(features) ? (features as string[]) : [])
     this.brokers = advertisedUrls(hello['brokers'])
     this.credentialMs = credentialMs((hello['auth'] ?? {}) as Frame)
     const limits = (hello['limits'] ?? {}) as { readonly [key: string]: unknown }
