@@ -5,6 +5,7 @@
 // credit is left beyond what the reads in flight have reserved, so each partition overdraws the credit at most once
 // before it is positive again. Idle partitions cost no time.
 
+import { sliceClock } from '../../wire/async/time-slice.ts'
 import { packDeliveryHeader } from '../../wire/batches/batch-items.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { arrayHeader, type Frame, packField, packFramePrefix } from '../../wire/frames/frame.ts'
@@ -19,6 +20,7 @@ import type { Receiver } from './subscription.ts'
 const frameBytesSoftMax = 64 << 10
 /** Bounds the frames of deliveries that cost no credit. */
 const deliveriesPerFrameMax = 1024
+const tailReadBytesMin = 4096
 
 /** A partition of the set. */
 export interface Member {
@@ -41,7 +43,7 @@ export class SubscriptionSet implements PushSource {
   private readonly members = new Map<number, Member>()
   /** The members that may have something to push, longest-waiting first. */
   private readonly ready = new Set<Member>()
-  /** Members that catch up, and that wait because the connection has too many reads in flight. */
+  /** Members that catch up, and that wait because too many reads are in flight. */
   private readonly deferred = new Set<Member>()
   private deliveries: Delivery[] = []
   private deliveryBytes = 0
@@ -147,12 +149,13 @@ export class SubscriptionSet implements PushSource {
 
   pump(): void {
     const { pushes } = this.receiver
-    const deadline = this.context.broker.clock.now() + pumpMsMax
+    const deadline = sliceClock.now() + pumpMsMax
     const isInTime = this.serve(this.deferred, deadline) && this.serve(this.ready, deadline)
     this.flush()
     if (this.availableBytes <= 0 || this.ready.size + this.deferred.size === 0) return
-    if (isInTime) pushes.pumpLater(this)
-    else pushes.pumpSoon(this)
+    if (!isInTime) pushes.pumpSoon(this)
+    // Otherwise they wait for one of the set's own reads, which wakes it.
+    else if (!pushes.mayPush(this)) pushes.pumpLater(this)
   }
 
   private get availableBytes(): number {
@@ -171,30 +174,38 @@ export class SubscriptionSet implements PushSource {
   /** Serves members while credit and output allow. @returns false if the time is up */
   private serve(queue: Set<Member>, deadline: number): boolean {
     const { pushes } = this.receiver
-    const { clock } = this.context.broker
     for (const member of queue) {
       if (this.availableBytes <= 0) break
       const stream = member.stream as PartitionStream
-      const mayPush = pushes.mayPush(stream)
-      if (!mayPush && (queue === this.deferred || !pushes.mayPush(atTail))) break
+      const maxBytes = pushes.mayPush(stream) ? this.maxBytesFor(stream) : 0
+      if (maxBytes <= 0 && (queue === this.deferred || !pushes.mayPush(atTail))) break
       queue.delete(member)
-      if (mayPush) this.read(member, stream)
+      if (maxBytes > 0) this.read(member, stream, maxBytes)
       else this.deferred.add(member)
-      if (clock.now() >= deadline) return false
+      if (sliceClock.now() >= deadline) return false
     }
     return true
   }
 
-  private read(member: Member, stream: PartitionStream): void {
+  /**
+   * The size limit of a member's next read. Members that catch up reserve at most half of the credit together, so that
+   * those at the tail continue while storage is slow.
+   */
+  private maxBytesFor({ isAtTail }: PartitionStream): number {
+    const { availableBytes, credit, deferred, members, ready, reservedBytes } = this
+    const bytes = isAtTail ? availableBytes : Math.ceil(credit / 2) - reservedBytes
+    const share = isAtTail
+      ? Math.max(tailReadBytesMin, credit / members.size)
+      : Math.max(pushBytesMin, bytes / (ready.size + deferred.size))
+    return Math.min(bytes, Math.floor(share), this.receiver.pushes.pushBytes)
+  }
+
+  private read(member: Member, stream: PartitionStream, maxBytes: number): void {
     try {
       const partitions = stream.check()
       if (partitions !== undefined)
         this.deliveries.push({ fields: { slot: member.slot, partitions } })
       if (stream.next >= stream.end) return
-      const { availableBytes } = this
-      const share = Math.floor(availableBytes / (1 + this.ready.size + this.deferred.size))
-      const { pushBytes } = this.receiver.pushes
-      const maxBytes = Math.min(availableBytes, pushBytes, Math.max(pushBytesMin, share))
       const scanning = stream.prepare(maxBytes)
       const read = scanning ?? stream.read(maxBytes)
       if (read instanceof Promise) void this.addWhenRead(member, read, scanning ? 0 : maxBytes)

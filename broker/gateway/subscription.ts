@@ -1,6 +1,7 @@
 // A subscription pushes one partition's records within a credit window (protocol.md 6.4). It costs nothing while idle:
 // it runs when its partition gets records, when credit arrives, or when the send buffer drains.
 
+import { sliceClock } from '../../wire/async/time-slice.ts'
 import { type Frame, packFramePrefix } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { GatewayContext } from '../service/context.ts'
@@ -75,7 +76,6 @@ export class Subscription implements PushSource {
   private run(): void {
     const { id: sub, receiver, stream } = this
     const { pushes } = receiver
-    const { clock } = this.context.broker
     const partitions = stream.check()
     if (partitions !== undefined) {
       const { end, next } = stream
@@ -86,8 +86,8 @@ export class Subscription implements PushSource {
       // This queues up after the subscriptions that are still waiting for the send buffer.
       if (!pushes.mayPush(this)) return pushes.pumpLater(this)
       if (!isFirst) {
-        deadline ??= clock.now() + pumpMsMax
-        if (clock.now() >= deadline) return pushes.pumpSoon(this)
+        deadline ??= sliceClock.now() + pumpMsMax
+        if (sliceClock.now() >= deadline) return pushes.pumpSoon(this)
       }
       isFirst = false
       const { maxBytes } = this

@@ -285,6 +285,9 @@ export class FakeBroker {
         return this.#command(frame, () => this.#publish(frame))
       case 'subscribe':
         return this.#subscribe(peer, frame)
+      // Tests that announce this feature push the deliveries themselves.
+      case 'subscribeMany':
+        return { sub: frame['sub'] ?? peer.subs++ }
       case 'unsubscribe':
         peer.subscriptions.delete(frame['sub'] as number)
         return {}

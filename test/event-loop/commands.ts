@@ -42,6 +42,11 @@ function joinedBatches(topic: string, records: number): Frame {
   return { topics: [{ topic, to }], batches: Buffer.concat(to.map(() => batch)) }
 }
 
+function partitionSet(topic: string): Frame {
+  const row = (_: unknown, slot: number): Frame => ({ slot, topic, partition: slot, from: 'end' })
+  return { credit: 64 << 20, partitions: Array.from({ length: 1990 }, row) }
+}
+
 /** A topic with many small batches. */
 async function deep(world: World): Promise<{ readonly topic: string; readonly topicId: number }> {
   const topic = world.name('deep')
@@ -135,6 +140,10 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
         return { topic, partition: 0, from: 'beginning', credit: 64 << 20 }
       },
     },
+  ],
+  subscribeMany: [
+    { what: 'many partitions', fields: () => partitionSet('wide') },
+    { what: 'many missing partitions', fields: () => partitionSet('missing') },
   ],
   unsubscribe: [{ fields: () => ({ sub: 999_999 }), refused: 'UNKNOWN_SUBSCRIPTION' }],
   createTopic: [

@@ -101,6 +101,10 @@ const row = mapOf({
   from: offset,
   to: offset,
 })
+const mostlyNil =
+  (field: Field): Field =>
+  (generator, random) =>
+    random.oneIn(4) ? field(generator, random) : generator.u8(0xc0)
 const commit = mapOf({ group, memberId: member, generation: number(0, 1), offsets: listOf(row) })
 
 const fields: Readonly<Record<string, Field>> = {
@@ -130,6 +134,7 @@ const fields: Readonly<Record<string, Field>> = {
   credit: number(0, 1, 1 << 20, 2 ** 53 - 1),
   bytes: number(0, 1, 1 << 20),
   sub: number(0, 1, 2),
+  slots: mostlyNil(listOf(number(0, 1, 2))),
   format: text('batch', 'batches', 'records', 'other'),
   codecs: listOf(text('none', 'gzip', 'zstd', 'other')),
   group,
@@ -186,10 +191,6 @@ const table = text(
 )
 const lease = text('absent', '', 'ü', 'x'.repeat(65))
 const ttlMs = number(0, 1, 1, 2000, 2000, 2 ** 40, 2 ** 53 - 1)
-const mostlyNil =
-  (field: Field): Field =>
-  (generator, random) =>
-    random.oneIn(4) ? field(generator, random) : generator.u8(0xc0)
 const check = either(
   mapOf({ key: rowKey, revision: offset }),
   mapOf({ from: rowKey, to: rowKey, count: offset, newest: offset }),
@@ -270,6 +271,16 @@ function produceManyFields(random: FuzzRandom): Readonly<Record<string, Field>> 
   return { topics, batches: generator => generator.binary(batches), acks: fields['acks'] as Field }
 }
 
+const subscribeManyFields: Readonly<Record<string, Field>> = {
+  sub: mostlyNil(number(1, 2)),
+  credit: fields['credit'] as Field,
+  asOf: mostlyNil(offset),
+  format: mostlyNil(fields['format'] as Field),
+  partitions: listOf(
+    mapOf({ slot: number(0, 1, 2, 3, 4, 2 ** 53 - 1), topic, partition, from: where }),
+  ),
+}
+
 let generator: MsgpackGenerator | undefined
 
 /** A request for one of the operations; valid until the next call. */
@@ -283,7 +294,9 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
       ? sqlFields
       : operation === 'produceMany'
         ? produceManyFields(random)
-        : fields
+        : operation === 'subscribeMany'
+          ? subscribeManyFields
+          : fields
   const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)

@@ -129,6 +129,20 @@ export function framesFrom(random: FuzzRandom): Uint8Array {
         end: number,
         partitions: number,
       }),
+    () =>
+      map({
+        op: text('deliverMany'),
+        sub,
+        deliveries: list(() => {
+          const slot: Write = () => to.uint(random.below(2))
+          const offset = { at: random.below(6) }
+          const [items, next] = [itemsFrom(offset), () => to.uint(offset.at)]
+          if (random.oneIn(6)) map({ slot, error })
+          else if (random.oneIn(3))
+            map({ slot, offset: next, end: number, partitions: number, topicId: number })
+          else map({ slot, items, next, bytes: () => to.uint(200), end: number })
+        }),
+      }),
     () => map({ op: text('end'), sub, error }),
     () => map({ op: text('assignment'), group: text('g'), memberId: text('M'), ...assignment }),
     () => map({ op: text('assignment'), group: text('g'), memberId: text('M'), error }),
@@ -184,6 +198,7 @@ export function framesFrom(random: FuzzRandom): Uint8Array {
       map({
         answer: text(
           'subscribe',
+          'subscribeMany',
           'joinGroup',
           'produce',
           'describeTopic',

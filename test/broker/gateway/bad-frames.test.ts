@@ -144,6 +144,7 @@ describe('random bytes', () => {
     'fetch',
     'subscribe',
     'credit',
+    'subscribeMany',
     'unsubscribe',
     'createTopic',
     'deleteTopic',

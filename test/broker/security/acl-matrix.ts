@@ -90,13 +90,13 @@ export class AclMatrix {
     if (scope !== undefined) await this.narrow(who, scope)
     const before = this.state()
     const reply = await who.request(row.op, row.fields(names))
+    const result = await resultOf(who, row.op, reply)
     const after = this.state()
     const token = isSuper ? this.rootKey : this.aliceKey
     if (scope !== undefined) await who.call('authenticate', { auth: { token } })
     for (const principal of [alice, 'User:bob', 'User:*'])
       await this.admin.call('deleteAcls', { filter: { principal } })
     this.counts.attempted++
-    const [result = reply] = row.op === 'produceMany' ? (reply['results'] as Frame[]) : []
     const error = result['error'] as WireError | undefined
     if (allowed) {
       this.counts.allowed++
@@ -126,4 +126,14 @@ export class AclMatrix {
     if (row.given === 'offsets') await this.admin.call('commitOffsets', { group, offsets })
     if (row.given === 'share') await this.admin.call('openShareGroup', { group, topics: [topic] })
   }
+}
+
+/** The result for the first partition, if the operation has one for each. */
+async function resultOf(client: RawClient, op: string, response: Frame): Promise<Frame> {
+  if (response['error'] !== undefined) return response
+  if (op === 'produceMany') return (response['results'] as [Frame])[0]
+  if (op !== 'subscribeMany') return response
+  const isOwn = ({ sub }: Frame): boolean => sub === response['sub']
+  const pushes = await client.untilPushed(all => all.some(isOwn))
+  return ((pushes.find(isOwn) as Frame)['deliveries'] as [Frame])[0]
 }

@@ -169,6 +169,11 @@ export const rows: readonly Row[] = [
     fields: n => ({ topic: n.topic, partition: 0, from: 'end', credit: 0 }),
   },
   {
+    op: 'subscribeMany',
+    needs: topic('read'),
+    fields: n => ({ credit: 0, partitions: [{ slot: 0, topic: n.topic, partition: 0, from: 0 }] }),
+  },
+  {
     op: 'unsubscribe',
     needs: none,
     fields: () => ({ sub: 999_999 }),

@@ -6,7 +6,7 @@ import { gapsQueuedMax } from '../../../client/connection/credit-window.ts'
 import { openConnection } from '../../../client/connection/open-connection.ts'
 import { type ClientStatus, connect } from '../../../client/index.ts'
 import { PartitionFeed } from '../../../client/reader/partition-feed.ts'
-import { encodeBatch } from '../../../wire/index.ts'
+import { encodeBatch, type Frame } from '../../../wire/index.ts'
 import { until } from '../../until.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
@@ -196,4 +196,30 @@ it('is reported in the status, and the reader continues with the next server', a
   })
   await client.close({ timeoutMs: 100 })
   await watch
+})
+
+it('lets each partition of a set overdraw the credit once, and disconnects a server that goes on', async () => {
+  broker.features = ['subscribeMany']
+  broker.log.create('two', 2)
+  const client = await connect(broker.url, options)
+  const opened = client.read('two', { maxBytes: windowBytes }).opened()
+  await until(() => broker.count('subscribeMany') > 0)
+  const push = (...deliveries: Frame[]): void =>
+    broker.push({ op: 'deliverMany', sub: 1, deliveries })
+  push(...[0, 1].map(slot => ({ slot, offset: 0, end: 0, partitions: 2, topicId: 1 })))
+  await opened
+  const batchAt = (slot: number, at: number): Frame => {
+    const items = [{ offset: at, batch: new Uint8Array(windowBytes) }]
+    return { slot, items, next: at + 1, bytes: windowBytes, end: at + 1 }
+  }
+  push(batchAt(0, 0), batchAt(0, 1), batchAt(1, 0))
+  await client.admin().describeTopic('two')
+  expect(broker.count('subscribeMany')).toBe(1)
+  push(batchAt(1, 1))
+  for await (const status of client.status())
+    if (status.type === 'recovering') {
+      expect(status.error.message).toMatch(/bytes of two\[1\] in excess of its credit/)
+      break
+    }
+  await client.close({ timeoutMs: 100 })
 })

@@ -162,6 +162,7 @@ class Fixture {
   private waiting: { readonly op: string; readonly id: number }[] = []
   private fault: Error | undefined
   private subs = 0
+  private links = 0
   private memberId = ''
   /** Operations that ended since the last input. */
   private ended = 0
@@ -244,6 +245,8 @@ class Fixture {
     this.link = link
     this.waiting = []
     this.subs = 0
+    // Consumers use a set on every second link.
+    if (this.links++ % 2 === 0) (link.features as Set<string>).add('subscribeMany')
     const channel = link.channel as unknown as { socket: FrameSocket }
     const real = channel.socket
     channel.socket = {
@@ -280,8 +283,9 @@ class Fixture {
       return bytes
     }
     this.remember(frame['items'])
-    if (Array.isArray(frame['records']))
-      for (const row of frame['records'] as readonly (Frame | null)[]) this.remember(row?.['items'])
+    for (const rows of [frame['records'], frame['deliveries']])
+      if (Array.isArray(rows))
+        for (const row of rows as readonly (Frame | null)[]) this.remember(row?.['items'])
     if (frame['memberId'] === 'M') frame['memberId'] = this.memberId
     const { answer, ...reply } = frame
     if (typeof answer === 'string') {
@@ -328,6 +332,7 @@ class Fixture {
           partitions: [{ partition: 0 }],
           epochs: [{ partitions: 1, lsn: 0, ends: [] }],
         }
+      case 'subscribeMany':
       case 'subscribe':
         return { sub: (this.subs++ % 4) + 1, offset: 0, end: 9, partitions: 1 }
       case 'joinGroup':

@@ -1,5 +1,6 @@
 // Readers of a RecordModel's topics: fetch, point-in-time reads, subscriptions and search.
 
+import type { Frame } from '../../../wire/frames/frame.ts'
 import { check, checkEqual, checkFields } from './checks.ts'
 import { nameOf, type RecordModel, recordsOf, withoutMetadata } from './record-model.ts'
 import type { Item, Response, TopicPartition } from './responses.ts'
@@ -50,7 +51,10 @@ export function pointInTimeReader(cluster: ServiceCluster, model: RecordModel): 
   })
 }
 
-/** Follows all partitions from their beginning, on one connection at a time, until it has all records. */
+/**
+ * Follows all partitions from their beginning, on one connection at a time, until it has all records. Each connection
+ * has either one set or a subscription per partition.
+ */
 export async function subscriber(cluster: ServiceCluster, model: RecordModel): Promise<void> {
   const { clock, rng, strict } = cluster
   const client = new ServiceClient(cluster)
@@ -72,19 +76,32 @@ export async function subscriber(cluster: ServiceCluster, model: RecordModel): P
       if (response === undefined) connection.close()
       else subscriptions.set(response.sub, partition)
     }
-    await Promise.all(model.partitions.map(subscribe))
+    if (rng.chance(0.5)) await Promise.all(model.partitions.map(subscribe))
+    else {
+      const partitions = model.partitions.map((partition, slot) => {
+        subscriptions.set(slot, partition)
+        return { slot, ...partition, from: positions.get(partition) ?? 0 }
+      })
+      const fields = { ...options, partitions }
+      if (!(await client.once(connection, 'subscribeMany', fields, readErrors))) connection.close()
+    }
     return subscriptions
   }
   while (!isDone()) {
     const connection = await client.connect()
     const subscriptions = await subscribeAll(connection)
     while (connection.isOpen && !isDone()) {
-      for (const { op, sub, items, next, bytes, error } of connection.pushes.splice(0)) {
-        const partition = subscriptions.get(sub)
+      for (const delivery of connection.pushes.splice(0).flatMap(deliveriesOf)) {
+        const { sub, slot = sub, items, next, bytes, error } = delivery
+        const partition = subscriptions.get(slot)
         check(partition !== undefined, 'a push for an unknown subscription')
-        if (op === 'end') {
+        if (error !== undefined) {
           strict.expect('a subscription', ['LOG_UNAVAILABLE'], error)
           connection.close()
+          continue
+        }
+        if (items === undefined) {
+          checkEqual('the start of a partition', delivery['offset'], positions.get(partition) ?? 0)
           continue
         }
         model.checkRead(
@@ -103,6 +120,11 @@ export async function subscriber(cluster: ServiceCluster, model: RecordModel): P
     if (!cluster.isHealed && rng.chance(0.5)) positions.clear()
     await clock.latency(100)
   }
+}
+
+function deliveriesOf(push: Frame): readonly Frame[] {
+  const { deliveries = [push], sub } = push
+  return (deliveries as Frame[]).map(delivery => ({ ...delivery, sub }))
 }
 
 /** Searches in pages, each on any broker. The result must cover what was acknowledged before the first page. */

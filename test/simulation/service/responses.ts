@@ -31,6 +31,7 @@ interface Refined {
   produceMany: { offsets: number[]; results: { from: number; lsn: number; error?: WireError }[] }
   fetch: { items: Item[]; next: number; end: number }
   subscribe: { sub: number; offset: number }
+  subscribeMany: { sub: number }
   searchRecords: {
     records: (PlainRecord & { partition: number })[]
     gaps: Frame[]
