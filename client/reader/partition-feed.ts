@@ -91,6 +91,8 @@ export class PartitionFeed implements SetMember {
   #queuedBatches = 0
   #queuedGaps = 0
   #takenMs: number | undefined
+  /** Reset by {@link checkBlocked}. */
+  #isTaken = false
   #attempt = 0
   #closed = false
   #cancelRetry: (() => void) | undefined
@@ -145,6 +147,7 @@ export class PartitionFeed implements SetMember {
     const nowMs = this.#connection.clock.nowMs()
     const hasPaused = nowMs - (this.#takenMs ?? nowMs) >= pauseMsMin
     this.#takenMs = nowMs
+    this.#isTaken = true
     const delivery = this.#coalesce(limit, bytesMax, hasPaused)
     if (this.#queue.length === 0) {
       this.#window.size.emptied()
@@ -233,12 +236,11 @@ export class PartitionFeed implements SetMember {
     this.#resubscribe()
   }
 
-  isBlocked(sinceMs: number): boolean {
-    const next = this.head ?? this.#from
-    const isRead = this.#takenMs !== undefined && this.#takenMs > sinceMs
-    return (
-      !isRead && this.cursor !== undefined && Number(next) >= (this.#options.limit?.() ?? Infinity)
-    )
+  checkBlocked(): boolean {
+    const wasTaken = this.#isTaken
+    this.#isTaken = false
+    if (wasTaken || this.cursor === undefined) return false
+    return Number(this.head ?? this.#from) >= (this.#options.limit?.() ?? Number.POSITIVE_INFINITY)
   }
 
   suspend(keepBytes: number): void {

@@ -19,8 +19,8 @@ export interface SetMember {
   readonly label: string
   readonly queuedBytes: number
   readonly isSuspended: boolean
-  /** True if it cannot be read now, and has not been read since `sinceMs`. */
-  isBlocked(sinceMs: number): boolean
+  /** True if it cannot be read now, and has not been read since the last call. */
+  checkBlocked(): boolean
   /** Leaves the set, and drops the end of its queue down to `keepBytes`. */
   suspend(keepBytes: number): void
   /** Gets a start position, a partition count or items. @throws BAD_FRAME */
@@ -215,7 +215,7 @@ export class SubscriptionSet {
     this.#cancelCheck = clock.schedule(checkMs, () => {
       this.#cancelCheck = undefined
       if (this.window.queuedBytes === this.suspendedBytes) return
-      this.#suspendBlocked(clock.nowMs() - checkMs)
+      this.#suspendBlocked()
       // A slow application takes long for half a window. Until then, no other partition would get a record.
       const [link, sub] = [this.#link, this.#sub]
       if (link && sub !== undefined && this.window.returnAll(link, sub)) this.#grants++
@@ -223,8 +223,8 @@ export class SubscriptionSet {
     })
   }
 
-  #suspendBlocked(sinceMs: number): void {
-    const blocked = [...this.#members].filter(member => member.isBlocked(sinceMs))
+  #suspendBlocked(): void {
+    const blocked = [...this.#members].filter(member => member.checkBlocked())
     // If all are blocked, none is waiting for the window.
     if (blocked.length === this.#members.size) return
     const windowBytes = Math.min(this.#bounds.bytesMin, this.window.size.bytes)

@@ -129,7 +129,16 @@ const action = fc.oneof(
 it('delivers each record once and in order under pauses, seeks and cut connections', async () => {
   const sdk = await client()
   const producers = [sdk.producer(), sdk.producer({ compressionType: 'gzip' })]
-  const suspended = vi.spyOn(PartitionFeed.prototype, 'suspend')
+  let drops = 0
+  // oxlint-disable-next-line typescript/unbound-method
+  const { suspend } = PartitionFeed.prototype
+  vi.spyOn(PartitionFeed.prototype, 'suspend').mockImplementation(function (
+    this: PartitionFeed,
+    keepBytes,
+  ) {
+    if (this.queuedBytes > keepBytes) drops++
+    suspend.call(this, keepBytes)
+  })
   let runs = 0
   let cuts = 0
   const plan = fc.record({
@@ -200,6 +209,6 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
     }
   })
   await fc.assert(property, { numRuns: 12 })
-  expect(suspended.mock.calls.length).toBeGreaterThan(0)
+  expect(drops).toBeGreaterThan(0)
   expect(cuts).toBeGreaterThan(0)
 })
