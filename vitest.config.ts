@@ -6,6 +6,7 @@ import { configDefaults, defineConfig } from 'vitest/config'
 export default defineConfig({
   resolve: {
     alias: {
+      '#hints': fileURLToPath(new URL('./wire/hints/all-hints.ts', import.meta.url)),
       '#platform': fileURLToPath(new URL('./wire/transport/platform.node.ts', import.meta.url)),
       '#socket': fileURLToPath(new URL('./wire/transport/socket.node.ts', import.meta.url)),
     },

@@ -1,6 +1,6 @@
 // Builds and recognizes the SDK's errors. wire/failure-kind.ts decides which are retried.
 
-import { type ErrorCode, errorTable, LogloomError } from '../../wire/errors.ts'
+import { defaultHint, LogloomError } from '../../wire/errors.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { withoutUndefined } from './values.ts'
 
@@ -82,5 +82,5 @@ export function notSentError(message: string, cause?: unknown, connected = false
 function hintOf(error: unknown): string | undefined {
   if (!(error instanceof LogloomError)) return undefined
   const { code, hint } = error
-  return hint === '' || hint === errorTable[code as ErrorCode]?.hint ? undefined : hint
+  return hint === '' || hint === defaultHint(code) ? undefined : hint
 }

@@ -26,6 +26,7 @@ export async function bundleClient(): Promise<ReadonlyMap<string, Uint8Array>> {
     conditions: ['browser'],
     // package.json points at the build, but these tests use the sources.
     alias: {
+      '#hints': path('wire/hints/client-hints.ts'),
       '#platform': path('wire/transport/platform.browser.ts'),
       '#socket': path('wire/transport/socket.browser.ts'),
     },

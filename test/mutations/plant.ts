@@ -49,6 +49,7 @@ export async function bundle(name: string, bug?: PlantedBug): Promise<string> {
     target: 'node20',
     packages: 'external',
     alias: {
+      '#hints': join(root, 'wire/hints/all-hints.ts'),
       '#platform': join(root, 'wire/transport/platform.node.ts'),
       '#socket': join(root, 'wire/transport/socket.node.ts'),
     },

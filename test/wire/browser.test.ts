@@ -20,6 +20,7 @@ describe('wire/ in a browser', () => {
       platform: 'browser',
       conditions: ['browser'],
       alias: {
+        '#hints': wire('hints/client-hints.ts'),
         '#platform': wire('transport/platform.browser.ts'),
         '#socket': wire('transport/socket.browser.ts'),
       },

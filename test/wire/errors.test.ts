@@ -2,7 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
+import { hints as clientHints } from '../../wire/hints/client-hints.ts'
 import { type ErrorCode, errorTable, LogloomError, type WireError } from '../../wire/index.ts'
+import { codeOf, sourceFiles } from '../repo/sources.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 /** A table row: the code, an optional `(retriable)`, the detail fields, and the cause and remedy. */
@@ -38,6 +40,19 @@ describe('error codes', () => {
 
   it('each have a hint', () => {
     for (const { hint } of Object.values(errorTable)) expect(hint.length).toBeGreaterThan(10)
+  })
+})
+
+describe('the hints in browsers', () => {
+  it('cover the codes that the SDK and the console raise', () => {
+    const files = ['client', 'broker/console', 'wire']
+      .flatMap(sourceFiles)
+      .filter(file => !/\/(\w+\.node|server|frame-gate|peer-socket)\.ts$/.test(file))
+    const raised = files.flatMap(
+      file => codeOf(file).match(/(?<=new LogloomError\(\s*')[A-Z_]+/g) ?? [],
+    )
+    expect(raised).toContain('TIMEOUT')
+    expect(raised.filter(code => !Object.hasOwn(clientHints, code))).toEqual([])
   })
 })
 

@@ -1,0 +1,45 @@
+// The default hints of the error codes that a client raises itself. They are all that `#hints` provides in browsers,
+// because the broker's errors carry their own hints.
+
+/** What the user can do about an error, by its code. */
+export const hints = {
+  BAD_FRAME: 'send one msgpack map per binary message, within the limits of docs/protocol.md 1.1',
+  UNKNOWN_OP: 'see docs/protocol.md for the operations of this version',
+  INVALID_REQUEST: 'correct the field named in the message',
+  NUMBER_OUT_OF_RANGE: 'integers must be within ±(2^53 - 1)',
+  INVALID_TOPIC_NAME: 'use 1 to 249 of the characters a-z A-Z 0-9 . _ - and not "." or ".."',
+  UNKNOWN_TOPIC:
+    'check the name with `logloom topic list`; `logloom topic create` or the first record creates a topic',
+  UNKNOWN_PARTITION: 'partitions are numbered from 0; see `logloom topic describe`',
+  OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
+  OFFSET_TRIMMED: 'those records were deleted; read from `start`',
+  CONFLICT: 'read the row again, and retry if the write still applies',
+  LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
+  SQL_ERROR: 'correct the statement; see docs/sql.md',
+  SQL_UNAVAILABLE:
+    'start the broker with --sql, or use `logloom sql`, which runs the query on your machine',
+  INVALID_RECORD:
+    'correct the record; in a table or a topic with cleanup.policy=compact, each record needs a key',
+  BATCH_CORRUPT: 'encode the batch again; its header, length or CRC is wrong',
+  MESSAGE_TOO_LARGE: 'send smaller batches, or raise the limit named in the message',
+  UNSUPPORTED_CODEC: 'use a codec listed in the hello response',
+  STALE_GENERATION: 'the partition was reassigned to another member: discard uncommitted work',
+  INCONSISTENT_GROUP_PROTOCOL:
+    'a group cannot mix protocols, or consumers and share consumers: use another group name, or stop its members',
+  INVALID_RECORD_STATE:
+    'the record was redelivered or already settled: discard the work, and extend locks before they expire',
+  LIMIT_EXCEEDED: 'stay below the limit named in the message',
+  OUTCOME_UNKNOWN: 'resend the request with the same producer identity to learn its outcome',
+  TIMEOUT: 'the deadline passed without a response; the outcome is unknown',
+  LOG_UNAVAILABLE:
+    'too few nodes are reachable, or the storage backend is not responding; retry, and see `logloom health`',
+  LOG_LOST: 'the data in this range is corrupt or missing; see `logloom log verify`',
+  INTERNAL: 'this is a bug: please report it with the broker log',
+  CONNECTION_CLOSED: 'the connection closed before the response arrived; the outcome is unknown',
+  NODE_EXISTS:
+    'choose another node id; if a node has moved or lost its disk, remove it first, then add it',
+  AUTHENTICATION_REQUIRED:
+    'send a token: connect(url, { token }), --token-file FILE or LOGLOOM_TOKEN',
+  FORBIDDEN_HOST: 'add the host to allowedHosts',
+  FORBIDDEN_ORIGIN: 'add the origin to allowedOrigins',
+} as const
