@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { gzipSync } from 'node:zlib'
 import { build } from 'esbuild'
 import { describe, expect, it } from 'vitest'
+import type * as frames from '../../wire/frames/frame.ts'
 import * as browser from '../../wire/transport/platform.browser.ts'
 import * as node from '../../wire/transport/platform.node.ts'
 import * as browserSocket from '../../wire/transport/socket.browser.ts'
@@ -10,23 +11,26 @@ import * as nodeSocket from '../../wire/transport/socket.node.ts'
 
 const wire = (file: string): string => fileURLToPath(new URL(`../../wire/${file}`, import.meta.url))
 
+const bundle = (file: string) =>
+  build({
+    entryPoints: [wire(file)],
+    bundle: true,
+    minify: true,
+    format: 'esm',
+    platform: 'browser',
+    conditions: ['browser'],
+    alias: {
+      '#hints': wire('hints/client-hints.ts'),
+      '#platform': wire('transport/platform.browser.ts'),
+      '#socket': wire('transport/socket.browser.ts'),
+    },
+    write: false,
+    metafile: true,
+  })
+
 describe('wire/ in a browser', () => {
   it('bundles without Node modules', async () => {
-    const { outputFiles, metafile } = await build({
-      entryPoints: [wire('index.ts')],
-      bundle: true,
-      minify: true,
-      format: 'esm',
-      platform: 'browser',
-      conditions: ['browser'],
-      alias: {
-        '#hints': wire('hints/client-hints.ts'),
-        '#platform': wire('transport/platform.browser.ts'),
-        '#socket': wire('transport/socket.browser.ts'),
-      },
-      write: false,
-      metafile: true,
-    })
+    const { outputFiles, metafile } = await bundle('index.ts')
     const imports = Object.values(metafile.inputs).flatMap(input => input.imports)
     expect(imports.filter(({ external }) => external)).toEqual([])
     expect(
@@ -36,6 +40,15 @@ describe('wire/ in a browser', () => {
     ).toEqual([])
     // The download size was 22 KiB when this was written.
     expect(gzipSync(outputFiles[0]?.contents ?? '').length).toBeLessThan(30_000)
+  })
+
+  it("packs long strings in large frames if the runtime has Node's Buffer", async () => {
+    const { outputFiles } = await bundle('frames/frame.ts')
+    const code = `${outputFiles[0]?.text}\n//# sourceURL=frame.js`
+    const url = `data:text/javascript,${encodeURIComponent(code)}`
+    const { packFrame, unpackFrame } = (await import(url)) as typeof frames
+    const frame = { topic: 'é'.repeat(70), batch: new Uint8Array(3000) }
+    expect(unpackFrame(new Uint8Array(packFrame(frame)))).toEqual(frame)
   })
 
   it('has the exports of the Node platform', () => {

@@ -18,6 +18,7 @@ interface Port {
   close(): void
 }
 const platform = globalThis as unknown as {
+  Buffer?: { alloc(bytes: number): Uint8Array }
   CompressionStream: new (format: string) => ByteStream
   DecompressionStream: new (format: string) => ByteStream
   MessageChannel?: new () => { readonly port1: Port; readonly port2: Port }
@@ -35,8 +36,9 @@ for (let i = 0; i < table.length; i++) {
 }
 const row = (k: number, byte: number): number => table[k * 256 + (byte & 0xff)] as number
 
+/** Returns a Buffer if the runtime has them, as edge runtimes and Electron do, because msgpackr then requires one. */
 export function allocate(bytes: number): Uint8Array {
-  return new Uint8Array(bytes)
+  return platform.Buffer?.alloc(bytes) ?? new Uint8Array(bytes)
 }
 
 export function crc32(bytes: Uint8Array, seed = 0): number {
