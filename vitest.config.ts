@@ -7,6 +7,9 @@ export default defineConfig({
   resolve: {
     alias: {
       '#hints': fileURLToPath(new URL('./wire/hints/all-hints.ts', import.meta.url)),
+      '#kafka-parser': fileURLToPath(
+        new URL('./client/reader/kafka-batch-parser.ts', import.meta.url),
+      ),
       '#platform': fileURLToPath(new URL('./wire/transport/platform.node.ts', import.meta.url)),
       '#socket': fileURLToPath(new URL('./wire/transport/socket.node.ts', import.meta.url)),
     },

@@ -11,10 +11,13 @@ import { closedError, notStarted } from './base/failures.ts'
 import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
 import { type Topic, topicName } from './base/topic.ts'
-import { numberOption } from './base/validate-number.ts'
 import type { Connection } from './connection/connection.ts'
 import { MetadataCache } from './connection/metadata-cache.ts'
-import { type ClientOptions, openConnection } from './connection/open-connection.ts'
+import {
+  type ClientOptions,
+  deliveryTimeoutOption,
+  openConnection,
+} from './connection/open-connection.ts'
 import type { ClientStatus } from './connection/status.ts'
 import { uintOf } from './connection/validate-response.ts'
 import { Consumer } from './consumer/consumer.ts'
@@ -389,6 +392,6 @@ export async function connect(
   url: string | readonly string[],
   options: ClientOptions = {},
 ): Promise<Client> {
-  const deliveryTimeoutMs = numberOption('deliveryTimeoutMs', options.deliveryTimeoutMs, 120_000, 1)
+  const deliveryTimeoutMs = deliveryTimeoutOption(options)
   return new Client(await openConnection(url, options), deliveryTimeoutMs)
 }

@@ -10,7 +10,7 @@ import {
   RequestChannel,
   wireLimits,
 } from '../../wire/index.ts'
-import { kafkaCodecs } from '../../wire/kafka/kafka-batch.ts'
+import { kafkaCodecs } from '../../wire/kafka/batch-format.ts'
 import type { RequestOptions } from '../../wire/transport/channel.ts'
 import { badPush } from './credit-window.ts'
 import { checkPush, partitionCount, uintOf } from './validate-response.ts'

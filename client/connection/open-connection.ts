@@ -1,11 +1,13 @@
-// Validates the client options, applies defaults and opens the connection, for both the full and the read-only client.
+// Validates the client options, applies defaults and opens the connection, for all kinds of client.
 
+import { abortable } from '../../wire/async/abortable.ts'
 import { type LogloomError, warn } from '../../wire/index.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { type ClientClock, systemClock, timerMsMax } from '../base/clock.ts'
+import { loadChunk } from '../base/load-chunk.ts'
 import { numberOption } from '../base/validate-number.ts'
 import type { TracingOptions } from '../tracing/api.ts'
-import { Tracing } from '../tracing/tracing.ts'
+import type { Tracing } from '../tracing/tracing.ts'
 import { assertNoCredentials, brokerUrls } from './broker-url.ts'
 import { Connection } from './connection.ts'
 import type { TokenSource } from './credential.ts'
@@ -72,6 +74,11 @@ export const connectOptions: KnownOptions<ClientOptions> = {
   aliases: { timeout: 'connectTimeoutMs', apikey: 'token', auth: 'token', ssl: 'tls', ca: 'tls' },
 }
 
+/** @throws INVALID_REQUEST */
+export function deliveryTimeoutOption(o: ClientOptions): number {
+  return numberOption('deliveryTimeoutMs', o.deliveryTimeoutMs, 120_000, 1)
+}
+
 /** How long `connect` waits before it warns about the delay, in ms. */
 const warnAfterMs = 1000
 
@@ -89,9 +96,10 @@ export async function openConnection(
   o.signal?.throwIfAborted()
   const connectTimeoutMs = numberOption('connectTimeoutMs', o.connectTimeoutMs, 10_000, 1)
   const clock = o.clock ?? systemClock
+  const clientId = o.clientId ?? 'logloom-client'
   const connection = new Connection({
     urls,
-    clientId: o.clientId ?? 'logloom-client',
+    clientId,
     token: o.token,
     ca: o.tls?.ca,
     dialTimeoutMs: connectTimeoutMs,
@@ -103,7 +111,8 @@ export async function openConnection(
       maxMs: numberOption('retryBackoffMaxMs', o.retryBackoffMaxMs, 2000, 0),
     },
     clock,
-    tracing: o.tracing && new Tracing(o.tracing, o.clientId ?? 'logloom-client', clock),
+    // The client does not exist until this has loaded, so its first records have spans too.
+    tracing: o.tracing && (await abortable(loadTracing(o.tracing, clientId, clock), o.signal)),
   })
   if (o.lazy) return connection
   // The caller has no client yet whose status it could check. With a short timeout, the error comes soon enough.
@@ -123,6 +132,18 @@ export async function openConnection(
     cancel()
   }
   return connection
+}
+
+async function loadTracing(
+  options: TracingOptions,
+  clientId: string,
+  clock: ClientClock,
+): Promise<Tracing | undefined> {
+  const loaded = await loadChunk(
+    import('../tracing/tracing.ts'),
+    'cannot load the tracing code, so this client records no spans or metrics',
+  )
+  return loaded && new loaded.Tracing(options, clientId, clock)
 }
 
 function describeDelay(urls: readonly string[], lastError: LogloomError | undefined): string {

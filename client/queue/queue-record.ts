@@ -1,7 +1,7 @@
 // The records that a queue delivers, and their extraction from a fetch response.
 
 import { decodeBatch } from '../../wire/index.ts'
-import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
+import { isKafkaBatch } from '../../wire/kafka/batch-format.ts'
 import type { Delivered } from '../../wire/responses/groups.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'

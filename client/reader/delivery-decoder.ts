@@ -7,7 +7,7 @@ import {
   LogloomError,
   readBatchHeader,
 } from '../../wire/index.ts'
-import { isKafkaBatch } from '../../wire/kafka/kafka-batch.ts'
+import { isKafkaBatch } from '../../wire/kafka/batch-format.ts'
 import { asLogloomError } from '../base/failures.ts'
 import { plainBytes, plainHeader } from '../base/plain-bytes.ts'
 import type { Offset } from '../base/positions.ts'

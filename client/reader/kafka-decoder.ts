@@ -1,95 +1,32 @@
-// Decodes the batches of Kafka producers, which the broker sends as stored (protocol.md 6.2). The codecs that the
-// runtime lacks are loaded on first use, so bundlers put each into a chunk of its own.
+// Decodes the batches of Kafka producers, which the broker sends as stored (protocol.md 6.2). The parser is loaded with
+// the first such batch, so applications that read none do not download it.
 //
 // A batch that cannot be decoded here is never skipped. The caller reads it again with `stored: false`, and the broker
-// converts it or reports it as lost. That covers codecs that fail to load as well as invalid batches.
+// converts it or reports it as lost. That covers code that fails to load as well as invalid batches.
 
-import { checkElementCount, corrupt } from '../../wire/batches/batch-body.ts'
-import { type BatchRecord, LogloomError, warn } from '../../wire/index.ts'
-import { type Decompressor, decompressGzip, withOutput } from '../../wire/kafka/decompress.ts'
-import {
-  declaredTimestamps,
-  type KafkaCodec,
-  recordsOf,
-  verifyKafkaBatch,
-} from '../../wire/kafka/kafka-batch.ts'
-import { walkRecords } from '../../wire/kafka/kafka-records.ts'
-import { wireLimits } from '../../wire/limits.ts'
-import { systemClock } from '../base/clock.ts'
+import { type BatchRecord, LogloomError } from '../../wire/index.ts'
+import { loadChunk } from '../base/load-chunk.ts'
+import type { KafkaBatchParser } from './kafka-batch-parser.ts'
 
-type Codec = Exclude<KafkaCodec, 'none'>
-
-const loaders: Readonly<Record<Codec, () => Promise<Decompressor>>> = {
-  gzip: async () => decompressGzip,
-  snappy: async () => (await import('../../wire/kafka/snappy.ts')).decompressSnappy,
-  lz4: async () => (await import('../../wire/kafka/lz4.ts')).decompressLz4,
-  zstd: async () => (await import('../../wire/kafka/zstd.ts')).decompressZstd,
-}
-const loadTimeoutMs = 10_000
-/** Failed loads are not retried, because browsers cache the failure too. */
-const decompressors: Partial<Record<Codec, Promise<Decompressor | undefined>>> = {}
+let loading: Promise<{ readonly KafkaBatchParser: typeof KafkaBatchParser } | undefined> | undefined
 
 /** Decodes the Kafka batches of one delivery. */
 export class KafkaDecoder {
-  /** Bounds the memory of a delivery, since a few kilobytes of zstd can hold a batch of the maximum size. */
-  #decompressedBytes = 0
+  #parser: KafkaBatchParser | undefined
 
   /** Keys and values are views of the batch or of its decompressed body. Undefined if the broker has to convert it. */
-  async decode(batch: Uint8Array): Promise<readonly BatchRecord[] | undefined> {
-    try {
-      return await this.#records(batch)
-    } catch (error) {
-      if (error instanceof LogloomError && error.code === 'BATCH_CORRUPT') return undefined
-      throw error
-    }
+  decode(batch: Uint8Array): Promise<readonly BatchRecord[] | undefined> {
+    return this.#parser?.decode(batch) ?? this.#loadAndDecode(batch)
   }
 
-  async #records(batch: Uint8Array): Promise<readonly BatchRecord[] | undefined> {
-    const header = verifyKafkaBatch(batch)
-    let elements = checkElementCount(header.count)
-    const { codec } = header
-    const body = codec === 'none' ? recordsOf(batch) : await this.#decompress(codec, batch)
-    if (body === undefined) return undefined
-    const records: BatchRecord[] = []
-    await walkRecords(body, header, declaredTimestamps(batch).base, {
-      from: 0,
-      recordBytesMax: Number.POSITIVE_INFINITY,
-      visit: record => {
-        elements = checkElementCount(elements + record.headers.length)
-        if (record.timestamp > Number.MAX_SAFE_INTEGER) corrupt('a timestamp is beyond 2^53 - 1')
-        records.push(record)
-        return true
-      },
-    })
-    return records
-  }
-
-  async #decompress(codec: Codec, batch: Uint8Array): Promise<Uint8Array | undefined> {
-    if (this.#decompressedBytes >= wireLimits.batchRawBytesMax) return undefined
-    const decompressor = await (decompressors[codec] ??= load(codec))
-    if (decompressor === undefined) return undefined
-    // Copy, because the output buffer is larger than the body, and the records would keep all of it in memory.
-    const body = await withOutput(decompressor, recordsOf(batch), async out => new Uint8Array(out))
-    this.#decompressedBytes += body.length
-    return body
-  }
-}
-
-async function load(codec: Codec): Promise<Decompressor | undefined> {
-  let cancelTimeout = (): void => {}
-  try {
-    return await new Promise<Decompressor>((resolve, reject) => {
-      cancelTimeout = systemClock.schedule(loadTimeoutMs, () =>
-        reject(new Error(`timeout after ${loadTimeoutMs} ms`)),
-      )
-      loaders[codec]().then(resolve, reject)
-    })
-  } catch (error) {
-    const message = `cannot load the ${codec} codec, so the broker converts Kafka batches instead`
-    warn(`${message}: ${String(error)}`, 'LOGLOOM_CONNECTION')
-    return undefined
-  } finally {
-    cancelTimeout()
+  async #loadAndDecode(batch: Uint8Array): Promise<readonly BatchRecord[] | undefined> {
+    loading ??= loadChunk(
+      import('#kafka-parser'),
+      'cannot load the Kafka decoder, so the broker converts Kafka batches instead',
+    )
+    const loaded = await loading
+    this.#parser ??= loaded && new loaded.KafkaBatchParser()
+    return this.#parser?.decode(batch)
   }
 }
 

@@ -1,6 +1,6 @@
 // An active span and its duration metric. The code that starts one must call `end` or `fail` exactly once.
 
-import { asLogloomError } from '../base/failures.ts'
+import type { LogloomError } from '../../wire/errors.ts'
 import type { SealMet } from '../base/records.ts'
 import { type Attributes, type Span, statusError } from './api.ts'
 import type { ClientMetrics } from './client-metrics.ts'
@@ -47,12 +47,13 @@ export class Operation {
   }
 
   fail(error: unknown): void {
-    const { code, message } = asLogloomError(error)
-    const isLogloomError = (error as { code?: unknown } | null)?.code === code
-    const type = isLogloomError ? code : error instanceof Error ? error.name : 'Error'
+    const exception = error instanceof Error ? error : new Error(String(error))
+    const { name, message } = exception
+    // Not `instanceof`: tracing/ imports no other code of the SDK, so that its chunk is self-contained.
+    const type = name === 'LogloomError' ? (exception as LogloomError).code : name
     this.#attributes['error.type'] = type
     this.span.setAttribute('error.type', type)
-    this.span.recordException(error instanceof Error ? error : new Error(String(error)))
+    this.span.recordException(exception)
     this.span.setStatus({ code: statusError, message })
     this.end()
   }

@@ -11,15 +11,13 @@ import type { BatchHeader } from '../batches/batch.ts'
 import { corrupt } from '../batches/batch-body.ts'
 import { crc32 } from '../bytes/crc32.ts'
 import { getU32, getU64 } from '../bytes/u64.ts'
+import { isKafkaBatch, type KafkaCodec, kafkaCodecs } from './batch-format.ts'
 
-/** Indexed by Kafka's codec id. */
-export const kafkaCodecs = ['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const
-export type KafkaCodec = (typeof kafkaCodecs)[number]
+export { isKafkaBatch, type KafkaCodec, kafkaCodecs, kafkaVersion } from './batch-format.ts'
 
 /** Size of Logloom's header before the Kafka batch. */
 export const wrapperBytes = 8
 export const kafkaHeaderBytes = 61
-export const kafkaVersion = 2
 
 /** Offsets of the fields, from the first byte of the Kafka batch. */
 export const at = {
@@ -60,10 +58,6 @@ export interface StoredHeader
     /** LogAppendTime: all records have the batch's max timestamp, the time when the broker accepted them. */
     readonly appendTime: boolean
   }
-}
-
-export function isKafkaBatch(stored: Uint8Array, from = 0): boolean {
-  return stored[from] === 0xb1 && stored[from + 1] === kafkaVersion
 }
 
 /** The codec of a stored Kafka batch whose header was already validated. */

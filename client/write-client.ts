@@ -1,0 +1,93 @@
+// A write-only client for browser apps. It bundles to half the size of the full client, because it has only producers.
+
+import { checkOptions } from './base/check-options.ts'
+import type { CloseOptions } from './base/close-deadline.ts'
+import { closedError, notStarted } from './base/failures.ts'
+import { numberOption } from './base/validate-number.ts'
+import type { Connection } from './connection/connection.ts'
+import { MetadataCache } from './connection/metadata-cache.ts'
+import {
+  type ClientOptions,
+  deliveryTimeoutOption,
+  openConnection,
+} from './connection/open-connection.ts'
+import type { ClientStatus } from './connection/status.ts'
+import { Producer } from './producer/producer.ts'
+import { type ProducerOptions, producerOptions } from './producer/producer-options.ts'
+
+/** A write-only client. Create one with {@link connectWriter}. */
+export class WriteClient {
+  readonly #connection: Connection
+  readonly #metadata: MetadataCache
+  readonly #deliveryTimeoutMs: number
+  readonly #producers = new Set<Producer>()
+  #closing: Promise<void> | undefined
+
+  /** Use {@link connectWriter} instead. */
+  constructor(connection: Connection, deliveryTimeoutMs: number) {
+    this.#connection = connection
+    this.#metadata = new MetadataCache(connection)
+    this.#deliveryTimeoutMs = deliveryTimeoutMs
+  }
+
+  /** Yields the current connection status, then each change, and ends after `closed`. */
+  status(): AsyncIterableIterator<ClientStatus> {
+    return this.#connection.status.read()
+  }
+
+  /** The current connection status. */
+  get currentStatus(): ClientStatus {
+    return this.#connection.status.current
+  }
+
+  /**
+   * Creates a producer. Producers share the client's connection and are closed with it.
+   * @throws INVALID_REQUEST, UNSUPPORTED_CODEC, CONNECTION_CLOSED
+   */
+  producer(options: ProducerOptions = {}): Producer {
+    if (this.#closing) throw notStarted(closedError('client'))
+    if (this.#connection.closedBy) throw notStarted(this.#connection.closedBy)
+    checkOptions(producerOptions, options)
+    const producer = new Producer(this.#connection, this.#metadata, options, {
+      deliveryTimeoutMs: this.#deliveryTimeoutMs,
+      isTraced: true,
+      onClosed: closed => this.#producers.delete(closed),
+    })
+    this.#producers.add(producer)
+    return producer
+  }
+
+  /**
+   * Flushes the producers within `timeoutMs` (default 30000), and closes the connection.
+   *
+   * Idempotent. A later call can shorten the timeout.
+   */
+  close(options: CloseOptions = {}): Promise<void> {
+    if (this.#closing && options.timeoutMs === undefined) return this.#closing
+    const timeoutMs = numberOption('timeoutMs', options.timeoutMs, 30_000, 0)
+    const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))
+    this.#closing ??= this.#disconnectAfter(flushed)
+    return this.#closing
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  async #disconnectAfter(flushed: readonly Promise<void>[]): Promise<void> {
+    await Promise.all(flushed)
+    await this.#connection.close()
+  }
+}
+
+/**
+ * Like {@link connect}, but returns a write-only client, which makes a smaller browser bundle.
+ * @throws TIMEOUT, UNSUPPORTED_PROTOCOL, INVALID_REQUEST
+ */
+export async function connectWriter(
+  url: string | readonly string[],
+  options: ClientOptions = {},
+): Promise<WriteClient> {
+  const deliveryTimeoutMs = deliveryTimeoutOption(options)
+  return new WriteClient(await openConnection(url, options), deliveryTimeoutMs)
+}
