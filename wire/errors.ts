@@ -59,6 +59,9 @@ export interface WireError {
   readonly [detail: string]: unknown
 }
 
+/** Marks the errors of all copies of this module, such as those in `logloom` and `logloom-client`. */
+const brand = Symbol.for('logloom.error')
+
 /** The only error class that is sent over the wire. Match on `code`, never on the message. */
 export class LogloomError extends Error {
   override readonly name = 'LogloomError'
@@ -80,6 +83,16 @@ export class LogloomError extends Error {
     this.retriable = options.retriable ?? retriableCodes.has(code)
     this.hint = options.hint ?? defaultHint(code)
     this.details = details
+  }
+
+  static {
+    Object.defineProperty(LogloomError.prototype, brand, { value: true })
+  }
+
+  /** Also recognizes the errors of another copy of the SDK in the same application. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    if (this !== LogloomError) return super[Symbol.hasInstance](value)
+    return typeof value === 'object' && value !== null && brand in value
   }
 
   toWire(): WireError {

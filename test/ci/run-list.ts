@@ -29,7 +29,7 @@ export const runList: TestList = {
       'broker/snapshot': 'round-trip',
       'broker/start': 'incomplete-store',
       browser: 'browser console',
-      client: 'producer/retries reader/as-of',
+      client: 'package producer/retries reader/as-of',
       docs: 'samples',
       grafana: 'values',
       loglets: 'crash-points file/crash-points',

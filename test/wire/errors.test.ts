@@ -87,6 +87,14 @@ describe('a LogloomError', () => {
     expect(JSON.stringify(error.toWire())).not.toContain('secret')
   })
 
+  it('matches `instanceof` by its class, not by its fields', () => {
+    class Subclass extends LogloomError {}
+    const error = new LogloomError('TIMEOUT', 'm')
+    const values = [error, new Subclass('TIMEOUT', 'm'), error.toJSON(), new Error('m'), 'm', null]
+    expect(values.filter(value => value instanceof LogloomError)).toEqual(values.slice(0, 2))
+    expect(values.filter(value => value instanceof Subclass)).toEqual(values.slice(1, 2))
+  })
+
   it('does not let details override its own fields', () => {
     const error = new LogloomError('BAD_FRAME', 'm', { code: 'X', message: 'Y', retriable: true })
     expect(error.toWire()).toMatchObject({ code: 'BAD_FRAME', message: 'm', retriable: false })

@@ -1,0 +1,104 @@
+// Packs `logloom-client`, which is `logloom/client` without the broker: `npm run pack:client -- [DIRECTORY]` writes the
+// tarball there, by default to the root. Requires a build.
+//
+// The package has the built files that the SDK's entry point reaches, unbundled so that applications can tree-shake
+// them. It has no native code and no install scripts, also in its dependencies. That is why it contains a copy of
+// msgpackr's JavaScript: as a dependency, msgpackr would install its optional native addon, which the SDK never loads.
+
+import { execFileSync } from 'node:child_process'
+import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { dirname, join, relative, resolve } from 'node:path'
+import { fileURLToPath } from 'node:url'
+
+const root = fileURLToPath(new URL('../../', import.meta.url))
+const logloom = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
+const { types, default: entryPoint } = logloom.exports['./client']
+const msgpackrCopy = 'dist/msgpackr'
+const specifiers = /(?:^(?:import|export|\})[^'"\n]*\bfrom |^import |\bimport\()['"]([^'"]+)['"]/gm
+
+const destination = resolve(process.env.INIT_CWD ?? '.', process.argv[2] ?? root)
+const staging = mkdtempSync(join(tmpdir(), 'logloom-client-'))
+try {
+  const packages = copyModules()
+  const msgpackrVersion = copyMsgpackr()
+  cpSync(join(root, 'LICENSE'), join(staging, 'LICENSE'))
+  cpSync(join(root, 'client/package/README.md'), join(staging, 'README.md'))
+  write('package.json', `${JSON.stringify(manifest(packages, msgpackrVersion), undefined, 2)}\n`)
+  mkdirSync(destination, { recursive: true })
+  const pack = ['pack', '--loglevel=warn', '--pack-destination', destination]
+  execFileSync('npm', pack, { cwd: staging, stdio: 'inherit' })
+} finally {
+  rmSync(staging, { recursive: true, force: true })
+}
+
+/** Copies the modules and declarations that the entry point reaches. @returns the packages that they import */
+function copyModules() {
+  const files = new Set([join(entryPoint), join(types)])
+  const packages = new Set()
+  for (const file of files) {
+    const code = readFileSync(join(root, file), 'utf8')
+    for (const [, specifier] of code.matchAll(specifiers)) {
+      if (/^[.#]/.test(specifier)) {
+        for (const target of resolveImport(file, specifier)) files.add(target)
+      } else if (!specifier.startsWith('node:') && specifier !== 'msgpackr/pack') {
+        packages.add(specifier)
+      }
+    }
+    const msgpackr = relative(dirname(file), `${msgpackrCopy}/pack.js`)
+    write(file, code.replace("from 'msgpackr/pack'", `from '${msgpackr}'`))
+  }
+  return [...packages].sort()
+}
+
+/** The files that an import of our own code can refer to, under any condition. */
+function resolveImport(file, specifier) {
+  const targets = specifier.startsWith('#')
+    ? Object.values(logloom.imports[specifier]).map(target => join(target))
+    : [join(dirname(file), specifier)]
+  return file.endsWith('.d.ts')
+    ? targets.map(target => target.replace(/\.[jt]s$/, '.d.ts'))
+    : targets
+}
+
+/** @returns its version */
+function copyMsgpackr() {
+  const source = join(root, 'node_modules/msgpackr')
+  for (const name of ['pack.js', 'unpack.js', 'LICENSE']) {
+    cpSync(join(source, name), join(staging, msgpackrCopy, name))
+  }
+  return JSON.parse(readFileSync(join(source, 'package.json'), 'utf8')).version
+}
+
+function manifest(packages, msgpackrVersion) {
+  const unknown = packages.filter(name => logloom.dependencies[name] === undefined)
+  if (unknown.length > 0)
+    throw new Error(`the SDK imports ${unknown.join()}, which is no dependency`)
+  const peers = {
+    '@node-rs/crc32': logloom.optionalDependencies['@node-rs/crc32'],
+    '@opentelemetry/api': logloom.peerDependencies['@opentelemetry/api'],
+  }
+  return {
+    name: 'logloom-client',
+    version: logloom.version,
+    description: 'The SDK of the Logloom streaming broker, for Node, Bun and browsers.',
+    license: logloom.license,
+    type: 'module',
+    engines: logloom.engines,
+    sideEffects: false,
+    imports: logloom.imports,
+    exports: { '.': { types, default: entryPoint }, './package.json': './package.json' },
+    dependencies: Object.fromEntries(packages.map(name => [name, logloom.dependencies[name]])),
+    peerDependencies: peers,
+    peerDependenciesMeta: Object.fromEntries(
+      Object.keys(peers).map(name => [name, { optional: true }]),
+    ),
+    // For audits: package managers do not see the copy.
+    inlinedDependencies: { msgpackr: msgpackrVersion },
+  }
+}
+
+function write(file, text) {
+  mkdirSync(dirname(join(staging, file)), { recursive: true })
+  writeFileSync(join(staging, file), text)
+}

@@ -1,0 +1,29 @@
+// The JavaScript that a page loads at first, as esbuild bundles the built SDK. docs/sdk.md states the sizes.
+
+import { gzipSync } from 'node:zlib'
+import { build } from 'esbuild'
+import { expect, it } from 'vitest'
+import { rootDirectory } from '../repo/sources.ts'
+
+it.each([
+  ['connectReader', 42_000, "for await (const { value } of client.read('t')) console.log(value)"],
+  ['connectWriter', 52_000, "await client.producer().send('t', { value: 1 })"],
+])('a page with %s loads one file of at most %i bytes gzipped', async (name, bytesMax, code) => {
+  const contents = `import { ${name} } from 'logloom/client'; const client = await ${name}(url); ${code}`
+  const { metafile, outputFiles } = await build({
+    stdin: { contents, resolveDir: rootDirectory },
+    absWorkingDir: rootDirectory,
+    outdir: '.',
+    bundle: true,
+    minify: true,
+    splitting: true,
+    format: 'esm',
+    write: false,
+    metafile: true,
+  })
+  // A static import means that a chunk which is loaded on demand shares a module with the page.
+  const imports = metafile.outputs['stdin.js']?.imports
+  expect(imports?.filter(({ kind }) => kind !== 'dynamic-import')).toEqual([])
+  const page = outputFiles.find(({ path }) => path.endsWith('stdin.js'))
+  expect(gzipSync(page?.contents ?? '').length).toBeLessThanOrEqual(bytesMax)
+})
