@@ -2,8 +2,12 @@
 //
 // Each acknowledgment takes effect once, however often it is resent, and has its own result even if others in the same
 // request are rejected.
+//
+// Unless the application sets a linger, an idle batcher sends at the end of the event loop iteration. While a request
+// is in flight, acknowledgments wait for its response, but at most 2 ms. They wait the full 2 ms where that saves
+// requests at little cost: on a slow link, and if nobody awaits them and more will follow.
 
-import { type Frame, LogloomError, wireLimits } from '../../wire/index.ts'
+import { type Frame, LogloomError, nextLoopIteration, wireLimits } from '../../wire/index.ts'
 import type { RejectedRange } from '../../wire/responses/groups.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { asLogloomError } from '../base/failures.ts'
@@ -12,6 +16,7 @@ import { withoutUndefined } from '../base/values.ts'
 import { rejectedRangesOf } from '../connection/validate-response.ts'
 import type { CommandLane } from '../producer/command-lane.ts'
 import type { Tracing } from '../tracing/tracing.ts'
+import { slowRoundTripMs } from './fetch-window.ts'
 import type { HeldRecord } from './held-record.ts'
 
 export type AckKind = 'accept' | 'release' | 'reject' | 'renew' | 'gap'
@@ -23,11 +28,14 @@ export interface OffsetAck extends PartitionOffset {
   readonly ms: number
 }
 
+/** Receives the result of an acknowledgment: undefined once the broker has applied it. It must not throw. */
+export type AckCallback = (error: LogloomError | undefined) => void
+
 interface Pending extends OffsetAck {
-  readonly resolve: () => void
-  readonly reject: (error: LogloomError) => void
+  readonly onResult: AckCallback
 }
 
+const defaultLingerMs = 2
 /** Maximum acknowledgments per request, before adjacent ones are merged. */
 const acksPerRequest = 1000
 
@@ -36,7 +44,8 @@ export interface AckBatcherOptions {
   readonly lane: CommandLane
   readonly group: string
   readonly memberId: string
-  readonly lingerMs: number
+  /** Undefined unless the application has set it. */
+  readonly lingerMs: number | undefined
   readonly timeoutMs: number
   readonly tracing: Tracing | undefined
 }
@@ -46,6 +55,10 @@ export class AckBatcher {
   #pending: Pending[] = []
   #cancelLinger: (() => void) | undefined
   #isDue = false
+  #isSendScheduled = false
+  /** True if a pending acknowledgment should not linger. */
+  #isUrgent = false
+  #lastRoundTripMs: number | undefined
   readonly #sending = new Set<Promise<void>>()
 
   constructor(options: AckBatcherOptions) {
@@ -58,23 +71,58 @@ export class AckBatcher {
    */
   add(ack: OffsetAck): Promise<void> {
     const result = new Promise<void>((resolve, reject) => {
-      this.#pending.push({ ...ack, resolve, reject })
+      this.enqueue(ack, true, error => (error === undefined ? resolve() : reject(error)))
     })
     // A caller that ignores the result learns of a failure through the record's signal or its redelivery.
     result.catch(() => {})
-    if (this.#pending.length >= acksPerRequest) this.#send()
-    else
-      this.#cancelLinger ??= this.#options.clock.schedule(this.#options.lingerMs, () => {
-        this.#isDue = true
-        this.#sendIfPossible()
-      })
     return result
+  }
+
+  /** Like {@link add}, without the cost of a promise. Unless it `isUrgent`, the acknowledgment may linger while idle. */
+  enqueue(
+    { topic, partition, offset, type, ms }: OffsetAck,
+    isUrgent: boolean,
+    onResult: AckCallback,
+  ): void {
+    this.#isUrgent ||= isUrgent
+    this.#pending.push({ topic, partition, offset, type, ms, onResult })
+    if (this.#pending.length >= acksPerRequest) this.#send()
+    else if (this.#canSkipLinger()) this.#scheduleSend()
+    else this.#cancelLinger ??= this.#startLinger()
+  }
+
+  /** Provides an estimate of the round trip time, for use until a request has measured it. */
+  estimateRoundTrip(roundTripMs: number): void {
+    this.#lastRoundTripMs ??= roundTripMs
   }
 
   /** Sends the pending acknowledgments, and resolves when all requests have completed. */
   async flush(): Promise<void> {
     this.#send()
     await Promise.all(this.#sending)
+  }
+
+  #canSkipLinger(): boolean {
+    if (!this.#isUrgent || this.#options.lingerMs !== undefined) return false
+    return this.#sending.size === 0 && (this.#lastRoundTripMs ?? 0) < slowRoundTripMs
+  }
+
+  /** Not a microtask, so that the handlers of all records from one fetch can join the request. */
+  #scheduleSend(): void {
+    if (this.#isSendScheduled) return
+    this.#isSendScheduled = true
+    void nextLoopIteration().then(() => {
+      this.#isSendScheduled = false
+      if (this.#canSkipLinger()) this.#send()
+    })
+  }
+
+  #startLinger(): () => void {
+    const { clock, lingerMs = defaultLingerMs } = this.#options
+    return clock.schedule(lingerMs, () => {
+      this.#isDue = true
+      this.#sendIfPossible()
+    })
   }
 
   /** While the lane is full, acknowledgments accumulate for the next request. */
@@ -84,19 +132,28 @@ export class AckBatcher {
 
   #send(): void {
     this.#isDue = false
+    this.#isUrgent = false
     this.#cancelLinger?.()
     this.#cancelLinger = undefined
     const pending = this.#pending
     if (pending.length === 0) return
     this.#pending = []
-    const sent = this.#run(pending).finally(() => {
+    const { clock } = this.#options
+    const sentMs = clock.nowMs()
+    const sent = this.#request(pending).then(errorOf => {
+      this.#lastRoundTripMs = clock.nowMs() - sentMs
       this.#sending.delete(sent)
+      for (const ack of pending) ack.onResult(errorOf(ack))
       this.#sendIfPossible()
+      if (this.#canSkipLinger()) this.#scheduleSend()
     })
     this.#sending.add(sent)
   }
 
-  async #run(pending: readonly Pending[]): Promise<void> {
+  /** Never rejects. @returns a function that gives the error of an acknowledgment, if it failed */
+  async #request(
+    pending: readonly OffsetAck[],
+  ): Promise<(ack: OffsetAck) => LogloomError | undefined> {
     const { lane, group, memberId, timeoutMs, tracing } = this.#options
     try {
       const fields = { group, memberId, records: rangesOf(pending) }
@@ -109,13 +166,13 @@ export class AckBatcher {
       for (const row of rejectedRangesOf(response, pending.length))
         for (let i = 0; i < row.count; i++)
           rejected.set(`${row.topic}/${row.partition}/${row.offset + i}`, row)
-      for (const { topic, partition, offset, resolve, reject } of pending) {
-        const row = rejected.get(`${topic}/${partition}/${offset}`)
-        if (row === undefined) resolve()
-        else reject(delayLimitError(row) ?? notHeld({ topic, partition, offset }, group))
+      if (rejected.size === 0) return () => undefined
+      return ack => {
+        const row = rejected.get(`${ack.topic}/${ack.partition}/${ack.offset}`)
+        return row && (delayLimitError(row) ?? notHeld(ack, group))
       }
     } catch (error) {
-      for (const { reject } of pending) reject(asLogloomError(error))
+      return () => asLogloomError(error)
     }
   }
 }

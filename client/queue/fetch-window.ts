@@ -4,7 +4,7 @@
 // runs out of records before the next response arrives. Otherwise it stays small, so that records go to idle members.
 
 /** Round trips faster than this do not limit a member's throughput. */
-const slowRoundTripMs = 20
+export const slowRoundTripMs = 20
 
 export class FetchWindow {
   /** The current limit on held records. */

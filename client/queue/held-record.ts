@@ -13,7 +13,9 @@ export class HeldRecord {
   deliveredMs: number | undefined
   /** True once a final acknowledgment has been queued or sent. */
   isSettled = false
-  readonly #abort = new AbortController()
+  /** Created on first use, because signals are expensive and most handlers need none. */
+  #controller: AbortController | undefined
+  #abortedBy: LogloomError | undefined
 
   constructor(raw: RawRecord, timestamp: number, deliveryCount: number, lockedUntilMs: number) {
     this.raw = raw
@@ -23,17 +25,20 @@ export class HeldRecord {
   }
 
   get signal(): AbortSignal {
-    return this.#abort.signal
+    this.#controller ??= new AbortController()
+    if (this.#abortedBy !== undefined) this.#controller.abort(this.#abortedBy)
+    return this.#controller.signal
   }
 
   /** Aborts the record's signal, because further work on it is pointless. */
   abort(error: LogloomError): void {
-    this.#abort.abort(error)
+    this.#abortedBy ??= error
+    this.#controller?.abort(error)
   }
 
   /** Call this when another member may have acquired the record. */
   lose(error: LogloomError): void {
     this.isSettled = true
-    this.#abort.abort(error)
+    this.abort(error)
   }
 }

@@ -49,7 +49,10 @@ export interface QueueOptions extends DecodeOptions {
   readonly maxRecords?: number
   /** The maximum size of one fetch in bytes. Default: 1 MiB. */
   readonly maxBytes?: number
-  /** How long acknowledgments are batched before they are sent, in ms. Default: 2. */
+  /**
+   * How long acknowledgments are batched before they are sent, in ms. Default: no wait while none are in flight and the
+   * broker responds quickly, and otherwise up to 2.
+   */
   readonly ackLingerMs?: number
   /** What to do if the log has lost records. Default: warn and continue, or `'skip'` if `onGap` is set. */
   readonly onLost?: OnLost
@@ -110,7 +113,7 @@ export interface QueueSettings {
   /** The limit while network latency is the bottleneck. */
   readonly fastMaxRecords: number
   readonly maxBytes: number
-  readonly ackLingerMs: number
+  readonly ackLingerMs: number | undefined
   readonly decode: DecodeOptions
   readonly onLost: OnLost | undefined
   readonly onGap: (gap: ReadGap) => void
@@ -148,7 +151,8 @@ export function queueSettings(o: QueueOptions): QueueSettings {
     maxRecords,
     fastMaxRecords: o.maxRecords === undefined ? recordsPerFetchMax : maxRecords,
     maxBytes: numberOption('maxBytes', o.maxBytes, 1 << 20, 1, Number.MAX_SAFE_INTEGER),
-    ackLingerMs: numberOption('ackLingerMs', o.ackLingerMs, 2, 0),
+    ackLingerMs:
+      o.ackLingerMs === undefined ? undefined : numberOption('ackLingerMs', o.ackLingerMs, 0, 0),
     decode: { ...(o.as && { as: o.as }), ...(o.keyAs && { keyAs: o.keyAs }) },
     onLost: o.onLost ?? (o.onGap ? 'skip' : undefined),
     onGap: o.onGap ?? (() => {}),

@@ -26,11 +26,12 @@ import type { DeadLetters, RawRecord } from '../consumer/dead-letter.ts'
 import { LoopBody } from '../consumer/loop-body.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
-import { type Decoder, decoderOf, headerText, undecodable } from '../reader/decoder.ts'
+import { type Decoder, decoderOf, undecodable } from '../reader/decoder.ts'
 import { notConverted } from '../reader/kafka-decoder.ts'
 import { gapOf, handleLostGap, warnLost } from '../reader/lost-records.ts'
 import type { ReadGap } from '../reader/read-options.ts'
 import { AckBatcher, type AckKind, ackOf, notHeld, rangesOf } from './ack-batcher.ts'
+import { DeliveredRecord, type RecordOwner } from './delivered-record.ts'
 import { FetchWindow } from './fetch-window.ts'
 import { GroupTopics } from './group-topics.ts'
 import { HeldRecord } from './held-record.ts'
@@ -66,7 +67,14 @@ export class Queue<V = string, K = string> {
   readonly #held = new Set<HeldRecord>()
   readonly #stop = new AbortController()
   #buffer: HeldRecord[] = []
-  readonly #changed = new Notifier()
+  /** Wakes the workers when there are records in the buffer, or the queue has ended. */
+  readonly #available = new Notifier()
+  /** Wakes the fetch loop when it can fetch again, or the queue is closing. */
+  readonly #freed = new Notifier()
+  /** The number of records that {@link run} has acknowledged and that await the broker's response. */
+  #accepting = 0
+  readonly #allAccepted = new Notifier()
+  #acceptFailure: LogloomError | undefined
   #failure: LogloomError | undefined
   #fetching: Promise<void> | undefined
   #cancelRenewal: (() => void) | undefined
@@ -78,6 +86,13 @@ export class Queue<V = string, K = string> {
   readonly #sending = new Set<Promise<unknown>>()
   /** True once the broker has been asked to convert Kafka batches. */
   #isConverted = false
+  readonly #owner: RecordOwner<Queue<never, never>> = {
+    queue: this as unknown as Queue<never, never>,
+    ack: held => this.#acknowledge(held, 'accept', 0),
+    nack: (held, delayMs) => this.#nack(held, delayMs),
+    reject: (held, error) => this.#deadLetter(held, error ?? 'rejected'),
+    extend: (held, ms) => this.#extend(held, ms),
+  }
 
   /** Use {@link Client.queue} instead. */
   constructor(
@@ -247,18 +262,23 @@ export class Queue<V = string, K = string> {
   /** The next record that this member still holds, or undefined once the queue is closed. */
   async #take(): Promise<HeldRecord | undefined> {
     for (;;) {
+      const held = this.#poll()
+      if (held !== undefined || this.#closing !== undefined) return held
+      await this.#available.wait()
+    }
+  }
+
+  /** Like `#take`, but also returns undefined if the buffer is empty. */
+  #poll(): HeldRecord | undefined {
+    for (;;) {
       // Deliver the records before a loss first. Otherwise no restart would ever reach them.
       const isDeferred = this.#failure?.code === 'LOG_LOST' && this.#buffer.length > 0
       if (this.#failure !== undefined && !isDeferred) throw this.#failure
       if (this.#closing !== undefined) return undefined
       const held = this.#buffer.shift()
-      if (held === undefined) {
-        await this.#changed.wait()
-        continue
-      }
-      this.#changed.notify()
-      const nowMs = this.#connection.clock.nowMs()
+      if (held === undefined) return undefined
       if (held.isSettled) continue
+      const nowMs = this.#connection.clock.nowMs()
       if (held.lockedUntilMs <= nowMs) {
         this.#lose(held)
         continue
@@ -268,11 +288,10 @@ export class Queue<V = string, K = string> {
     }
   }
 
+  /** One worker. While there are records and their handlers succeed, it awaits nothing but the handlers. */
   async #work(handler: QueueHandler<V, K>, backoff: Backoff): Promise<void> {
-    // Awaiting each acknowledgment would limit a worker to one record per round trip.
-    const accepting = new Set<Promise<void>>()
     for (;;) {
-      const held = await this.#take()
+      const held = this.#poll() ?? (await this.#take())
       if (held === undefined) break
       let isDecoded = false
       try {
@@ -280,29 +299,49 @@ export class Queue<V = string, K = string> {
         isDecoded = true
         await callHandler(handler, record)
       } catch (error) {
-        const { deliveryCountLimit, deadLetter } = this.#settings
-        // Retrying does not help if a record cannot be decoded.
-        const isUndecodable = !isDecoded && deadLetter !== undefined
-        const isLast = isUndecodable || held.deliveryCount >= deliveryCountLimit
-        const delayMs = Math.round(backoffMs(backoff, held.deliveryCount - 1))
-        // The handler has already settled it, or another member has acquired it.
-        if (held.isSettled) continue
-        await ignoreIfLost(
-          isLast ? this.#deadLetter(held, error) : this.#acknowledge(held, 'release', delayMs),
-        )
-        // The release failed because too many records are delayed. The record is redelivered when its lock expires.
-        if (!held.isSettled) this.#lose(held)
+        // If it is settled, the handler has done so, or another member has acquired it.
+        if (!held.isSettled) await this.#settleFailed(held, error, { isDecoded, backoff })
         continue
       }
-      if (held.isSettled) continue
-      const accepted = ignoreIfLost(this.#acknowledge(held, 'accept', 0))
-      accepting.add(accepted)
-      accepted.then(
-        () => accepting.delete(accepted),
-        (error: unknown) => this.#fail(asLogloomError(error)),
-      )
+      if (!held.isSettled) this.#accept(held)
     }
-    await Promise.all(accepting)
+    while (this.#accepting > 0) await this.#allAccepted.wait()
+    if (this.#acceptFailure !== undefined) throw this.#acceptFailure
+  }
+
+  /** Acknowledges a record without waiting, which would limit a worker to one record per round trip. */
+  #accept(held: HeldRecord): void {
+    held.isSettled = true
+    this.#forget(held)
+    this.#accepting++
+    const isLast = this.#held.size === 0
+    this.#acks.enqueue(ackOf(held, 'accept'), isLast, error => {
+      if (error !== undefined) held.abort(error)
+      // That code means that another member has acquired the record.
+      if (error !== undefined && error.code !== 'INVALID_RECORD_STATE') {
+        this.#acceptFailure ??= error
+        this.#fail(error)
+      }
+      if (--this.#accepting === 0) this.#allAccepted.notify()
+    })
+  }
+
+  /** Releases a record whose handler has thrown, or dead-letters it after its last delivery. */
+  async #settleFailed(
+    held: HeldRecord,
+    error: unknown,
+    { isDecoded, backoff }: { readonly isDecoded: boolean; readonly backoff: Backoff },
+  ): Promise<void> {
+    const { deliveryCountLimit, deadLetter } = this.#settings
+    // Retrying does not help if a record cannot be decoded.
+    const isUndecodable = !isDecoded && deadLetter !== undefined
+    const isLast = isUndecodable || held.deliveryCount >= deliveryCountLimit
+    const delayMs = Math.round(backoffMs(backoff, held.deliveryCount - 1))
+    await ignoreIfLost(
+      isLast ? this.#deadLetter(held, error) : this.#acknowledge(held, 'release', delayMs),
+    )
+    // The release failed because too many records are delayed. The record is redelivered when its lock expires.
+    if (!held.isSettled) this.#lose(held)
   }
 
   /**
@@ -321,8 +360,8 @@ export class Queue<V = string, K = string> {
 
   /** @throws INVALID_REQUEST if the value cannot be decoded */
   #decode(held: HeldRecord): QueueRecord<V, K> {
-    const { raw, timestamp, deliveryCount, signal } = held
-    const { topic, partition, offset, headers } = raw
+    const { raw } = held
+    const { topic } = raw
     const decoder = this.#decoders.get(topic) ?? decoderOf(topic, this.#settings.decode)
     let key: K | null
     let value: V | null
@@ -332,24 +371,7 @@ export class Queue<V = string, K = string> {
     } catch (cause) {
       throw undecodable(raw, cause, "fix the topic's codec, or consume with as: 'bytes'")
     }
-    const record: QueueRecord<V, K> = {
-      topic,
-      partition,
-      offset,
-      timestamp,
-      key,
-      value,
-      headers,
-      header: name => headerText(headers, name),
-      deliveryCount,
-      signal,
-      ack: () => ignorable(this.#acknowledge(held, 'accept', 0)),
-      nack: (o = {}) => ignorable(this.#nack(held, o.delayMs)),
-      reject: error => ignorable(this.#deadLetter(held, error ?? 'rejected')),
-      extend: ms => ignorable(this.#extend(held, ms)),
-    }
-    queueOrigins.set(record, { queue: this as unknown as Queue<never, never>, held })
-    return record
+    return new DeliveredRecord(this.#owner, held, key, value)
   }
 
   /** Validates the delay here, because an invalid one would fail the other acknowledgments in the same request. */
@@ -397,7 +419,6 @@ export class Queue<V = string, K = string> {
         // The release was rejected, so this member still holds the record and can settle it another way.
         held.isSettled = false
         this.#held.add(held)
-        this.#changed.notify()
       } else held.abort(failure)
       throw error
     }
@@ -405,7 +426,7 @@ export class Queue<V = string, K = string> {
 
   #forget(held: HeldRecord): void {
     this.#held.delete(held)
-    this.#changed.notify()
+    if (this.#canFetch()) this.#freed.notify()
   }
 
   #lose(held: HeldRecord): void {
@@ -454,15 +475,16 @@ export class Queue<V = string, K = string> {
     }
   }
 
-  /** Waits until half of the window is free, to avoid a request per record. @returns the number to fetch */
+  /** @returns the number of records to fetch */
   async #waitForCapacity(): Promise<number> {
-    const maxRecords = this.#window.records
-    for (;;) {
-      const capacity = maxRecords - this.#held.size
-      if (capacity >= Math.max(1, Math.floor(maxRecords / 2)) || this.#stop.signal.aborted)
-        return capacity
-      await this.#changed.wait()
-    }
+    while (!this.#canFetch() && !this.#stop.signal.aborted) await this.#freed.wait()
+    return this.#window.records - this.#held.size
+  }
+
+  /** True if half of the window is free. Fetching earlier would take a request per record. */
+  #canFetch(): boolean {
+    const { records } = this.#window
+    return records - this.#held.size >= Math.max(1, Math.floor(records / 2))
   }
 
   async #fetch(capacity: number): Promise<void> {
@@ -487,9 +509,11 @@ export class Queue<V = string, K = string> {
     const rows = deliveredOf(response, fields.maxRecords)
     const nowMs = clock.nowMs()
     const records = rows.flatMap(row => row.acquired).reduce((sum, [, count]) => sum + count, 0)
+    const roundTripMs = nowMs - sentMs - Number(response['waitedMs'])
+    this.#acks.estimateRoundTrip(roundTripMs)
     this.#window.onResponse({
       nowMs,
-      roundTripMs: nowMs - sentMs - Number(response['waitedMs']),
+      roundTripMs,
       isFull: records === fields.maxRecords,
       isIdle: this.#buffer.length === 0,
     })
@@ -521,7 +545,6 @@ export class Queue<V = string, K = string> {
       if (found === undefined) {
         if (this.#isConverted) throw notConverted(topic, partition)
         this.#isConverted = true
-        this.#changed.notify()
         // This does not count as a delivery. The next fetch gets the records again.
         return this.#releaseUnreceived()
       }
@@ -544,15 +567,17 @@ export class Queue<V = string, K = string> {
           const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, lockedUntilMs)
           this.#held.add(held)
           // An earlier member may have crashed on this record, so do not process it again.
-          if (deliveryCount > deliveryCountLimit && deadLetter !== undefined)
+          if (deliveryCount > deliveryCountLimit && deadLetter !== undefined) {
             await this.#deadLetter(
               held,
               `delivered ${deliveryCountLimit} times without an acknowledgment`,
             )
-          else this.#buffer.push(held)
+          } else {
+            this.#buffer.push(held)
+            this.#available.notify()
+          }
         }
     }
-    this.#changed.notify()
   }
 
   #scheduleRenewal(): void {
@@ -590,13 +615,14 @@ export class Queue<V = string, K = string> {
   #fail(error: LogloomError): void {
     if (this.#stop.signal.aborted) return
     this.#failure ??= error
-    this.#changed.notify()
+    this.#available.notify()
   }
 
   async #shutDown(hasTimeout: boolean): Promise<void> {
     const deadline = this.#closeDeadline
     this.#stop.abort()
-    this.#changed.notify()
+    this.#available.notify()
+    this.#freed.notify()
     for (const held of this.#held) held.abort(closedError('queue'))
     await deadline.wait(Promise.all([this.#working, this.#body.ended(hasTimeout)]), deadline.work)
     // Records whose acknowledgment is in flight are still held.
@@ -624,12 +650,6 @@ export class Queue<V = string, K = string> {
 const durationOf = (name: string, ms: number, min: number, max: number): number =>
   numberOption(name, ms ?? Number.NaN, min, min, max)
 
-/** Makes a promise safe to ignore. A failure also shows in the record's signal or its redelivery. */
-function ignorable(result: Promise<void>): Promise<void> {
-  result.catch(() => {})
-  return result
-}
-
 /** Awaits an acknowledgment, ignoring the error if another member has acquired the record. */
 async function ignoreIfLost(result: Promise<void>): Promise<void> {
   try {
@@ -639,5 +659,7 @@ async function ignoreIfLost(result: Promise<void>): Promise<void> {
   }
 }
 
-/** The origins of all records that queues have delivered. */
-export const queueOrigins = new WeakMap<object, { queue: Queue<never, never>; held: HeldRecord }>()
+/** Finds the origin of a record that a queue has delivered. */
+export const queueOrigins = {
+  get: (record: object) => DeliveredRecord.originOf<Queue<never, never>>(record),
+}

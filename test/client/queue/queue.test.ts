@@ -467,3 +467,20 @@ async function delayAll(): Promise<void> {
     await state.propose({ type: 'acknowledgeRecords', ...who, acks })
   }
 }
+
+describe('a queue record', () => {
+  it('can be spread, and has an aborted signal even if that is first read after the close', async () => {
+    const one = await topic()
+    await produce('a', 'b')
+    const queue = one.queue(options())
+    const jobs = queue[Symbol.asyncIterator]()
+    const first = (await jobs.next()).value as QueueRecord<string>
+    const second = (await jobs.next()).value as QueueRecord<string>
+    const copy = { ...first }
+    await copy.ack()
+    await jobs.return()
+    expect(copy).toMatchObject({ value: 'a', signal: first.signal })
+    expect(first.signal.aborted).toBe(false)
+    expect(second.signal.reason).toMatchObject({ code: 'CONNECTION_CLOSED' })
+  })
+})

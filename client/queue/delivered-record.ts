@@ -1,0 +1,76 @@
+// The object that a queue passes to the application for each record.
+//
+// All members are own properties, so that records can be destructured and spread. The origin is a private field instead
+// of a WeakMap entry, which would make each record expensive to collect.
+
+import type { Offset } from '../base/positions.ts'
+import { headerText } from '../reader/decoder.ts'
+import type { HeldRecord } from './held-record.ts'
+import type { QueueRecord } from './queue-record.ts'
+
+/** The queue that delivered a record, and its functions behind the record's methods. */
+export interface RecordOwner<Q = unknown> {
+  readonly queue: Q
+  ack(held: HeldRecord): Promise<void>
+  nack(held: HeldRecord, delayMs: number | undefined): Promise<void>
+  reject(held: HeldRecord, error: unknown): Promise<void>
+  extend(held: HeldRecord, ms: number): Promise<void>
+}
+
+export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
+  readonly topic: string
+  readonly partition: number
+  readonly offset: Offset
+  readonly timestamp: number
+  readonly key: K | null
+  readonly value: V | null
+  readonly headers: QueueRecord<V, K>['headers']
+  readonly deliveryCount: number
+  declare readonly signal: AbortSignal
+  readonly header = (name: string) => headerText(this.headers, name)
+  readonly ack = () => ignorable(this.#owner.ack(this.#held))
+  readonly nack: QueueRecord<V, K>['nack'] = (o = {}) =>
+    ignorable(this.#owner.nack(this.#held, o.delayMs))
+  readonly reject = (error?: unknown) => ignorable(this.#owner.reject(this.#held, error))
+  readonly extend = (ms: number) => ignorable(this.#owner.extend(this.#held, ms))
+  readonly #owner: RecordOwner
+  readonly #held: HeldRecord
+
+  /** One getter for all records, so that they keep one shape. */
+  static readonly #lazySignal: PropertyDescriptor = {
+    enumerable: true,
+    configurable: true,
+    get(this: DeliveredRecord<unknown, unknown>) {
+      return this.#held.signal
+    },
+  }
+
+  constructor(owner: RecordOwner, held: HeldRecord, key: K | null, value: V | null) {
+    const { raw } = held
+    this.topic = raw.topic
+    this.partition = raw.partition
+    this.offset = raw.offset
+    this.timestamp = held.timestamp
+    this.key = key
+    this.value = value
+    this.headers = raw.headers
+    this.deliveryCount = held.deliveryCount
+    this.#owner = owner
+    this.#held = held
+    Object.defineProperty(this, 'signal', DeliveredRecord.#lazySignal)
+  }
+
+  /** Undefined if `record` is not from a queue. */
+  static originOf<Q>(
+    record: unknown,
+  ): { readonly queue: Q; readonly held: HeldRecord } | undefined {
+    if (typeof record !== 'object' || record === null || !(#held in record)) return undefined
+    return { queue: record.#owner.queue as Q, held: record.#held }
+  }
+}
+
+/** Makes a promise safe to ignore. A failure also shows in the record's signal or its redelivery. */
+function ignorable(result: Promise<void>): Promise<void> {
+  result.catch(() => {})
+  return result
+}
