@@ -3,7 +3,7 @@
 import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { freePort } from '../../bench/free-port.ts'
 import { type RunningBroker, startBroker } from '../../broker/index.ts'
 import { type Browser, chromiumPath, hasChromium, openBrowser } from './chromium.ts'
@@ -87,4 +87,38 @@ describe('a page in Chromium', () => {
     await page.reload()
     expect(await values(4)).toEqual(all)
   })
+
+  it.for([
+    { chunk: 'loads', spans: ['send traced'], warnings: [] },
+    {
+      chunk: 'fails',
+      spans: [],
+      warnings: [expect.stringContaining('cannot load the tracing code')],
+    },
+  ])(
+    'sends its first record if the tracing chunk $chunk',
+    async ({ chunk, ...expected }, { skip }) => {
+      skip(isSkipped, `${chromiumPath} is missing`)
+      const page = await browser.page.context().newPage()
+      onTestFinished(() => page.close())
+      if (chunk === 'fails') await page.route('**/tracing-*', route => route.abort())
+      await page.goto(`${server.url}?broker=${encodeURIComponent(broker.url)}`)
+      const result = await page.evaluate(`(async () => {
+      const [spans, warnings] = [[], []]
+      console.warn = message => warnings.push(message)
+      const startSpan = name => ({ setAttribute() {}, end: () => spans.push(name) })
+      const api = {
+        trace: { getTracer: () => ({ startSpan }), setSpan() {} },
+        context: { active() {} },
+        propagation: { inject() {} },
+      }
+      const { connectWriter } = await import('/logloom.js')
+      const client = await connectWriter('${broker.url}', { lazy: true, tracing: { api } })
+      await client.producer().send('traced', { value: 'first' })
+      await client.close()
+      return { spans, warnings }
+    })()`)
+      expect(result).toEqual(expected)
+    },
+  )
 })

@@ -10,6 +10,8 @@ import type { Side } from '../kafka/compare/side.ts'
 import { type Browser, hasChromium, openBrowser } from './chromium.ts'
 import { type PageServer, servePage } from './page-server.ts'
 
+const parser = 'kafka-batch-parser'
+
 describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('Kafka batches in Chromium', () => {
   let kafka: KafkaTestBroker
   let side: Side
@@ -37,7 +39,9 @@ describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('Kafka batches in 
     onTestFinished(() => page.close())
     const seen = { downloads: [] as string[], warnings: [] as string[], conversions: 0 }
     page.on('request', request =>
-      seen.downloads.push(...(/(?<=\/)(?:lz4|snappy|zstd)(?=-)/.exec(request.url()) ?? [])),
+      seen.downloads.push(
+        ...(/(?<=\/)(?:kafka-batch-parser|lz4|snappy|zstd)(?=-)/.exec(request.url()) ?? []),
+      ),
     )
     page.on('console', message => {
       if (message.type() === 'warning') seen.warnings.push(message.text())
@@ -64,14 +68,19 @@ describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('Kafka batches in 
     return { page, seen, expectReads }
   }
 
-  it('downloads each codec when it is first needed', async () => {
+  it('downloads the parser and each codec when it is first needed', async () => {
     const { expectReads, seen } = await openPage()
-    await expectReads([framings.none, framings.gzip])
     expect(seen.downloads).toEqual([])
+    await expectReads([framings.none, framings.gzip])
+    expect(seen.downloads).toEqual([parser])
     await expectReads([framings.lz4, framings.lz4], 5000)
-    expect(seen.downloads).toEqual(['lz4'])
+    expect(seen.downloads).toEqual([parser, 'lz4'])
     await expectReads([framings.zstd, framings.lz4, framings.snappy, framings.xerial])
-    expect(seen).toEqual({ downloads: ['lz4', 'zstd', 'snappy'], warnings: [], conversions: 0 })
+    expect(seen).toEqual({
+      downloads: [parser, 'lz4', 'zstd', 'snappy'],
+      warnings: [],
+      conversions: 0,
+    })
   })
 
   it('has the broker convert batches if a codec cannot be downloaded', async () => {
@@ -79,7 +88,15 @@ describe.skipIf(!hasChromium && process.env['CI'] !== 'true')('Kafka batches in 
     await page.route('**/zstd-*', route => route.abort())
     await expectReads([framings.lz4, framings.zstd, framings.none, framings.zstd])
     const warnings = [expect.stringContaining('cannot load the zstd codec')]
-    expect(seen).toEqual({ downloads: ['lz4', 'zstd'], warnings, conversions: 1 })
+    expect(seen).toEqual({ downloads: [parser, 'lz4', 'zstd'], warnings, conversions: 1 })
+  })
+
+  it('has the broker convert batches if the parser cannot be downloaded', async () => {
+    const { expectReads, page, seen } = await openPage()
+    await page.route(`**/${parser}-*`, route => route.abort())
+    await expectReads([framings.none, framings.lz4])
+    const warnings = [expect.stringContaining('cannot load the Kafka decoder')]
+    expect(seen).toEqual({ downloads: [parser], warnings, conversions: 1 })
   })
 
   it('has the broker convert gzip with several members, which browsers reject', async () => {

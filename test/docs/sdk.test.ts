@@ -76,7 +76,7 @@ describe('exports in docs/sdk.md', () => {
     }),
   )
   /** Classes that the page describes in prose instead of a table. */
-  const elsewhere = new Set(['ReadRecord', 'ReadClient'])
+  const elsewhere = new Set(['ReadRecord', 'ReadClient', 'WriteClient'])
   /** Members that are public only for other SDK modules. */
   const internal = new Set([
     'constructor',
