@@ -78,7 +78,7 @@ export class AckBatcher {
     return result
   }
 
-  /** Like {@link add}, without the cost of a promise. Unless it `isUrgent`, the acknowledgment may linger while idle. */
+  /** Like {@link add}, without the cost of a promise. Unless `isUrgent`, it also lingers while idle. */
   enqueue(
     { topic, partition, offset, type, ms }: OffsetAck,
     isUrgent: boolean,

@@ -11,3 +11,10 @@ it.each(['README.md', 'docs/operations.md'])(
     expect([...new Set(names)]).toEqual([`logloom-${packageVersion()}.tgz`])
   },
 )
+
+it('README.md installs the file that `npm run pack:client` writes', () => {
+  const readme = readFileSync(join(rootDirectory, 'README.md'), 'utf8')
+  expect(readme.match(/logloom-client-[\d.]+\.tgz/g)).toEqual([
+    `logloom-client-${packageVersion()}.tgz`,
+  ])
+})
