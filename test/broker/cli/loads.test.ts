@@ -6,6 +6,9 @@ import { describe, expect, it } from 'vitest'
 import { packageOf, rootDirectory } from '../../repo/sources.ts'
 
 const builtCli = join(rootDirectory, 'dist/broker/cli')
+const { imports } = JSON.parse(readFileSync(join(rootDirectory, 'package.json'), 'utf8')) as {
+  readonly imports: Readonly<Record<string, { readonly default: string }>>
+}
 const staticImport = /^\s*(?:import|export)\s+(?:[\w*$\s{},]+\sfrom\s+)?'([^']+)'/gm
 
 /** The files and packages that a built module imports, transitively. */
@@ -13,8 +16,8 @@ function loadedBy(entry: string, seen = new Set<string>()): ReadonlySet<string> 
   if (seen.has(entry)) return seen
   seen.add(entry)
   for (const [, target = ''] of readFileSync(entry, 'utf8').matchAll(staticImport)) {
-    if (target.startsWith('#'))
-      loadedBy(join(rootDirectory, `dist/wire/transport/${target.slice(1)}.node.js`), seen)
+    const subpath = imports[target]
+    if (subpath !== undefined) loadedBy(join(rootDirectory, subpath.default), seen)
     else if (target.startsWith('.')) loadedBy(resolve(dirname(entry), target), seen)
     else seen.add(target)
   }
