@@ -48,7 +48,7 @@ function copyModules() {
     const msgpackr = relative(dirname(file), `${msgpackrCopy}/pack.js`)
     write(file, code.replace("from 'msgpackr/pack'", `from '${msgpackr}'`))
   }
-  return [...packages].sort()
+  return [...packages].sort((a, b) => (a < b ? -1 : 1))
 }
 
 /** The files that an import of our own code can refer to, under any condition. */

@@ -9,8 +9,8 @@ import type { HeldRecord } from './held-record.ts'
 import type { QueueRecord } from './queue-record.ts'
 
 /** The queue that delivered a record, and its functions behind the record's methods. */
-export interface RecordOwner<Q = unknown> {
-  readonly queue: Q
+export interface RecordOwner {
+  readonly queue: unknown
   ack(held: HeldRecord): Promise<void>
   nack(held: HeldRecord, delayMs: number | undefined): Promise<void>
   reject(held: HeldRecord, error: unknown): Promise<void>
@@ -61,11 +61,11 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
   }
 
   /** Undefined if `record` is not from a queue. */
-  static originOf<Q>(
+  static originOf(
     record: unknown,
-  ): { readonly queue: Q; readonly held: HeldRecord } | undefined {
+  ): { readonly queue: unknown; readonly held: HeldRecord } | undefined {
     if (typeof record !== 'object' || record === null || !(#held in record)) return undefined
-    return { queue: record.#owner.queue as Q, held: record.#held }
+    return { queue: record.#owner.queue, held: record.#held }
   }
 }
 

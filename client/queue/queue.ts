@@ -86,8 +86,8 @@ export class Queue<V = string, K = string> {
   readonly #sending = new Set<Promise<unknown>>()
   /** True once the broker has been asked to convert Kafka batches. */
   #isConverted = false
-  readonly #owner: RecordOwner<Queue<never, never>> = {
-    queue: this as unknown as Queue<never, never>,
+  readonly #owner: RecordOwner = {
+    queue: this,
     ack: held => this.#acknowledge(held, 'accept', 0),
     nack: (held, delayMs) => this.#nack(held, delayMs),
     reject: (held, error) => this.#deadLetter(held, error ?? 'rejected'),
@@ -661,5 +661,8 @@ async function ignoreIfLost(result: Promise<void>): Promise<void> {
 
 /** Finds the origin of a record that a queue has delivered. */
 export const queueOrigins = {
-  get: (record: object) => DeliveredRecord.originOf<Queue<never, never>>(record),
+  get: (record: object) =>
+    DeliveredRecord.originOf(record) as
+      | { readonly queue: Queue<never, never>; readonly held: HeldRecord }
+      | undefined,
 }
