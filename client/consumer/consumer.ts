@@ -33,8 +33,8 @@ import {
 } from './group-member.ts'
 import {
   batchOf,
+  ConsumerRecord,
   checkedOffset,
-  DeliveredRecord,
   type GroupBatch,
   type GroupRecord,
   type OffsetToCommit,
@@ -602,7 +602,7 @@ export class Consumer<V = string, K = string> {
       originAt: (next, isBatch) => this.#originAt(held, next, isBatch),
       commitAt: (next, isBatch) => this.#commitAt(held, next, isBatch),
     }
-    const records = source.records.map(record => new DeliveredRecord(record, signal, commits))
+    const records = source.records.map(record => new ConsumerRecord(record, signal, commits))
     if (this.#events.has('lag')) this.#events.lag(held, source.end - source.next)
     return { held, commits, seekEpoch, records, source }
   }

@@ -7,7 +7,7 @@ import type { LogloomError } from '../../wire/index.ts'
 import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
-import { DeliveredRecord } from './group-record.ts'
+import { ConsumerRecord } from './group-record.ts'
 import type { GiveUp, RunOptions } from './runner.ts'
 
 export class DeadLetterPolicy {
@@ -49,7 +49,7 @@ export class DeadLetterPolicy {
     return async (record, error: LogloomError) => {
       if (this.onFailure === undefined) throw error
       // Its `commit` is a no-op because earlier records may still be in flight. A later commit covers it.
-      await this.onFailure(new DeliveredRecord(record, abort.signal, undefined), error)
+      await this.onFailure(new ConsumerRecord(record, abort.signal, undefined), error)
     }
   }
 }

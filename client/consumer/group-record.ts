@@ -58,7 +58,7 @@ export interface PartitionCommits {
 }
 
 /** The methods are bound properties, so that handlers can destructure them. */
-export class DeliveredRecord<V, K> implements GroupRecord<V, K> {
+export class ConsumerRecord<V, K> implements GroupRecord<V, K> {
   readonly topic: string
   readonly partition: number
   readonly offset: Offset
@@ -131,7 +131,7 @@ const batchOrigins = new WeakMap<object, Origin>()
 /** Undefined unless `consumed` is a record or batch that a consumer has delivered. */
 export function originOf(consumed: unknown): Origin | undefined {
   if (typeof consumed !== 'object' || consumed === null) return undefined
-  return DeliveredRecord.originOf(consumed) ?? batchOrigins.get(consumed)
+  return ConsumerRecord.originOf(consumed) ?? batchOrigins.get(consumed)
 }
 
 /** @throws INVALID_REQUEST */

@@ -17,6 +17,9 @@ export interface RecordOwner {
   extend(held: HeldRecord, ms: number): Promise<void>
 }
 
+/** Not a private field, which the getter could not read through a proxy of the record. */
+const getSignal = Symbol('getSignal')
+
 export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
   readonly topic: string
   readonly partition: number
@@ -33,6 +36,7 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
     ignorable(this.#owner.nack(this.#held, o.delayMs))
   readonly reject = (error?: unknown) => ignorable(this.#owner.reject(this.#held, error))
   readonly extend = (ms: number) => ignorable(this.#owner.extend(this.#held, ms))
+  readonly [getSignal] = () => this.#held.signal
   readonly #owner: RecordOwner
   readonly #held: HeldRecord
 
@@ -41,7 +45,7 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
     enumerable: true,
     configurable: true,
     get(this: DeliveredRecord<unknown, unknown>) {
-      return this.#held.signal
+      return this[getSignal]()
     },
   }
 

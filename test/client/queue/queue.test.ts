@@ -439,7 +439,7 @@ describe('a queue', () => {
     expect(rejection).toMatchObject({ code: 'LIMIT_EXCEEDED', retriable: false })
     expect((rejection as Error).message).toContain('t[0]')
     expect((rejection as Error).message).toContain('delayedRecordsMax')
-    expect(first.signal.aborted).toBe(false)
+    expect(new Proxy(first, {}).signal.aborted).toBe(false)
     await first.nack()
     for await (const record of { [Symbol.asyncIterator]: () => taken }) {
       await record.ack()
@@ -480,7 +480,7 @@ describe('a queue record', () => {
     await copy.ack()
     await jobs.return()
     expect(copy).toMatchObject({ value: 'a', signal: first.signal })
-    expect(first.signal.aborted).toBe(false)
+    expect(new Proxy(first, {}).signal.aborted).toBe(false)
     expect(second.signal.reason).toMatchObject({ code: 'CONNECTION_CLOSED' })
   })
 })
