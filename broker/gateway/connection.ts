@@ -13,6 +13,7 @@ import { type Frame, packFrame, packFramePrefix, unpackFrame } from '../../wire/
 import { findLongList, packSliced } from '../../wire/frames/pack-sliced.ts'
 import { largeFrameOps } from '../../wire/limits.ts'
 import type { ConnectionDescription } from '../../wire/responses/broker.ts'
+import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { ServerSocket } from '../../wire/transport/server.ts'
 import { writeFrameBytesMax } from '../config/settings.ts'
 import type { Account } from '../load/account.ts'
@@ -20,7 +21,7 @@ import { count } from '../load/count.ts'
 import { isSliceOver } from '../load/request-scheduler.ts'
 import { anonymous, type Principal } from '../security/principal.ts'
 import type { GatewayContext } from '../service/context.ts'
-import { RequestPipeline, toClientError } from '../service/request-pipeline.ts'
+import { type Outcome, RequestPipeline, toClientError } from '../service/request-pipeline.ts'
 import { type ClientConnection, nextConnectionId } from './client-connection.ts'
 import { Handshake, type PendingConnection } from './handshake.ts'
 import { helloReply } from './hello.ts'
@@ -28,6 +29,7 @@ import { InboundFlow, type MessageHandler } from './inbound.ts'
 import type { SessionOperation } from './operations.ts'
 import { Output } from './output.ts'
 import { preserveByteStrings } from './parse/byte-strings.ts'
+import { runProduceMany } from './produce-many.ts'
 import { Session, type SessionConnection } from './session.ts'
 import { SocketMonitor } from './socket-monitor.ts'
 import { credit } from './subscribe.ts'
@@ -146,6 +148,10 @@ export class Connection
   /** Sends a server-initiated frame whose last field is already encoded. */
   pushPacked(frame: Frame, lastKey: string, packed: readonly Uint8Array[]): void {
     if (!this.closed) this.write(packFramePrefix(frame, lastKey), ...packed)
+  }
+
+  pushShared(message: SharedMessage): void {
+    if (!this.closed) this.afterWrite(this.output.writeShared(message))
   }
 
   reauthorize(): void {
@@ -298,7 +304,7 @@ export class Connection
       checkAcks(acks)
       return operation.parse(frame)
     }
-    pipeline.run({ op: String(op), operation, parse, bytes }, ({ reply, error, throttleMs }) => {
+    const respond = ({ reply, error, throttleMs }: Outcome): void => {
       const response = {
         id,
         ...(error === undefined ? reply : { error: error.toWire() }),
@@ -314,7 +320,10 @@ export class Connection
       }
       if (sent === undefined) finish()
       else void sent.then(finish)
-    })
+    }
+    const request = { op: String(op), operation, parse, bytes }
+    if (op === 'produceMany') runProduceMany(pipeline, this.inbound, request, respond)
+    else pipeline.run(request, respond)
     this.inbound.pauseIfFull()
   }
 
@@ -347,8 +356,12 @@ export class Connection
   }
 
   private write(...chunks: readonly Uint8Array[]): void {
+    this.afterWrite(this.output.write(...chunks))
+  }
+
+  private afterWrite(isWithinLimit: boolean): void {
     const { outputBytesMax } = this.context.settings
-    if (this.output.write(...chunks)) this.inbound.pauseIfFull()
+    if (isWithinLimit) this.inbound.pauseIfFull()
     else
       this.close(
         closeCode.slow,

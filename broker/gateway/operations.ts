@@ -7,8 +7,16 @@ import { anyPrincipal, topic } from '../service/permissions.ts'
 import { authenticate, mintToken, parseMintRequest } from './authentication.ts'
 import { credentialOf } from './hello.ts'
 import { parsers } from './parse/parsers.ts'
+import { parseProduceMany } from './produce-many.ts'
 import type { Session } from './session.ts'
-import { parseSubscribe, parseUnsubscribe, subscribe, unsubscribe } from './subscribe.ts'
+import {
+  parseSubscribe,
+  parseSubscribeMany,
+  parseUnsubscribe,
+  subscribe,
+  subscribeMany,
+  unsubscribe,
+} from './subscribe.ts'
 
 /** HTTP routes can run it too if `C` is {@link Caller}. */
 export interface FrameOperation<R, C extends Caller = Session> extends Operation<R, C> {
@@ -44,9 +52,16 @@ export const operations: ReadonlyMap<string, SessionOperation> = new Map([
       hasByteStrings: ({ records }) => records !== undefined,
     },
   ],
+  // The parser returns one `produce` request per batch, and the rest handles each of them.
+  ['produceMany', { ...serviceOperations.produce, parse: parseProduceMany } as SessionOperation],
   [
     'subscribe',
     withParser(parseSubscribe, { api: 'fetch', rule: topic('read'), handle: subscribe }),
+  ],
+  // Each partition is authorized on its own.
+  [
+    'subscribeMany',
+    withParser(parseSubscribeMany, { api: 'fetch', rule: anyPrincipal, handle: subscribeMany }),
   ],
   [
     'unsubscribe',

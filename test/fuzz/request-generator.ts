@@ -2,6 +2,7 @@
 // are not matched to operations, because the broker ignores unknown fields.
 
 import { encodeBatch } from '../../wire/batches/batch.ts'
+import { joinBytes } from '../../wire/bytes/join-bytes.ts'
 import { MsgpackGenerator } from './msgpack-generator.ts'
 import type { FuzzRandom } from './random.ts'
 
@@ -100,6 +101,10 @@ const row = mapOf({
   from: offset,
   to: offset,
 })
+const mostlyNil =
+  (field: Field): Field =>
+  (generator, random) =>
+    random.oneIn(4) ? field(generator, random) : generator.u8(0xc0)
 const commit = mapOf({ group, memberId: member, generation: number(0, 1), offsets: listOf(row) })
 
 const fields: Readonly<Record<string, Field>> = {
@@ -129,6 +134,7 @@ const fields: Readonly<Record<string, Field>> = {
   credit: number(0, 1, 1 << 20, 2 ** 53 - 1),
   bytes: number(0, 1, 1 << 20),
   sub: number(0, 1, 2),
+  slots: mostlyNil(listOf(number(0, 1, 2))),
   format: text('batch', 'batches', 'records', 'other'),
   codecs: listOf(text('none', 'gzip', 'zstd', 'other')),
   group,
@@ -185,10 +191,6 @@ const table = text(
 )
 const lease = text('absent', '', 'ü', 'x'.repeat(65))
 const ttlMs = number(0, 1, 1, 2000, 2000, 2 ** 40, 2 ** 53 - 1)
-const mostlyNil =
-  (field: Field): Field =>
-  (generator, random) =>
-    random.oneIn(4) ? field(generator, random) : generator.u8(0xc0)
 const check = either(
   mapOf({ key: rowKey, revision: offset }),
   mapOf({ from: rowKey, to: rowKey, count: offset, newest: offset }),
@@ -244,6 +246,41 @@ const sqlFields: Readonly<Record<string, Field>> = {
 
 export const sqlOperations: readonly string[] = ['sql', 'sqlFetch', 'sqlClose']
 
+/** Usually as many batches as partitions are listed, since other requests are rejected by the parser. */
+function produceManyFields(random: FuzzRandom): Readonly<Record<string, Field>> {
+  const counts = Array.from({ length: 1 + random.below(3) }, () => random.size(8))
+  const total = counts.reduce((sum, count) => sum + count, random.oneIn(10) ? 1 : 0)
+  const batches = joinBytes(Array.from({ length: total }, () => random.pick(samples))).slice()
+  if (total > 0 && random.oneIn(4)) batches[random.below(batches.length)] = random.u32()
+  const topics: Field = generator => {
+    generator.array(counts.length)
+    for (const count of counts) {
+      const to: Field = () => {
+        generator.array(count)
+        for (let i = 0; i < count; i++) valueOf(partition, generator, random)
+      }
+      const partitions = mostlyNil(number(0, 1, 3))
+      const row = { topic, to, partitions, expect: mostlyNil(mapOf({ offset })) }
+      generator.map(Object.keys(row).length)
+      for (const [name, field] of Object.entries(row)) {
+        generator.text(name)
+        valueOf(field, generator, random)
+      }
+    }
+  }
+  return { topics, batches: generator => generator.binary(batches), acks: fields['acks'] as Field }
+}
+
+const subscribeManyFields: Readonly<Record<string, Field>> = {
+  sub: mostlyNil(number(1, 2)),
+  credit: fields['credit'] as Field,
+  asOf: mostlyNil(offset),
+  format: mostlyNil(fields['format'] as Field),
+  partitions: listOf(
+    mapOf({ slot: number(0, 1, 2, 3, 4, 2 ** 53 - 1), topic, partition, from: where }),
+  ),
+}
+
 let generator: MsgpackGenerator | undefined
 
 /** A request for one of the operations; valid until the next call. */
@@ -255,7 +292,11 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
     ? tableFields
     : sqlOperations.includes(operation)
       ? sqlFields
-      : fields
+      : operation === 'produceMany'
+        ? produceManyFields(random)
+        : operation === 'subscribeMany'
+          ? subscribeManyFields
+          : fields
   const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)

@@ -2,7 +2,9 @@ import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { describe, expect, it } from 'vitest'
+import { hints as clientHints } from '../../wire/hints/client-hints.ts'
 import { type ErrorCode, errorTable, LogloomError, type WireError } from '../../wire/index.ts'
+import { codeOf, sourceFiles } from '../repo/sources.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 /** A table row: the code, an optional `(retriable)`, the detail fields, and the cause and remedy. */
@@ -41,6 +43,19 @@ describe('error codes', () => {
   })
 })
 
+describe('the hints in browsers', () => {
+  it('cover the codes that the SDK and the console raise', () => {
+    const files = ['client', 'broker/console', 'wire']
+      .flatMap(sourceFiles)
+      .filter(file => !/\/(\w+\.node|server|frame-gate|peer-socket)\.ts$/.test(file))
+    const raised = files.flatMap(
+      file => codeOf(file).match(/(?<=new LogloomError\(\s*')[A-Z_]+/g) ?? [],
+    )
+    expect(raised).toContain('TIMEOUT')
+    expect(raised.filter(code => !Object.hasOwn(clientHints, code))).toEqual([])
+  })
+})
+
 describe('a LogloomError', () => {
   it('keeps its fields across the wire', () => {
     const error = new LogloomError(
@@ -70,6 +85,14 @@ describe('a LogloomError', () => {
       cause,
     })
     expect(JSON.stringify(error.toWire())).not.toContain('secret')
+  })
+
+  it('matches `instanceof` by its class, not by its fields', () => {
+    class Subclass extends LogloomError {}
+    const error = new LogloomError('TIMEOUT', 'm')
+    const values = [error, new Subclass('TIMEOUT', 'm'), error.toJSON(), new Error('m'), 'm', null]
+    expect(values.filter(value => value instanceof LogloomError)).toEqual(values.slice(0, 2))
+    expect(values.filter(value => value instanceof Subclass)).toEqual(values.slice(1, 2))
   })
 
   it('does not let details override its own fields', () => {

@@ -77,10 +77,12 @@ function restoredItems(): Uint8Array {
 /** A valid request for each operation that has fields. Tests replace one field at a time. */
 const valid: Readonly<Record<string, () => Frame>> = {
   produce: () => ({ topic: 'bad', partition: 0, batch: rawBatch([{ value: 'v' }]) }),
+  produceMany: () => ({ topics: [{ topic: 'bad', to: [0] }], batches: rawBatch([{ value: 'v' }]) }),
   publish: () => ({ records: [{ topic: 'bad', value: 'v' }] }),
   initProducer: () => ({ producerId: 1, producerEpoch: 0 }),
   fetch: () => ({ topic: 'bad', partition: 0, from: 'beginning', maxWaitMs: 0 }),
   subscribe: () => ({ topic: 'bad', partition: 0, from: 'beginning', credit: 0 }),
+  subscribeMany: () => ({ credit: 0, partitions: [] }),
   unsubscribe: () => ({ sub: 1 }),
   createTopic: () => ({ topic: 'bad', ifNotExists: true }),
   deleteTopic: () => ({ topic: 'bad' }),
@@ -168,10 +170,12 @@ const valid: Readonly<Record<string, () => Frame>> = {
 
 const required: Readonly<Record<string, readonly string[]>> = {
   produce: ['topic', 'partition', 'batch'],
+  produceMany: ['topics', 'batches'],
   publish: ['records'],
   initProducer: [],
   fetch: ['topic', 'partition', 'from'],
   subscribe: ['topic', 'partition', 'from', 'credit'],
+  subscribeMany: ['credit', 'partitions'],
   unsubscribe: ['sub'],
   createTopic: ['topic'],
   deleteTopic: ['topic'],
@@ -246,10 +250,13 @@ const required: Readonly<Record<string, readonly string[]>> = {
 /** Optional fields, which must have the right type if present. */
 const optional: Readonly<Record<string, readonly string[]>> = {
   produce: ['expect', 'acks', 'partitions'],
+  produceMany: ['acks'],
   publish: ['expect', 'acks', 'producer'],
   initProducer: ['producerId', 'producerEpoch'],
   fetch: ['maxBytes', 'minBytes', 'maxWaitMs', 'format', 'codecs', 'asOf'],
   subscribe: ['format', 'codecs', 'asOf'],
+  subscribeMany: ['format', 'codecs', 'asOf'],
+  unsubscribe: ['slots'],
   createTopic: ['partitions', 'config', 'ifNotExists', 'producer'],
   deleteTopic: ['producer'],
   alterTopic: ['config', 'unset', 'partitions', 'producer'],
@@ -643,6 +650,7 @@ describe('a thousand random messages', () => {
     const any = rawBatch([{ value: 'v' }])
     const fields: Readonly<Record<string, Frame>> = {
       produce: { topic: 'any', partition: 0, batch: any },
+      produceMany: { topics: [{ topic: 'any', to: [0] }], batches: any },
       publish: { records: [{ topic: 'any', value: 'v' }] },
     }
     const seeds = [...operations.keys()]

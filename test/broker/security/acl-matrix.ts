@@ -1,7 +1,7 @@
 // Runs the cells of the ACL matrix over real sockets against a broker that requires authentication. A denied request
 // must have no side effects: the hash of the replicated state stays the same.
 
-import { RawClient, type WireError } from '../gateway/raw-client.ts'
+import { type Frame, RawClient, type WireError } from '../gateway/raw-client.ts'
 import { alice, type Cell, cellsOf, type Names, type Row, type ScopeGrant } from './acl-rows.ts'
 import { SecureBroker } from './secure-broker.ts'
 
@@ -90,13 +90,14 @@ export class AclMatrix {
     if (scope !== undefined) await this.narrow(who, scope)
     const before = this.state()
     const reply = await who.request(row.op, row.fields(names))
+    const result = await resultOf(who, row.op, reply)
     const after = this.state()
     const token = isSuper ? this.rootKey : this.aliceKey
     if (scope !== undefined) await who.call('authenticate', { auth: { token } })
     for (const principal of [alice, 'User:bob', 'User:*'])
       await this.admin.call('deleteAcls', { filter: { principal } })
     this.counts.attempted++
-    const error = reply['error'] as WireError | undefined
+    const error = result['error'] as WireError | undefined
     if (allowed) {
       this.counts.allowed++
       const isPast = error === undefined || row.may?.includes(error.code) === true
@@ -125,4 +126,14 @@ export class AclMatrix {
     if (row.given === 'offsets') await this.admin.call('commitOffsets', { group, offsets })
     if (row.given === 'share') await this.admin.call('openShareGroup', { group, topics: [topic] })
   }
+}
+
+/** The result for the first partition, if the operation has one for each. */
+async function resultOf(client: RawClient, op: string, response: Frame): Promise<Frame> {
+  if (response['error'] !== undefined) return response
+  if (op === 'produceMany') return (response['results'] as [Frame])[0]
+  if (op !== 'subscribeMany') return response
+  const isOwn = ({ sub }: Frame): boolean => sub === response['sub']
+  const pushes = await client.untilPushed(all => all.some(isOwn))
+  return ((pushes.find(isOwn) as Frame)['deliveries'] as [Frame])[0]
 }
