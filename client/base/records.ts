@@ -42,6 +42,17 @@ export function sealedAndRetriedOf(response: Frame): Pick<Ack, 'sealedAndRetried
   return seal === undefined ? {} : { sealedAndRetried: seal as SealMet }
 }
 
+/** Lists the fields, because a spread would cost more than the rest of a record's acknowledgment. */
+export function ackOf(
+  { topic, partition }: TopicPartition,
+  offset: Offset,
+  { lsn, timestamp, sealedAndRetried }: Omit<Ack, keyof TopicPartition | 'offset'>,
+): Ack {
+  return sealedAndRetried === undefined
+    ? { topic, partition, offset, lsn, timestamp }
+    : { topic, partition, offset, lsn, timestamp, sealedAndRetried }
+}
+
 /** A handle to a record that was passed to {@link Producer.enqueue}. */
 export interface Ticket {
   /**
@@ -65,9 +76,9 @@ export class Outcome {
   /** The records' new slots, if they were moved to other batches. */
   #slots: readonly BatchSlot[] | undefined
   #isMoved = false
-  readonly #callbacks: (() => void)[] = []
+  #callbacks: (() => void)[] | undefined
   /** Tickets that are being awaited. There can be one per record, so they are stored without closures. */
-  #tickets: PendingTicket[] = []
+  #tickets: PendingTicket[] | undefined
 
   get settled(): boolean {
     return this.first !== undefined || this.error !== undefined || this.#isMoved
@@ -94,13 +105,15 @@ export class Outcome {
   /** Calls `callback` when the outcome settles, or immediately if it already has. */
   whenSettled(callback: () => void): void {
     if (this.settled) callback()
-    else this.#callbacks.push(callback)
+    else if (this.#callbacks) this.#callbacks.push(callback)
+    else this.#callbacks = [callback]
   }
 
   /** Like {@link whenSettled}, for a ticket. */
   subscribe(ticket: PendingTicket): void {
     if (this.settled) ticket.settle()
-    else this.#tickets.push(ticket)
+    else if (this.#tickets) this.#tickets.push(ticket)
+    else this.#tickets = [ticket]
   }
 
   succeed(first: Ack): void {
@@ -115,9 +128,11 @@ export class Outcome {
 
   #wake(): void {
     const tickets = this.#tickets
-    this.#tickets = []
-    for (const ticket of tickets) ticket.settle()
-    for (const callback of this.#callbacks.splice(0)) callback()
+    const callbacks = this.#callbacks
+    this.#tickets = undefined
+    this.#callbacks = undefined
+    if (tickets) for (const ticket of tickets) ticket.settle()
+    if (callbacks) for (const callback of callbacks) callback()
   }
 }
 
@@ -172,7 +187,7 @@ export class PendingTicket implements Ticket {
     if (error) this.#reject?.(error)
     else if (first) {
       const offset = (first.offset < 0 ? first.offset : first.offset + index) as Offset
-      this.#resolve?.(index === 0 ? first : { ...first, offset })
+      this.#resolve?.(index === 0 ? first : ackOf(first, offset, first))
     }
   }
 }

@@ -36,7 +36,7 @@ export interface LaneItem {
   /** On STALE_PARTITIONS, rebuilds the item for resending with the same sequence number, or throws. */
   readonly renew?: (error: LogloomError) => void
   /** On STALE_PARTITIONS, returns the item to its owner. The lane drops it without settling it. */
-  readonly recall?: (error: LogloomError) => void
+  readonly recall?: ((error: LogloomError) => void) | undefined
   /**
    * Called when the item is refused. Returns true if the owner will replace it with smaller items. Until {@link
    * Lane.replace} is called or it fails, it keeps its position and is not {@link ready}.
@@ -249,7 +249,8 @@ export class Lane {
     const attempt = ++entry.attempt
     entry.inFlight = true
     const { sequence } = entry
-    const stamp = this.#id ? { ...this.#id, sequence } : undefined
+    const id = this.#id
+    const stamp = id && { producerId: id.producerId, producerEpoch: id.producerEpoch, sequence }
     entry.item.transmit(link, stamp).then(
       response => {
         if (entry.attempt !== attempt || entry.settled) return

@@ -3,6 +3,7 @@
 // Once it is closed, its records never change. Only the producer fields are rewritten if the lane assigns a new
 // sequence number.
 
+import type { BatchProducer } from '../../wire/batches/batch.ts'
 import {
   type BatchBuilder,
   type BatchRecord,
@@ -14,8 +15,8 @@ import {
   type RecordInput,
   stampProducer,
 } from '../../wire/index.ts'
-import type { Lsn, Offset, TopicPartition } from '../base/positions.ts'
-import { type BatchSlot, Outcome, sealedAndRetriedOf } from '../base/records.ts'
+import type { Offset, TopicPartition } from '../base/positions.ts'
+import { type Ack, ackOf, type BatchSlot, Outcome } from '../base/records.ts'
 import type { Link } from '../connection/link.ts'
 import type { LaneItem, Stamp } from './lane.ts'
 import type { ProduceSender } from './produce-sender.ts'
@@ -38,6 +39,15 @@ export interface BatchConditions {
   readonly deadlineMs?: number | undefined
 }
 
+/** A batch's owner. */
+export interface BatchListener {
+  settled(batch: OutgoingBatch): void
+  recalled(batch: OutgoingBatch, error: LogloomError): void
+  tooLarge(batch: OutgoingBatch, error: LogloomError): void
+  /** Recycles the buffer of a finished batch. */
+  recycle(bytes: Uint8Array): void
+}
+
 export class OutgoingBatch implements LaneItem {
   readonly outcome = new Outcome()
   readonly route: BatchRoute
@@ -45,12 +55,15 @@ export class OutgoingBatch implements LaneItem {
   readonly conditions: BatchConditions
   /** Its creation order within the partition. */
   order = 0
-  /** On STALE_PARTITIONS, returns the batch to its owner. Absent with `expectOffset`, which is per partition. */
-  readonly recall?: (error: LogloomError) => void
-  /** Called on a rejection. Returns true if the batch was too large and will be split. */
-  readonly split?: (error: LogloomError) => boolean
+  /** Its position in the producer's `BatchSet`. */
+  index = 0
   /** Bytes counted against `maxInflightBytes`. */
   countedBytes = 0
+  /** True while it accepts records. */
+  open = false
+  /** On STALE_PARTITIONS, returns the batch to its owner. Absent with `expectOffset`, which is per partition. */
+  readonly recall: ((error: LogloomError) => void) | undefined
+  /** Set until the bytes are needed. They are built with their first stamp, so that the CRC is computed only once. */
   #builder: BatchBuilder | undefined
   #bytes: Uint8Array | undefined
   #count = 0
@@ -62,19 +75,13 @@ export class OutgoingBatch implements LaneItem {
   #hasKeys = false
   /** True if the buffer was allocated by this producer. */
   #ownsBuffer = false
-  readonly #recycle: (bytes: Uint8Array) => void
-  readonly #onSettled: (batch: OutgoingBatch) => void
+  readonly #isSplittable: boolean
+  readonly #on: BatchListener
 
   constructor(
     route: BatchRoute,
     deadlineMs: number,
-    on: {
-      readonly settled: (batch: OutgoingBatch) => void
-      readonly recalled: (batch: OutgoingBatch, error: LogloomError) => void
-      readonly tooLarge: (batch: OutgoingBatch, error: LogloomError) => void
-      /** Recycles the buffer of a finished batch. */
-      readonly recycle: (bytes: Uint8Array) => void
-    },
+    on: BatchListener,
     content: { builder: BatchBuilder } | { bytes: Uint8Array; count: number },
     conditions: BatchConditions = {},
   ) {
@@ -82,16 +89,11 @@ export class OutgoingBatch implements LaneItem {
     this.deadlineMs = deadlineMs
     this.conditions = conditions
     if (conditions.expectOffset === undefined) this.recall = error => on.recalled(this, error)
-    this.#onSettled = on.settled
-    this.#recycle = on.recycle
+    this.#on = on
+    this.#isSplittable = 'builder' in content
     if ('builder' in content) {
       this.#builder = content.builder
-      this.split = error => {
-        if (error.code !== 'MESSAGE_TOO_LARGE' || this.#count < 2) return false
-        this.#preparing = true
-        on.tooLarge(this, error)
-        return true
-      }
+      this.open = true
     } else {
       this.#bytes = content.bytes
       this.#count = content.count
@@ -100,16 +102,11 @@ export class OutgoingBatch implements LaneItem {
   }
 
   get count(): number {
-    return this.#builder?.count ?? this.#count
-  }
-
-  /** True while it accepts records. */
-  get open(): boolean {
-    return this.#builder !== undefined
+    return this.#count
   }
 
   get ready(): boolean {
-    return this.#bytes !== undefined && !this.#preparing
+    return !this.open && !this.#preparing
   }
 
   /** Bytes written so far, header included. */
@@ -119,26 +116,24 @@ export class OutgoingBatch implements LaneItem {
 
   /** Adds a record, or returns false if the batch is full. @throws MESSAGE_TOO_LARGE if it can never fit */
   tryAppend(record: RecordInput): boolean {
-    const isAppended = this.#builder?.tryAppend(record) ?? false
-    if (isAppended && (record.key ?? null) !== null) this.#hasKeys = true
-    return isAppended
+    if (!this.open || !this.#builder?.tryAppend(record)) return false
+    this.#count++
+    if ((record.key ?? null) !== null) this.#hasKeys = true
+    return true
   }
 
   /** Stops accepting records. With compression, `onReady` is called when it has finished. */
   close(codec: Codec, onReady: () => void): void {
-    const builder = this.#builder
-    if (!builder) return
-    this.#count = builder.count
-    const bytes = builder.build()
-    this.#builder = undefined
-    this.#bytes = bytes
+    if (!this.open) return
+    this.open = false
     this.#ownsBuffer = codec === 'none'
     if (codec === 'none') return
+    const bytes = this.#build()
     this.#preparing = true
     compressBatch(bytes, codec).then(
       compressed => {
         this.#bytes = compressed
-        if (compressed !== bytes && !this.#isDecoded) this.#recycle(bytes)
+        if (compressed !== bytes && !this.#isDecoded) this.#on.recycle(bytes)
         this.#preparing = false
         onReady()
       },
@@ -150,14 +145,30 @@ export class OutgoingBatch implements LaneItem {
     )
   }
 
+  #build(stamp?: Stamp): Uint8Array {
+    if (this.#builder) {
+      this.#bytes = this.#builder.build(stamp && producerOf(stamp))
+      this.#builder = undefined
+      this.#stamped = stamp
+    }
+    return this.#bytes as Uint8Array
+  }
+
+  /** Called on a rejection. Returns true if the batch was too large and will be split. */
+  split(error: LogloomError): boolean {
+    if (!this.#isSplittable || error.code !== 'MESSAGE_TOO_LARGE' || this.#count < 2) return false
+    this.#preparing = true
+    this.#on.tooLarge(this, error)
+    return true
+  }
+
   transmit(link: Link, stamp: Stamp | undefined): Promise<Frame> {
     const { topic, partition, acks, sender } = this.route
-    let batch = this.#bytes as Uint8Array
+    let batch = this.#build(stamp)
     if (stamp && !isSameStamp(stamp, this.#stamped)) {
       // An earlier attempt may still be in a socket's send buffer, so stamp a copy.
       if (this.#attempts > 0) this.#bytes = batch = new Uint8Array(batch)
-      const { producerId, producerEpoch, sequence } = stamp
-      stampProducer(batch, { producerId, producerEpoch, baseSequence: sequence })
+      stampProducer(batch, producerOf(stamp))
       this.#stamped = stamp
     }
     // With `acks: 0` a rejection would go unnoticed, and keyless records need no ordering.
@@ -170,7 +181,7 @@ export class OutgoingBatch implements LaneItem {
   /** The records of a closed batch. */
   records(): Promise<readonly BatchRecord[]> {
     this.#isDecoded = true
-    return decodeBatch(this.#bytes as Uint8Array)
+    return decodeBatch(this.#build())
   }
 
   /** Call this when the records have been moved to other batches. */
@@ -179,23 +190,12 @@ export class OutgoingBatch implements LaneItem {
     this.#release()
   }
 
-  succeed(response: Frame): void {
-    const { topic, partition } = this.route
-    const number = (key: string): number => {
-      const value = response[key]
-      return typeof value === 'number' ? value : -1
-    }
-    this.outcome.succeed({
-      topic,
-      partition,
-      offset: number('offset') as Offset,
-      lsn: number('lsn') as Lsn,
-      timestamp: number('timestamp'),
-      ...sealedAndRetriedOf(response),
-    })
+  succeed({ offset, lsn, timestamp, sealedAndRetried }: Frame): void {
+    const position = { lsn: numberOf(lsn), timestamp: numberOf(timestamp), sealedAndRetried }
+    this.outcome.succeed(ackOf(this.route, numberOf(offset) as Offset, position as Ack))
     // Recycle the buffer only after a single attempt. Other attempts may still be in a socket's send buffer.
     if (this.#ownsBuffer && this.#attempts === 1 && this.#bytes !== undefined)
-      this.#recycle(this.#bytes)
+      this.#on.recycle(this.#bytes)
     this.#release()
   }
 
@@ -207,8 +207,15 @@ export class OutgoingBatch implements LaneItem {
   #release(): void {
     this.#bytes = undefined
     this.#builder = undefined
-    this.#onSettled(this)
+    this.open = false
+    this.#on.settled(this)
   }
+}
+
+const numberOf = (value: unknown): number => (typeof value === 'number' ? value : -1)
+
+function producerOf({ producerId, producerEpoch, sequence }: Stamp): BatchProducer {
+  return { producerId, producerEpoch, baseSequence: sequence }
 }
 
 function isSameStamp(a: Stamp, b: Stamp | undefined): boolean {

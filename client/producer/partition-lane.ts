@@ -9,7 +9,12 @@ import { asLogloomError, isTooLarge } from '../base/failures.ts'
 import type { BatchSlot } from '../base/records.ts'
 import type { BufferPool } from './buffer-pool.ts'
 import type { Lane } from './lane.ts'
-import { type BatchConditions, type BatchRoute, OutgoingBatch } from './outgoing-batch.ts'
+import {
+  type BatchConditions,
+  type BatchListener,
+  type BatchRoute,
+  OutgoingBatch,
+} from './outgoing-batch.ts'
 
 /** The producer, as seen by its partition lanes. */
 export interface PartitionLaneOwner {
@@ -43,6 +48,8 @@ export class PartitionLane {
   recalled: OutgoingBatch[] = []
   #created = 0
   readonly #owner: PartitionLaneOwner
+  readonly #listener: BatchListener
+  readonly #pump = (): void => this.lane.pump()
   #open: OutgoingBatch | undefined
   /** The most recent batch whose linger time has expired. */
   #due: OutgoingBatch | undefined
@@ -51,6 +58,18 @@ export class PartitionLane {
     this.route = route
     this.lane = lane
     this.#owner = owner
+    this.#listener = {
+      settled: batch => owner.settled(batch),
+      recalled: (batch, error) => {
+        this.recalled.push(batch)
+        owner.recalled(batch, error)
+      },
+      tooLarge: (batch, error) => {
+        owner.tooLarge(batch, error)
+        void this.#split(batch, error)
+      },
+      recycle: bytes => owner.buffers.release(bytes),
+    }
     lane.onProgress = () => {
       if (this.isOverdue && !lane.isBusy) this.closeOpen()
     }
@@ -77,7 +96,7 @@ export class PartitionLane {
       const before = open.builtBytes
       // Without its own timestamp, the record would inherit the batch's, which may be old by now.
       const isLate = this.isOverdue && record.timestamp === undefined
-      if (open.tryAppend(isLate ? { ...record, timestamp: this.#owner.wallMs() } : record)) {
+      if (open.tryAppend(isLate ? withTimestamp(record, this.#owner.wallMs()) : record)) {
         this.#count(open, before)
         if (open.builtBytes >= this.#batchSize) this.closeOpen()
         return open
@@ -142,7 +161,7 @@ export class PartitionLane {
   }
 
   #submit(batch: OutgoingBatch): void {
-    batch.close(this.#owner.codec, () => this.lane.pump())
+    batch.close(this.#owner.codec, this.#pump)
     this.lane.push(batch)
   }
 
@@ -205,7 +224,7 @@ export class PartitionLane {
     for (const part of parts) {
       this.#owner.opened(this, part)
       this.#count(part, 0)
-      part.close(this.#owner.codec, () => this.lane.pump())
+      part.close(this.#owner.codec, this.#pump)
     }
     batch.move(slots)
     return parts
@@ -215,20 +234,8 @@ export class PartitionLane {
     content: ConstructorParameters<typeof OutgoingBatch>[3],
     conditions: BatchConditions = {},
   ) {
-    const on = {
-      settled: (batch: OutgoingBatch): void => this.#owner.settled(batch),
-      recalled: (batch: OutgoingBatch, error: LogloomError): void => {
-        this.recalled.push(batch)
-        this.#owner.recalled(batch, error)
-      },
-      tooLarge: (batch: OutgoingBatch, error: LogloomError): void => {
-        this.#owner.tooLarge(batch, error)
-        void this.#split(batch, error)
-      },
-      recycle: (bytes: Uint8Array): void => this.#owner.buffers.release(bytes),
-    }
     const deadlineMs = conditions.deadlineMs ?? this.#owner.deadlineMs()
-    const batch = new OutgoingBatch(this.route, deadlineMs, on, content, conditions)
+    const batch = new OutgoingBatch(this.route, deadlineMs, this.#listener, content, conditions)
     batch.order = this.#created++
     return batch
   }
@@ -238,4 +245,12 @@ export class PartitionLane {
     batch.countedBytes += added
     this.#owner.reserve(added)
   }
+}
+
+/** Lists the fields, because a spread would cost more than appending the record. */
+function withTimestamp(
+  { key = null, value = null, headers }: RecordInput,
+  timestamp: number,
+): RecordInput {
+  return headers ? { key, value, headers, timestamp } : { key, value, timestamp }
 }

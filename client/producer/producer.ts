@@ -35,6 +35,7 @@ import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { publishAtomically } from './atomic-publish.ts'
+import { BatchSet } from './batch-set.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { CommandLane } from './command-lane.ts'
 import { Lane } from './lane.ts'
@@ -77,7 +78,7 @@ export class Producer {
   readonly #linger: Linger
   readonly #sender: ProduceSender
   readonly #routes = new Map<string, TopicRoute>()
-  readonly #unsettled = new Set<OutgoingBatch>()
+  readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
   readonly #stopListening: () => void
   readonly #onClosed: (producer: Producer) => void
@@ -274,9 +275,13 @@ export class Producer {
       throw invalidRequest('sendBatch expects an array of { topic, key, value }')
     if (!options.atomic) {
       const common = options.signal ? { signal: options.signal } : {}
-      const sent = list.map(({ topic, partition, ...record }) =>
-        this.send(topic, record, partition === undefined ? common : { ...common, partition }),
-      )
+      const sent = list.map(entry => {
+        // A record with a value may have a `topic` field, so most entries need no copy.
+        if ('value' in entry && !('partition' in entry))
+          return this.send(entry.topic, entry, common)
+        const { topic, partition, ...record } = entry
+        return this.send(topic, record, partition === undefined ? common : { partition, ...common })
+      })
       return Promise.all(sent)
     }
     this.#throwIfClosing()
@@ -346,16 +351,16 @@ export class Producer {
 
   /** Sends lingering batches if nothing in flight would otherwise free buffer space. */
   #releaseIfStalled(): void {
-    for (const batch of this.#unsettled) if (!batch.open) return
+    for (const batch of this.#unsettled.items) if (!batch.open) return
     this.#linger.releaseAll()
   }
 
   /** Resolves when all current batches have settled. */
   async #outcomes(): Promise<void> {
-    let open = this.#unsettled.size
+    let open = this.#unsettled.items.length
     if (open === 0) return
     await new Promise<void>(resolve => {
-      for (const batch of this.#unsettled) {
+      for (const batch of this.#unsettled.items) {
         batch.outcome.whenSettled(() => {
           if (--open === 0) resolve()
         })
@@ -699,7 +704,7 @@ export class Producer {
         if (!lane.lane.idle) lane.lane.expire(nowMs)
         lane.recalled = lane.recalled.filter(batch => !this.#failIfExpired(batch, nowMs))
       }
-      let waiting = this.#unsettled.size
+      let waiting = this.#unsettled.items.length
       for (const route of this.#routes.values()) {
         this.#expirePending(route, nowMs)
         waiting += route.pending.length

@@ -73,7 +73,9 @@ export class TopicRoute {
     const key = record.key ?? null
     if (!this.#partitioner) {
       if (partitions === 1) return 0
-      return key === null ? this.#sticky % partitions : partitionForKey(keyBytes(key), partitions)
+      return key === null
+        ? this.#sticky % partitions
+        : partitionForKey(borrowBytes(key), partitions)
     }
     const chosen = this.#partitioner(this.name, key === null ? null : keyBytes(key), partitions)
     if (Number.isSafeInteger(chosen) && chosen >= 0 && chosen < partitions) return chosen
@@ -89,4 +91,21 @@ export class TopicRoute {
 
 function keyBytes(key: string | Uint8Array): Uint8Array {
   return typeof key === 'string' ? encoder.encode(key) : key
+}
+
+const scratch = new Uint8Array(128)
+/** The prefixes of `scratch`, by length. */
+const scratchViews: Uint8Array[] = []
+
+/** Like {@link keyBytes}, but valid only until the next call, which saves allocating a buffer for a short ASCII key. */
+function borrowBytes(key: string | Uint8Array): Uint8Array {
+  const { length } = key
+  if (typeof key !== 'string' || length > scratch.length) return keyBytes(key)
+  for (let i = 0; i < length; i++) {
+    const code = key.charCodeAt(i)
+    if (code > 0x7f) return keyBytes(key)
+    scratch[i] = code
+  }
+  scratchViews[length] ??= scratch.subarray(0, length)
+  return scratchViews[length]
 }
