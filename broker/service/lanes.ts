@@ -29,10 +29,12 @@ interface Lane {
 }
 
 export class Lanes {
-  private readonly lanes = new Map<string, Lane>()
+  private lanes = new Map<string, Lane>()
 
   /** @throws LIMIT_EXCEEDED */
   enter(name: string): LaneSlot {
+    // A long-lived Map would keep finished requests alive until the next major GC (in-flight-map.ts).
+    if (this.lanes.size === 0) this.lanes = new Map()
     let lane = this.lanes.get(name)
     const limit = wireLimits.producerInFlightMax
     if (lane !== undefined && lane.inFlight >= limit)

@@ -15,6 +15,10 @@ import { checkBatchFor, checkDecodable, checkTimestamps } from './record-limits.
 import type { ProduceRequest } from './requests.ts'
 import { hooksOf, needsDecoding, prepareBatch } from './topic-hooks.ts'
 
+type ProduceCommand = Command & { readonly type: 'produce' }
+/** Optional fields are assigned, because spreads are slow enough to matter for a small batch. */
+type Mutable<T> = { -readonly [K in keyof T]: T[K] }
+
 export function produce(
   context: GatewayContext,
   request: ProduceRequest,
@@ -50,15 +54,15 @@ async function produceTo(
     const ownerCheck =
       producerId === 0 ? undefined : checkProducerOwner(context.broker, caller, producerId)
     if (ownerCheck !== undefined) await ownerCheck
-    const command: Command & { readonly type: 'produce' } = {
+    const command: Mutable<ProduceCommand> = {
       type: 'produce',
       topicId: topic.id,
       partition,
       batch,
       header,
-      ...(expect === undefined ? {} : { expect }),
-      ...(partitions === undefined ? {} : { partitions: checkPartitions(context, partitions) }),
     }
+    if (expect !== undefined) command.expect = expect
+    if (partitions !== undefined) command.partitions = checkPartitions(context, partitions)
     const predecessors = slot?.waitForPredecessors()
     if (predecessors !== undefined) await predecessors
     const prepared = hooks === undefined ? command : prepareBatch(hooks, command)
@@ -68,13 +72,13 @@ async function produceTo(
     call.decidedAt = context.broker.clock.now()
     const accepted = acceptedOrThrow(decision)
     if (accepted.duplicate !== true) context.stats.produced(topic.name, header.count, batch.length)
-    return {
+    const response: Mutable<ServiceResponse<'produce'>> = {
       offset: accepted.offsets?.[0]?.offset ?? 0,
       lsn: accepted.lsn,
       timestamp: accepted.timestamp,
-      ...(accepted.duplicate === true ? { duplicate: true } : {}),
-      ...sealedAndRetried(accepted),
     }
+    if (accepted.duplicate === true) response.duplicate = true
+    return Object.assign(response, sealedAndRetried(accepted))
   } finally {
     slot?.release()
   }

@@ -7,8 +7,8 @@
 import { compress, decompress, decompressChunks, platformCodecs } from '#platform'
 import { forEachChunkSliced } from '../async/time-slice.ts'
 import { WeightedSemaphore } from '../async/weighted-semaphore.ts'
-import { combineCrc, crc32, rememberCrc } from '../bytes/crc32.ts'
-import { getU64 } from '../bytes/u64.ts'
+import { combineBytesMin, combineCrc, crc32, rememberCrc } from '../bytes/crc32.ts'
+import { getU32, readU64 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
@@ -144,20 +144,18 @@ export function withBody(batch: Uint8Array, body: Uint8Array, codec: Codec): Uin
 export function readBatchHeader(batch: Uint8Array): BatchHeader {
   if (batch.length < batchHeaderBytes)
     corrupt(`the batch has ${batch.length} bytes, less than its header (${batchHeaderBytes})`)
-  const view = viewOf(batch)
-  if (view.getUint8(0) !== batchMagic)
-    corrupt(`magic is 0x${view.getUint8(0).toString(16)}, not 0xb1`)
-  if (view.getUint8(1) !== version) corrupt(`batch version ${view.getUint8(1)} is not ${version}`)
-  const codec = codecs[view.getUint8(8)]
+  if (batch[0] !== batchMagic) corrupt(`magic is 0x${batch[0]?.toString(16)}, not 0xb1`)
+  if (batch[1] !== version) corrupt(`batch version ${batch[1]} is not ${version}`)
+  const codec = codecs[batch[8] as number]
   if (codec === undefined)
-    throw new LogloomError('UNSUPPORTED_CODEC', `unknown codec ${view.getUint8(8)}`, {
-      codec: view.getUint8(8),
+    throw new LogloomError('UNSUPPORTED_CODEC', `unknown codec ${batch[8]}`, {
+      codec: batch[8],
     })
-  const flags = view.getUint8(9)
+  const flags = batch[9] as number
   if (
-    view.getUint16(2) !== 0 ||
-    view.getUint16(10) !== 0 ||
-    view.getUint32(60) !== 0 ||
+    (getU32(batch, 0) & 0xffff) !== 0 ||
+    (getU32(batch, 8) & 0xffff) !== 0 ||
+    getU32(batch, 60) !== 0 ||
     (flags & ~(flagSparse | flagKeyed)) !== 0
   )
     corrupt('a reserved field is not zero')
@@ -165,15 +163,15 @@ export function readBatchHeader(batch: Uint8Array): BatchHeader {
     codec,
     sparse: (flags & flagSparse) !== 0,
     keyed: (flags & flagKeyed) !== 0,
-    bodyLength: view.getUint32(12),
-    count: view.getUint32(16),
-    span: view.getUint32(20),
-    rawLength: view.getUint32(24),
-    baseSequence: view.getUint32(28),
-    baseTimestamp: safeU64(view, 32),
-    maxTimestamp: safeU64(view, 40),
-    producerId: safeU64(view, 48),
-    producerEpoch: view.getUint32(56),
+    bodyLength: getU32(batch, 12),
+    count: getU32(batch, 16),
+    span: getU32(batch, 20),
+    rawLength: getU32(batch, 24),
+    baseSequence: getU32(batch, 28),
+    baseTimestamp: safeU64(batch, 32),
+    maxTimestamp: safeU64(batch, 40),
+    producerId: safeU64(batch, 48),
+    producerEpoch: getU32(batch, 56),
   }
   const { bodyLength, count, span, rawLength } = header
   if (bodyLength !== batch.length - batchHeaderBytes)
@@ -205,8 +203,8 @@ export function checkBatch(batch: Uint8Array, options: { readonly bytesMax: numb
     tooLarge(`the batch has ${batch.length} bytes`, bytesMax, batch.length, 'max.message.bytes')
   const header = verifyBatch(batch)
   // The log entry's CRC covers these bytes too, so cache this CRC to avoid reading the body twice.
-  const stored = viewOf(batch).getUint32(4)
-  rememberCrc(batch, combineCrc(crc32(batch.subarray(0, 8)), stored, batch.length - 8))
+  if (batch.length >= combineBytesMin)
+    rememberCrc(batch, combineCrc(crc32(batch.subarray(0, 8)), getU32(batch, 4), batch.length - 8))
   const { rawLength } = header
   const rawMax = wireLimits.batchRawBytesMax
   if (rawLength > rawMax)
@@ -362,7 +360,7 @@ export function decodeBatchSync(batch: Uint8Array): readonly BatchRecord[] {
 /** Validates the header and the CRC, as every read from storage must. @throws BATCH_CORRUPT, UNSUPPORTED_CODEC */
 export function verifyBatch(batch: Uint8Array): BatchHeader {
   const header = readBatchHeader(batch)
-  const stored = viewOf(batch).getUint32(4)
+  const stored = getU32(batch, 4)
   const actual = crc32(batch.subarray(8))
   if (stored !== actual) corrupt(`CRC-32 is ${hex(actual)}, the header says ${hex(stored)}`)
   return header
@@ -392,8 +390,8 @@ export function requireCodec(codec: Codec): void {
     throw new LogloomError('UNSUPPORTED_CODEC', `this runtime does not support ${codec}`, { codec })
 }
 
-function safeU64(view: DataView, at: number): number {
-  const value = getU64(view, at)
+function safeU64(batch: Uint8Array, at: number): number {
+  const value = readU64(batch, at)
   if (!Number.isSafeInteger(value)) corrupt(`the number at byte ${at} is beyond 2^53 - 1`)
   return value
 }
