@@ -149,6 +149,12 @@ export function framesFrom(random: FuzzRandom): Uint8Array {
       }),
     () =>
       map({
+        answer: text('produceMany'),
+        offsets: list(number),
+        results: list(() => map({ from: () => to.uint(random.below(2)), lsn: number, error })),
+      }),
+    () =>
+      map({
         answer: text('describeTopic'),
         partitions: list(() => map(partitionFields)),
         epochs: list(() => map({ partitions: number, lsn: number, ends: list(number) })),
@@ -186,6 +192,7 @@ export function framesFrom(random: FuzzRandom): Uint8Array {
           'subscribe',
           'joinGroup',
           'produce',
+          'produceMany',
           'describeTopic',
           'initProducer',
           'commitOffsets',

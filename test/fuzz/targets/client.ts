@@ -40,9 +40,9 @@ const nextIteration = (): Promise<void> => new Promise(resolve => setImmediate(r
 
 /** Replies to `hello`, used round-robin. */
 const hellos: readonly Frame[] = [
-  { serverId: 'f', version: '0', limits: { creditBytesMax: 2 ** 20 } },
-  { serverId: 7, version: [], limits: 7, auth: 'x', brokers: 'no' },
-  { limits: { creditBytesMax: 1 } },
+  { serverId: 'f', version: '0', features: ['produceMany'], limits: { creditBytesMax: 2 ** 20 } },
+  { serverId: 7, version: [], features: 7, limits: 7, auth: 'x', brokers: 'no' },
+  { features: [null, 'produceMany'], limits: { creditBytesMax: 1 } },
   { limits: { creditBytesMax: -1, frameBytesMax: 'x', producerInFlightMax: 1e300 } },
   { limits: null, auth: { expiresInMs: 1e300 }, brokers: [null, 7, { url: 7 }, { url: 'no' }] },
 ]
@@ -113,6 +113,7 @@ export const client: Target = {
     joined([
       { answer: 'produce', error: { code: 'STALE_PARTITIONS', message: 'm', partitions: 3 } },
     ]),
+    joined([{ answer: 'produceMany', offsets: [1], results: [{ from: 1, error: 7 }] }]),
     joined([{ error: { code: 'BAD_FRAME', message: 'm' } }]),
     joined([deliver(0, 2, 3), deliver(2, 4, 4)]),
     joined([shared([[0, 2, 1]]), shared([[2, 1, 7]]), { answer: 'shareAcknowledge', refused: [] }]),
@@ -336,6 +337,8 @@ class Fixture {
         return { producerId: 1, producerEpoch: 0 }
       case 'produce':
         return { offset: 0, lsn: 1, timestamp: 1 }
+      case 'produceMany':
+        return { offsets: [0, 1], results: [{ from: 0, lsn: 1, timestamp: 1 }] }
       case 'shareFetch':
         return { waitedMs: 0, records: [] }
       case 'shareAcknowledge':
@@ -375,9 +378,10 @@ class Fixture {
       }
     })
     this.keep('producer', async () => {
-      const producer = this.client.producer({ lingerMs: 0 })
+      const producer = this.client.producer({ lingerMs: 0, batchSize: 1 })
       try {
-        await producer.send('t', { key: 'k', value: 'v' })
+        const entry = { topic: 't', key: 'k', value: 'v' }
+        await producer.sendBatch([entry, entry])
       } finally {
         await producer.close({ timeoutMs: 0 })
       }
