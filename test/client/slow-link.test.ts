@@ -47,7 +47,8 @@ async function slowLink(): Promise<SlowLink> {
       for (const socket of sockets) socket.pause()
       await work()
       for (const socket of sockets) socket.resume()
-      return () => requests.mock.calls.filter(([name]) => name === op).length
+      const names = op === 'produce' ? [op, 'produceMany'] : [op]
+      return () => requests.mock.calls.filter(([name]) => names.includes(name)).length
     },
   }
 }

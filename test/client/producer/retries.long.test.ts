@@ -73,7 +73,12 @@ describe('retries', () => {
   it('resolve requests that never get a response', async () => {
     const broker = await FakeBroker.start()
     let produced = 0
-    broker.plan = op => (op === 'produce' && ++produced % 3 === 1 ? 'silent' : 'serve')
+    // Batches that are joined share a response, so drop it for every third request, whatever its number of batches.
+    broker.plan = (op, { id }) => {
+      if (op !== 'produce') return 'serve'
+      if (typeof id === 'string' && !id.endsWith('/0')) return 'serve'
+      return ++produced % 3 === 1 ? 'silent' : 'serve'
+    }
     const client = await connect(broker.url, { requestTimeoutMs: 20, retryBackoffMs: 1 })
     const producer = client.producer({ batchSize: 1 })
     const tickets = Array.from({ length: 12 }, (_, i) => producer.enqueue('t', { value: `${i}` }))
