@@ -148,7 +148,7 @@ export class PendingTicket implements Ticket {
   bind(outcome: Outcome, index: number): void {
     this.#outcome = outcome
     this.#index = index
-    if (this.#promise) outcome.subscribe(this)
+    if (this.#resolve) outcome.subscribe(this)
   }
 
   get acked(): Promise<Ack> {
@@ -158,12 +158,15 @@ export class PendingTicket implements Ticket {
 
   /** Like {@link acked}, except that an ignored failure is an unhandled rejection. */
   toPromise(): Promise<Ack> {
-    this.#promise = new Promise((resolve, reject) => {
-      this.#resolve = resolve
-      this.#reject = reject
-    })
-    this.#outcome?.subscribe(this)
+    this.#promise = new Promise((resolve, reject) => this.listen(resolve, reject))
     return this.#promise
+  }
+
+  /** Reports the result without a promise. Do not use {@link acked} as well. */
+  listen(resolve: (ack: Ack) => void, reject: (error: Error) => void): void {
+    this.#resolve = resolve
+    this.#reject = reject
+    this.#outcome?.subscribe(this)
   }
 
   /** Rejects a record that never made it into a batch. */

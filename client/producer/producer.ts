@@ -273,20 +273,36 @@ export class Producer {
     checkOptions(sendBatchOptions, options)
     if (!Array.isArray(list) || list.some(entry => typeof entry !== 'object' || entry === null))
       throw invalidRequest('sendBatch expects an array of { topic, key, value }')
-    if (!options.atomic) {
-      const common = options.signal ? { signal: options.signal } : {}
-      const sent = list.map(entry => {
-        // A record with a value may have a `topic` field, so most entries need no copy.
-        if ('value' in entry && !('partition' in entry))
-          return this.send(entry.topic, entry, common)
-        const { topic, partition, ...record } = entry
-        return this.send(topic, record, partition === undefined ? common : { partition, ...common })
-      })
-      return Promise.all(sent)
-    }
+    if (!options.atomic) return this.#sendEach(list, options.signal)
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
     return this.sendAtomic(list, options)
+  }
+
+  /** Like `Promise.all` over {@link send}, but usually without a promise per record. */
+  #sendEach(list: readonly BatchEntry<unknown>[], signal?: AbortSignal): Promise<readonly Ack[]> {
+    return new Promise((resolve, reject) => {
+      const acks = new Array<Ack>(list.length)
+      const common = signal ? { signal } : {}
+      let pending = list.length
+      if (pending === 0) resolve(acks)
+      list.forEach((entry, i) => {
+        const { topic, partition } = entry
+        const options = partition === undefined ? common : { partition, ...common }
+        const record = recordOf(entry)
+        const onAck = (ack: Ack): void => {
+          acks[i] = ack
+          if (--pending === 0) resolve(acks)
+        }
+        if (signal || this.#tracing || this.#closing || this.#closedBy || this.#window.isBusy) {
+          this.send(topic, record, options).then(onAck, reject)
+          return
+        }
+        const ticket = new PendingTicket()
+        ticket.listen(onAck, reject)
+        this.#enqueue(topic, record, options, ticket, sentRecordBytes)
+      })
+    })
   }
 
   /** Used by {@link Client.transaction}. `wrap` gets this producer's publisher, and returns the one to use instead. */
@@ -736,4 +752,11 @@ export class Producer {
     }
     route.dequeued(expired)
   }
+}
+
+/** A record with a value may have a `topic` field, so most entries need no copy. */
+function recordOf(entry: BatchEntry<unknown>): OutgoingRecord<unknown> {
+  if ('value' in entry && !('partition' in entry)) return entry
+  const { topic: _topic, partition: _partition, ...record } = entry
+  return record
 }
