@@ -35,6 +35,7 @@ import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { publishAtomically } from './atomic-publish.ts'
+import { BatchSet } from './batch-set.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { CommandLane } from './command-lane.ts'
 import { Lane } from './lane.ts'
@@ -77,7 +78,7 @@ export class Producer {
   readonly #linger: Linger
   readonly #sender: ProduceSender
   readonly #routes = new Map<string, TopicRoute>()
-  readonly #unsettled = new Set<OutgoingBatch>()
+  readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
   readonly #stopListening: () => void
   readonly #onClosed: (producer: Producer) => void
@@ -272,16 +273,36 @@ export class Producer {
     checkOptions(sendBatchOptions, options)
     if (!Array.isArray(list) || list.some(entry => typeof entry !== 'object' || entry === null))
       throw invalidRequest('sendBatch expects an array of { topic, key, value }')
-    if (!options.atomic) {
-      const common = options.signal ? { signal: options.signal } : {}
-      const sent = list.map(({ topic, partition, ...record }) =>
-        this.send(topic, record, partition === undefined ? common : { ...common, partition }),
-      )
-      return Promise.all(sent)
-    }
+    if (!options.atomic) return this.#sendEach(list, options.signal)
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
     return this.sendAtomic(list, options)
+  }
+
+  /** Like `Promise.all` over {@link send}, but usually without a promise per record. */
+  #sendEach(list: readonly BatchEntry<unknown>[], signal?: AbortSignal): Promise<readonly Ack[]> {
+    return new Promise((resolve, reject) => {
+      const acks = new Array<Ack>(list.length)
+      const common = signal ? { signal } : {}
+      let pending = list.length
+      if (pending === 0) resolve(acks)
+      list.forEach((entry, i) => {
+        const { topic, partition } = entry
+        const options = partition === undefined ? common : { partition, ...common }
+        const record = recordOf(entry)
+        const onAck = (ack: Ack): void => {
+          acks[i] = ack
+          if (--pending === 0) resolve(acks)
+        }
+        if (signal || this.#tracing || this.#closing || this.#closedBy || this.#window.isBusy) {
+          this.send(topic, record, options).then(onAck, reject)
+          return
+        }
+        const ticket = new PendingTicket()
+        ticket.listen(onAck, reject)
+        this.#enqueue(topic, record, options, ticket, sentRecordBytes)
+      })
+    })
   }
 
   /** Used by {@link Client.transaction}. `wrap` gets this producer's publisher, and returns the one to use instead. */
@@ -346,16 +367,16 @@ export class Producer {
 
   /** Sends lingering batches if nothing in flight would otherwise free buffer space. */
   #releaseIfStalled(): void {
-    for (const batch of this.#unsettled) if (!batch.open) return
+    for (const batch of this.#unsettled.items) if (!batch.open) return
     this.#linger.releaseAll()
   }
 
   /** Resolves when all current batches have settled. */
   async #outcomes(): Promise<void> {
-    let open = this.#unsettled.size
+    let open = this.#unsettled.items.length
     if (open === 0) return
     await new Promise<void>(resolve => {
-      for (const batch of this.#unsettled) {
+      for (const batch of this.#unsettled.items) {
         batch.outcome.whenSettled(() => {
           if (--open === 0) resolve()
         })
@@ -699,7 +720,7 @@ export class Producer {
         if (!lane.lane.idle) lane.lane.expire(nowMs)
         lane.recalled = lane.recalled.filter(batch => !this.#failIfExpired(batch, nowMs))
       }
-      let waiting = this.#unsettled.size
+      let waiting = this.#unsettled.items.length
       for (const route of this.#routes.values()) {
         this.#expirePending(route, nowMs)
         waiting += route.pending.length
@@ -731,4 +752,11 @@ export class Producer {
     }
     route.dequeued(expired)
   }
+}
+
+/** A record with a value may have a `topic` field, so most entries need no copy. */
+function recordOf(entry: BatchEntry<unknown>): OutgoingRecord<unknown> {
+  if ('value' in entry && !('partition' in entry)) return entry
+  const { topic: _topic, partition: _partition, ...record } = entry
+  return record
 }
