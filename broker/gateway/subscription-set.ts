@@ -6,7 +6,7 @@
 // before it is positive again. Idle partitions cost no time.
 
 import { sliceClock } from '../../wire/async/time-slice.ts'
-import { packDeliveryHeader } from '../../wire/batches/batch-items.ts'
+import { deliveryHeaderBytesMax, packDeliveryHeader } from '../../wire/batches/batch-items.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { arrayHeader, type Frame, packField, packFramePrefix } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
@@ -282,6 +282,12 @@ function packDeliveries(
   const chunks = [packFramePrefix(frame, 'deliveries'), arrayHeader(deliveries.length)]
   for (const delivery of deliveries)
     if ('fields' in delivery) chunks.push(packField(delivery.fields))
-    else chunks.push(packDeliveryHeader(delivery.slot, delivery.read), ...delivery.read.packed)
+    else {
+      const { read, slot } = delivery
+      chunks.push(
+        packDeliveryHeader(Buffer.allocUnsafe(deliveryHeaderBytesMax), slot, read),
+        ...read.packed,
+      )
+    }
   return new SharedMessage(chunks)
 }

@@ -188,7 +188,7 @@ export class Consumer<V = string, K = string> {
         const { held, seekEpoch } = taken
         received?.({ group, records: taken.records })
         for (const item of deliver(taken)) {
-          const records = 'records' in item ? item.records : [item as GroupRecord<V, K>]
+          const records = recordsOf<V, K>(item)
           endSpan = tracing?.startProcess({ group, records, isSingle })
           this.#body.begin()
           yield item
@@ -694,4 +694,8 @@ export class Consumer<V = string, K = string> {
     const held = this.#held.get(partitionKey({ topic, partition }))
     return held === undefined ? [] : [held]
   }
+}
+
+function recordsOf<V, K>(item: GroupRecord<V, K> | GroupBatch<V, K>): readonly GroupRecord<V, K>[] {
+  return 'records' in item ? item.records : [item]
 }

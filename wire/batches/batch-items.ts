@@ -66,10 +66,11 @@ const bytesKey = packedKey('bytes')
 const endKey = packedKey('end')
 const compactedTrue = Uint8Array.of(...packedKey('compacted'), 0xc3)
 const itemsKey = packedKey('items')
-const deliveryHeaderBytesMax = 80
+export const deliveryHeaderBytesMax = 80
 
-/** Encodes an entry of a `deliverMany` push, except for the value of its last field, `items`. */
+/** Encodes an entry of a `deliverMany` push into `header`, except for the value of its last field, `items`. */
 export function packDeliveryHeader(
+  header: Uint8Array,
   slot: number,
   read: {
     readonly next: number
@@ -78,7 +79,6 @@ export function packDeliveryHeader(
     readonly compacted: boolean
   },
 ): Uint8Array {
-  const header = Buffer.allocUnsafe(deliveryHeaderBytesMax)
   header[0] = read.compacted ? 0x86 : 0x85
   let at = putInteger(header, put(header, 1, slotKey), slot)
   at = putInteger(header, put(header, at, nextKey), read.next)

@@ -2,7 +2,7 @@
 // and what it drops must be read again.
 
 import { setImmediate } from 'node:timers/promises'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import { afterEach, expect, it, vi } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
 import { Link } from '../../../client/connection/link.ts'
