@@ -47,7 +47,7 @@ const fixedParts: TestList = {
         lost-log-dirs unreachable`,
       'broker/start': 'backend-outage log-dirs move-cluster move-standalone ownership read-only',
       upgrade: `block-loglets checkpoints downgrade feature-gates index-migration node-removal
-        produce-many security-snapshots`,
+        produce-many security-snapshots subscription-sets`,
     }),
   },
   applications: {
