@@ -63,9 +63,25 @@ export interface RunnerContext {
 interface Task {
   readonly taken: TakenBatch
   readonly record: GroupRecord<unknown, unknown>
-  readonly key: string
-  /** The next record with the same key. */
+  readonly partition: PartitionQueue
+  readonly queue: TaskQueue
+  /** The next record of its queue. */
   successor: Task | undefined
+}
+
+/** Records that are handled one at a time. */
+interface TaskQueue {
+  /** Undefined for a partition's own queue. */
+  readonly key: string | undefined
+  /** The last unfinished record. */
+  tail: Task | undefined
+}
+
+/** It outlives an assignment, so that the order also holds if a lost partition returns. */
+interface PartitionQueue extends TaskQueue {
+  held: HeldPartition
+  /** Its unfinished records, in this queue and those of its keys. */
+  pending: number
 }
 
 /** Reading pauses when this many records per concurrency slot are queued. */
@@ -79,16 +95,18 @@ export class Runner<V, K> {
   /** Retries after the first attempt. */
   readonly #attempts: number
   readonly #backoff: Backoff
-  /** The last unfinished record of each key. */
-  readonly #tails = new Map<string, Task>()
-  /** The first unfinished records of their keys that wait for a slot. */
+  readonly #partitions = new Map<string, PartitionQueue>()
+  /** The keys that have unfinished records. */
+  readonly #keys = new Map<string, TaskQueue>()
+  /** The partitions that have unfinished records. */
+  readonly #active = new Set<PartitionQueue>()
+  /** The first unfinished records of their queues that wait for a slot. */
   readonly #runnable: Task[] = []
   /** The batch whose records are being queued, and the index of the next one. */
   #taken: TakenBatch | undefined
   #at = 0
   #running = 0
   #pending = 0
-  readonly #pendingOf = new Map<HeldPartition, number>()
   readonly #idle = new Notifier()
   #inputFailure: { readonly error: unknown } | undefined
   #failure: { readonly error: unknown } | undefined
@@ -143,16 +161,40 @@ export class Runner<V, K> {
       if (taken === undefined || this.#isQueueFull()) return
       const record = taken.records[this.#at++] as GroupRecord<unknown, unknown>
       if (this.#at === taken.records.length) this.#taken = undefined
-      // With a concurrency of 1, keep partition order, because a manual commit covers all earlier records.
-      const isByKey = this.concurrency > 1 && this.#options.order !== 'partition'
-      const key = isByKey ? orderingKey(taken.held, record) : taken.held.key
-      const task: Task = { taken, record, key, successor: undefined }
-      const tail = this.#tails.get(key)
-      if (tail === undefined) this.#runnable.push(task)
-      else tail.successor = task
-      this.#tails.set(key, task)
-      this.#count(taken.held, 1)
+      this.#enqueue(taken, record)
     }
+  }
+
+  #enqueue(taken: TakenBatch, record: GroupRecord<unknown, unknown>): void {
+    const { held } = taken
+    let partition = this.#partitions.get(held.key)
+    if (partition === undefined) {
+      partition = { key: undefined, tail: undefined, held, pending: 0 }
+      this.#partitions.set(held.key, partition)
+    }
+    // With a concurrency of 1, keep partition order, because a manual commit covers all earlier records.
+    const isByKey = this.concurrency > 1 && this.#options.order !== 'partition'
+    const queue = isByKey && record.key !== null ? this.#queueOfKey(held, record.key) : partition
+    const task: Task = { taken, record, partition, queue, successor: undefined }
+    if (queue.tail === undefined) this.#runnable.push(task)
+    else queue.tail.successor = task
+    queue.tail = task
+    partition.held = held
+    if (partition.pending++ === 0) this.#active.add(partition)
+    this.#pending++
+  }
+
+  #queueOfKey(held: HeldPartition, recordKey: unknown): TaskQueue {
+    const key =
+      recordKey instanceof Uint8Array
+        ? `${held.key}/${recordKey.join()}`
+        : `${held.key}:${recordKey as string}`
+    let queue = this.#keys.get(key)
+    if (queue === undefined) {
+      queue = { key, tail: undefined }
+      this.#keys.set(key, queue)
+    }
+    return queue
   }
 
   #poll(): TakenBatch | undefined {
@@ -168,19 +210,12 @@ export class Runner<V, K> {
     return this.#taken
   }
 
-  #count(held: HeldPartition, delta: number): void {
-    this.#pending += delta
-    const pending = (this.#pendingOf.get(held) ?? 0) + delta
-    if (pending === 0) this.#pendingOf.delete(held)
-    else this.#pendingOf.set(held, pending)
-  }
-
   /** True if the queue is full. Records of paused partitions do not count, so that they cannot block the others. */
   #isQueueFull(): boolean {
     const max = this.concurrency * queuedPerSlot
     if (this.#pending < max) return false
     let pending = this.#pending
-    for (const [held, count] of this.#pendingOf) if (held.paused) pending -= count
+    for (const partition of this.#active) if (partition.held.paused) pending -= partition.pending
     return pending >= max
   }
 
@@ -212,13 +247,17 @@ export class Runner<V, K> {
     this.#schedule()
   }
 
-  #settle({ taken: { held, seekEpoch }, record, key, successor }: Task, isFinished: boolean): void {
+  #settle({ taken, record, partition, queue, successor }: Task, isFinished: boolean): void {
+    const { held, seekEpoch } = taken
     if (isFinished) held.finish(record.offset, seekEpoch)
     else held.abandon(record.offset, seekEpoch)
-    if (successor === undefined) this.#tails.delete(key)
-    else this.#runnable.push(successor)
-    this.#count(held, -1)
-    if (this.#pending > 0) return
+    if (successor !== undefined) this.#runnable.push(successor)
+    else {
+      queue.tail = undefined
+      if (queue.key !== undefined) this.#keys.delete(queue.key)
+    }
+    if (--partition.pending === 0) this.#active.delete(partition)
+    if (--this.#pending > 0) return
     this.#idle.notify()
     if (this.#inputFailure !== undefined || this.#context.isEnding()) this.#context.changed.notify()
   }
@@ -251,9 +290,3 @@ export class Runner<V, K> {
 
 const isRecordError = (error: unknown): boolean =>
   error instanceof LogloomError && error.details['offset'] !== undefined
-
-/** Records without a key stay in order per partition. */
-function orderingKey(held: HeldPartition, { key }: GroupRecord<unknown, unknown>): string {
-  if (key === null) return held.key
-  return key instanceof Uint8Array ? `${held.key}/${key.join()}` : `${held.key}:${key as string}`
-}
