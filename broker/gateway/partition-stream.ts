@@ -71,6 +71,11 @@ export class PartitionStream {
     return this.until ?? lastStableOffset(this.state)
   }
 
+  /** True if the next batch needs no read from the log. This costs an index lookup. */
+  get isCached(): boolean {
+    return this.context.broker.uncachedAt(this.state, this.next) === undefined
+  }
+
   /** The error that ends the stream if the client has lost its permission. */
   get denial(): LogloomError | undefined {
     const { access } = this.subscriber

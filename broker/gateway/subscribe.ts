@@ -1,5 +1,6 @@
 // Operations on subscriptions: subscribe, subscribeMany, unsubscribe, credit (protocol.md 6.4).
 
+import { forEachConcurrent } from '../../wire/async/map-concurrent.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
 import { LogloomError } from '../../wire/errors.ts'
 import { optArray, optBool, optUint, uint } from '../../wire/frames/fields.ts'
@@ -22,6 +23,9 @@ import type { StreamStart } from './partition-stream.ts'
 import type { PushScheduler, PushSource } from './push-scheduler.ts'
 import { type Receiver, Subscription } from './subscription.ts'
 import { type Member, SubscriptionSet } from './subscription-set.ts'
+
+/** A start position by time reads from the log. */
+const lookupsInFlightMax = 128
 
 type SubscribingCaller = Receiver & Pick<Caller, 'kafkaCodecs'>
 
@@ -105,14 +109,14 @@ export async function subscribeMany(
   let catchingUp: Promise<void> | undefined
   const fresh = (): Promise<void> => (catchingUp ??= context.broker.fresh())
   const denials = new Map<string, LogloomError>()
-  const resolving: Promise<() => void>[] = []
-  for (const [i, wanted] of request.partitions.entries()) {
+  const starts = members.map(() => () => {})
+  await forEachConcurrent(request.partitions, lookupsInFlightMax, async (wanted, i) => {
     const wait = yieldIfNeeded()
     if (wait !== undefined) await wait
     const member = members[i]
-    if (member !== undefined) resolving.push(resolveMember(member, wanted))
-  }
-  for (const start of await Promise.all(resolving)) start()
+    if (member !== undefined && set.has(member)) starts[i] = await resolveMember(member, wanted)
+  })
+  for (const start of starts) start()
   caller.pushes.pumpSoon(set)
   return { sub: set.id }
 

@@ -69,6 +69,11 @@ export class SubscriptionSet implements PushSource {
     return this.ready.size > 0 || this.deferred.size === 0
   }
 
+  /** False once the member has left or failed. */
+  has(member: Member): boolean {
+    return this.members.get(member.slot) === member
+  }
+
   hasSlot(slot: number): boolean {
     return this.members.has(slot)
   }
@@ -153,17 +158,12 @@ export class SubscriptionSet implements PushSource {
     const isInTime = this.serve(this.deferred, deadline) && this.serve(this.ready, deadline)
     this.flush()
     if (this.availableBytes <= 0 || this.ready.size + this.deferred.size === 0) return
-    if (!isInTime) pushes.pumpSoon(this)
-    // Otherwise they wait for one of the set's own reads, which wakes it.
-    else if (!pushes.mayPush(this)) pushes.pumpLater(this)
+    if (isInTime) pushes.pumpLater(this)
+    else pushes.pumpSoon(this)
   }
 
   private get availableBytes(): number {
     return this.credit - this.reservedBytes
-  }
-
-  private has(member: Member): boolean {
-    return this.members.get(member.slot) === member
   }
 
   private wake(member: Member): void {
@@ -188,12 +188,14 @@ export class SubscriptionSet implements PushSource {
   }
 
   /**
-   * The size limit of a member's next read. Members that catch up reserve at most half of the credit together, so that
-   * those at the tail continue while storage is slow.
+   * The size limit of a member's next read. Members that catch up from storage reserve at most half of the credit
+   * together, so that the others continue while it is slow.
    */
-  private maxBytesFor({ isAtTail }: PartitionStream): number {
+  private maxBytesFor(stream: PartitionStream): number {
+    const { isAtTail } = stream
     const { availableBytes, credit, deferred, members, ready, reservedBytes } = this
-    const bytes = isAtTail ? availableBytes : Math.ceil(credit / 2) - reservedBytes
+    const coldBytes = Math.ceil(credit / 2) - reservedBytes
+    const bytes = isAtTail || (coldBytes <= 0 && stream.isCached) ? availableBytes : coldBytes
     const share = isAtTail
       ? Math.max(tailReadBytesMin, credit / members.size)
       : Math.max(pushBytesMin, bytes / (ready.size + deferred.size))
@@ -247,19 +249,25 @@ export class SubscriptionSet implements PushSource {
     this.deliveryBytes += read.bytes
     if (stream.next < stream.end) this.ready.add(member)
     // Only sent frames count toward a quota, whose push size can be far below a frame.
-    const bytesMax = Math.min(frameBytesSoftMax, this.receiver.pushes.pushBytes)
-    if (this.deliveryBytes >= bytesMax || this.deliveries.length >= deliveriesPerFrameMax)
+    if (this.deliveryBytes >= Math.min(frameBytesSoftMax, this.receiver.pushes.pushBytes))
       this.flush()
   }
 
   /** Sends the pending deliveries. */
   flush(): void {
-    const { deliveries, id, receiver } = this
-    const [first] = deliveries
-    if (first === undefined) return
-    const throttleMs = receiver.pushes.charge(this.deliveryBytes)
+    const { deliveries } = this
+    if (deliveries.length === 0) return
+    const throttleMs = this.receiver.pushes.charge(this.deliveryBytes)
     this.deliveries = []
     this.deliveryBytes = 0
+    while (deliveries.length > deliveriesPerFrameMax)
+      this.send(deliveries.splice(0, deliveriesPerFrameMax), 0)
+    this.send(deliveries, throttleMs)
+  }
+
+  private send(deliveries: readonly Delivery[], throttleMs: number): void {
+    const { id, receiver } = this
+    const first = deliveries[0] as Delivery
     // Subscribers that run the same code have the same ids and slots.
     const isShared = 'read' in first && deliveries.length === 1 && throttleMs === 0
     const shared = isShared ? first.read.messages : undefined

@@ -592,6 +592,7 @@ export class Consumer<V = string, K = string> {
       if (source !== undefined) return this.#open(held, source)
     }
     if (this.#closing === undefined && this.#failure !== undefined) throw this.#failure
+    this.#set.suspendBlocked()
     return undefined
   }
 

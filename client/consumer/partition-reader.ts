@@ -3,6 +3,7 @@
 //
 // Guarantees: an error is reported only after the records before it were taken, and nothing is reported after `close`.
 
+import type { ClientClock } from '../base/clock.ts'
 import type { TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { Decoder } from '../reader/decoder.ts'
@@ -33,10 +34,13 @@ export interface PartitionReaderOptions extends Pick<FeedOptions, 'from' | 'set'
   readonly decoder: Decoder
   /** Called once, with the start offset. */
   readonly onStart: (offset: number) => void
-  /** Called when {@link PartitionReader.isReadable} may have become true, unless the gate's limit was raised. */
+  /** Called when records have arrived or been decoded. They may be beyond the gate's limit. */
   readonly onReadable: () => void
   readonly onError: (error: unknown) => void
 }
+
+/** Beyond this, a partition that waits for `onInvalid` or a codec counts as blocked. */
+const slowDecodeMs = 100
 
 export class PartitionReader {
   readonly #gate: Gate
@@ -44,7 +48,9 @@ export class PartitionReader {
   readonly #feed: PartitionFeed
   readonly #context: DecodeContext
   #isStarted = false
+  readonly #clock: ClientClock
   #isDecoding = false
+  #decodingSinceMs = 0
   #isClosed = false
   #decoded: AnyBatch | undefined
   #failure: Decoded<unknown, unknown>['failure']
@@ -52,6 +58,7 @@ export class PartitionReader {
   constructor(connection: Connection, gate: Gate, options: PartitionReaderOptions) {
     const { topic, partition } = gate
     const { decoder, from, set, settings, window } = options
+    this.#clock = connection.clock
     this.#gate = gate
     this.#options = options
     const snapshot = { positions: new ReadPositions([gate], [0]), at: 0 }
@@ -62,7 +69,7 @@ export class PartitionReader {
       from,
       window,
       set,
-      limit: () => (gate.paused || this.#isDecoding ? 0 : gate.limit),
+      limit: () => (gate.paused || this.#isDecodingSlowly ? 0 : gate.limit),
       skipTrimmed: settings.onTrimmed === 'skip',
       onPartitions: count => gate.onPartitionCount(count),
       onRetry: () => {},
@@ -94,6 +101,10 @@ export class PartitionReader {
     this.#feed.close()
   }
 
+  get #isDecodingSlowly(): boolean {
+    return this.#isDecoding && this.#clock.nowMs() - this.#decodingSinceMs >= slowDecodeMs
+  }
+
   #decode(): void {
     const delivery = this.isReadable ? this.#feed.take(this.#gate.limit, decodeBytesMax) : undefined
     if (delivery === undefined) return
@@ -103,6 +114,7 @@ export class PartitionReader {
       return
     }
     this.#isDecoding = true
+    this.#decodingSinceMs = this.#clock.nowMs()
     void decoded.then(result => {
       this.#isDecoding = false
       this.#store(result, delivery.end)
@@ -123,8 +135,8 @@ export class PartitionReader {
       this.#isStarted = true
       this.#options.onStart(feed.cursor)
     }
-    if (this.#isStarted && this.isReadable) this.#options.onReadable()
-    else this.#reportError(feed)
+    if (this.#isStarted && (feed.queued > 0 || this.isReadable)) this.#options.onReadable()
+    this.#reportError(feed)
   }
 
   #reportError({ error, queued }: PartitionFeed): void {

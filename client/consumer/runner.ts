@@ -158,10 +158,13 @@ export class Runner<V, K> {
   #fill(): void {
     while (this.#failure === undefined && this.#inputFailure === undefined) {
       const taken = this.#taken ?? this.#poll()
-      if (taken === undefined || this.#isQueueFull()) return
+      if (taken === undefined) return
+      const isDropped = isOver(taken)
+      if (!isDropped && this.#isQueueFull()) return
       const record = taken.records[this.#at++] as GroupRecord<unknown, unknown>
       if (this.#at === taken.records.length) this.#taken = undefined
-      this.#enqueue(taken, record)
+      if (isDropped) taken.held.abandon(record.offset, taken.seekEpoch)
+      else this.#enqueue(taken, record)
     }
   }
 
@@ -221,17 +224,13 @@ export class Runner<V, K> {
 
   #start(task: Task): void {
     const { held, seekEpoch } = task.taken
-    const state = held.stateOf(seekEpoch)
-    if (state === 'paused') {
-      void held.changed.wait().then(() => {
-        this.#runnable.push(task)
-        this.#schedule()
-      })
+    if (held.stateOf(seekEpoch) !== 'ready') {
+      this.#promote(task)
       return
     }
-    // If the partition was lost, another member will process the record.
-    if (state === 'over' || this.#failure !== undefined || this.#context.isEnding()) {
+    if (this.#failure !== undefined || this.#context.isEnding()) {
       this.#settle(task, false)
+      this.#promote(task.successor)
       return
     }
     this.#running++
@@ -244,15 +243,33 @@ export class Runner<V, K> {
   #onHandled(task: Task, isFinished: boolean): void {
     this.#running--
     this.#settle(task, isFinished)
+    this.#promote(task.successor)
     this.#schedule()
+  }
+
+  /**
+   * Makes a task the first of its queue. It takes no slot while its partition is paused, nor to be left to the
+   * partition's next owner, because a revocation waits for that.
+   */
+  #promote(first: Task | undefined): void {
+    let task = first
+    for (; task !== undefined && isOver(task.taken); task = task.successor)
+      this.#settle(task, false)
+    if (task === undefined) return
+    const { held } = task.taken
+    if (!held.paused) this.#runnable.push(task)
+    else
+      void held.changed.wait().then(() => {
+        this.#promote(task)
+        this.#schedule()
+      })
   }
 
   #settle({ taken, record, partition, queue, successor }: Task, isFinished: boolean): void {
     const { held, seekEpoch } = taken
     if (isFinished) held.finish(record.offset, seekEpoch)
     else held.abandon(record.offset, seekEpoch)
-    if (successor !== undefined) this.#runnable.push(successor)
-    else {
+    if (successor === undefined) {
       queue.tail = undefined
       if (queue.key !== undefined) this.#keys.delete(queue.key)
     }
@@ -287,6 +304,9 @@ export class Runner<V, K> {
     }
   }
 }
+
+/** True if the records must no longer be delivered, after a revocation or a seek. */
+const isOver = ({ held, seekEpoch }: TakenBatch): boolean => held.stateOf(seekEpoch) === 'over'
 
 const isRecordError = (error: unknown): boolean =>
   error instanceof LogloomError && error.details['offset'] !== undefined

@@ -41,6 +41,10 @@ export class AdaptiveWindow {
     this.#bounds = bounds
   }
 
+  get bounds(): WindowBounds {
+    return this.#bounds
+  }
+
   /** 0 before the first {@link begin}. */
   get bytes(): number {
     return this.#bytes

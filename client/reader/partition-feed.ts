@@ -35,6 +35,7 @@ interface QueuedDelivery extends Delivery {
   bytes: number
   batches: number
   gaps: number
+  isDetached: boolean
 }
 
 export interface FeedOptions extends TopicPartition {
@@ -91,8 +92,6 @@ export class PartitionFeed implements SetMember {
   #queuedBatches = 0
   #queuedGaps = 0
   #takenMs: number | undefined
-  /** Reset by {@link checkBlocked}. */
-  #isTaken = false
   #attempt = 0
   #closed = false
   #cancelRetry: (() => void) | undefined
@@ -147,7 +146,6 @@ export class PartitionFeed implements SetMember {
     const nowMs = this.#connection.clock.nowMs()
     const hasPaused = nowMs - (this.#takenMs ?? nowMs) >= pauseMsMin
     this.#takenMs = nowMs
-    this.#isTaken = true
     const delivery = this.#coalesce(limit, bytesMax, hasPaused)
     if (this.#queue.length === 0) {
       this.#window.size.emptied()
@@ -214,7 +212,7 @@ export class PartitionFeed implements SetMember {
     const { set } = this.#options
     if (set === undefined) return
     set.window.queuedBytes += bytes
-    if (this.isSuspended) set.suspendedBytes += bytes
+    if (this.isSuspended) set.window.suspendedBytes += bytes
   }
 
   close(): void {
@@ -236,22 +234,26 @@ export class PartitionFeed implements SetMember {
     this.#resubscribe()
   }
 
-  checkBlocked(): boolean {
-    const wasTaken = this.#isTaken
-    this.#isTaken = false
-    if (wasTaken || this.cursor === undefined) return false
-    return Number(this.head ?? this.#from) >= (this.#options.limit?.() ?? Number.POSITIVE_INFINITY)
+  get isBlocked(): boolean {
+    const limit = this.#options.limit?.() ?? Number.POSITIVE_INFINITY
+    return this.cursor !== undefined && Number(this.head ?? this.#from) >= limit
+  }
+
+  detach(): void {
+    for (let i = this.#queue.length - 1; this.#queue[i]?.isDetached === false; i--) {
+      const push = this.#queue[i] as QueuedDelivery
+      push.isDetached = true
+      for (const item of push.items)
+        if (item['batch']) item['batch'] = new Uint8Array(item['batch'] as Uint8Array)
+    }
   }
 
   suspend(keepBytes: number): void {
     // Its own subscription, to a broker without sets, blocks no other partition.
     if (this.#link?.features.has('subscribeMany') !== true) return
     this.#unsubscribe()
-    this.#truncate(Math.max(0, keepBytes))
-    // A view would retain the whole message, which is mostly about other partitions.
-    for (const { items } of this.#queue)
-      for (const item of items)
-        if (item['batch']) item['batch'] = new Uint8Array(item['batch'] as Uint8Array)
+    this.#truncate(keepBytes)
+    this.detach()
     this.#setSuspended(true)
     this.#options.onChange(this)
   }
@@ -260,7 +262,7 @@ export class PartitionFeed implements SetMember {
     const { set } = this.#options
     if (set === undefined || isSuspended === this.isSuspended) return
     this.isSuspended = isSuspended
-    set.suspendedBytes += isSuspended ? this.queuedBytes : -this.queuedBytes
+    set.window.suspendedBytes += isSuspended ? this.queuedBytes : -this.queuedBytes
   }
 
   /** Drops the newest pushes until at most `bytesMax` are queued. The next subscription starts with them. */
@@ -269,7 +271,10 @@ export class PartitionFeed implements SetMember {
       const { items, from, bytes, batches, gaps } = this.#queue.pop() as QueuedDelivery
       this.#count(-bytes, -batches, -gaps)
       // The first batch may start before the offset that was requested.
-      this.#from = Math.max(items[from]?.['offset'] as number, this.cursor ?? 0)
+      this.#from = Math.max(
+        items[from]?.['offset'] as number,
+        this.#queue.at(-1)?.next ?? this.cursor ?? 0,
+      )
     }
   }
 
@@ -365,7 +370,17 @@ export class PartitionFeed implements SetMember {
     const items = frame['items'] as readonly Frame[]
     const next = frame['next'] as number
     const compacted = frame['compacted'] === true
-    this.#queue.push({ items, from: 0, next, end, compacted, bytes, batches, gaps })
+    this.#queue.push({
+      items,
+      from: 0,
+      next,
+      end,
+      compacted,
+      bytes,
+      batches,
+      gaps,
+      isDetached: false,
+    })
     this.#count(bytes, batches, gaps)
     this.#from = next
     this.#options.onChange(this)
@@ -404,7 +419,16 @@ export class PartitionFeed implements SetMember {
         this.#fail(asLogloomError(flood))
         return
       }
-      this.#queue.push({ items: [gap], from: 0, next, end: next, bytes: 0, batches: 0, gaps: 1 })
+      this.#queue.push({
+        items: [gap],
+        from: 0,
+        next,
+        end: next,
+        bytes: 0,
+        batches: 0,
+        gaps: 1,
+        isDetached: false,
+      })
       this.#queuedGaps++
       this.#from = start
       this.#options.onChange(this)

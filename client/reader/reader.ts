@@ -456,6 +456,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
           return undefined
         } else {
           this.#throwIfFailed()
+          this.#set.suspendBlocked()
           await this.#changed.wait()
         }
       }

@@ -13,6 +13,8 @@ import { AdaptiveWindow, type WindowBounds } from './adaptive-window.ts'
 export class ReceiveWindow {
   readonly size: AdaptiveWindow
   queuedBytes = 0
+  /** The part of the queued bytes that belongs to suspended partitions. It counts only toward the largest window. */
+  suspendedBytes = 0
   /** The credit that the broker has left, as far as its pushes have arrived. */
   credit = new CreditWindow(0)
   readonly #clock: ClientClock
@@ -22,22 +24,31 @@ export class ReceiveWindow {
     this.#clock = clock
   }
 
+  /** The window of the partitions that are not suspended. */
+  get bytes(): number {
+    return Math.min(this.size.bytes, this.size.bounds.bytesMax - this.suspendedBytes)
+  }
+
+  get activeBytes(): number {
+    return this.queuedBytes - this.suspendedBytes
+  }
+
   /** Starts a new subscription. @returns its credit */
   begin({ limits }: Link): number {
     // The broker caps credit at its limit, so with a larger window the threshold for returning credit would never be
     // reached.
-    const bytes = this.size.begin(limits.creditBytesMax, this.#clock.nowMs())
-    this.credit = new CreditWindow(Math.max(0, bytes - this.queuedBytes))
+    this.size.begin(limits.creditBytesMax, this.#clock.nowMs())
+    this.credit = new CreditWindow(Math.max(0, this.bytes - this.activeBytes))
     return this.credit.bytes
   }
 
   /**
    * Returns credit half a window at a time. A frame per delivery would double the traffic, and the other half keeps
-   * data flowing. `heldBytes` of the queue are not being consumed.
+   * data flowing.
    * @returns whether it sent credit
    */
-  returnCredit(link: Link, sub: number, heldBytes = 0): boolean {
-    if (this.#owedBytes * 2 < this.size.bytes - heldBytes) return false
+  returnCredit(link: Link, sub: number): boolean {
+    if (this.#owedBytes * 2 < this.bytes) return false
     this.size.adapt(this.#clock.nowMs())
     return this.returnAll(link, sub)
   }
@@ -45,13 +56,13 @@ export class ReceiveWindow {
   /** Like {@link returnCredit}, however little is owed. */
   returnAll(link: Link, sub: number): boolean {
     const bytes = this.#owedBytes
-    if (bytes <= 0 || this.queuedBytes >= this.size.bytes) return false
+    if (bytes <= 0 || this.activeBytes >= this.bytes) return false
     this.credit.add(bytes)
     link.credit(sub, bytes)
     return true
   }
 
   get #owedBytes(): number {
-    return this.size.bytes - this.queuedBytes - this.credit.bytes
+    return this.bytes - this.activeBytes - this.credit.bytes
   }
 }

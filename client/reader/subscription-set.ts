@@ -1,8 +1,8 @@
 // One subscription with one credit window for the partitions of a reader or consumer (protocol.md 6.4). Partitions
 // that join or leave together share a request.
 //
-// A partition that cannot be read for a while, for example because it is paused, would fill the window and block the
-// others. It is therefore suspended: it leaves the set, and the suspended partitions together keep at most half of the
+// Partitions that cannot be read, for example because they are paused, would fill the window and block the others. Once
+// they hold a quarter of it, they are suspended: they leave the set, and together keep at most half of the largest
 // window. What they drop is read again later.
 
 import { type Frame, LogloomError, supportedCodecs, type WireError } from '../../wire/index.ts'
@@ -19,8 +19,10 @@ export interface SetMember {
   readonly label: string
   readonly queuedBytes: number
   readonly isSuspended: boolean
-  /** True if it cannot be read now, and has not been read since the last call. */
-  checkBlocked(): boolean
+  /** True if it cannot be read now. */
+  readonly isBlocked: boolean
+  /** Copies its queued batches. Views would retain whole messages, which are mostly about other partitions. */
+  detach(): void
   /** Leaves the set, and drops the end of its queue down to `keepBytes`. */
   suspend(keepBytes: number): void
   /** Gets a start position, a partition count or items. @throws BAD_FRAME */
@@ -37,14 +39,14 @@ interface Slot {
 
 /** How often queued bytes are checked for blocked partitions. */
 const checkMs = 100
+/** The first window. A larger one would delay all partitions on a slow link, since one of them can fill it. */
+const firstWindowBytes = 128 << 10
 /** Keeps a request below the broker's limits on elements and bytes per frame. */
 const rowsPerRequest = 1000
 const rowBytesMax = 400
 
 export class SubscriptionSet {
   readonly window: ReceiveWindow
-  /** The part of the queued bytes that belongs to suspended members. */
-  suspendedBytes = 0
   readonly #connection: Connection
   readonly #boundsOf: (members: number) => WindowBounds
   readonly #asOf: number | undefined
@@ -100,13 +102,28 @@ export class SubscriptionSet {
 
   /** Call this when a member's queue has shrunk. */
   onTaken(): void {
-    if (this.window.queuedBytes === this.suspendedBytes) this.window.size.emptied()
+    if (this.window.activeBytes === 0) this.window.size.emptied()
+    this.#returnCredit()
+  }
+
+  /** Call this when there is nothing to read. Otherwise blocked members are found only by the periodic check. */
+  suspendBlocked(): void {
+    const { activeBytes, bytes, size } = this.window
+    if (this.#sub === undefined || activeBytes * 4 <= bytes) return
+    const blocked = [...this.#members].filter(member => member.isSuspended || member.isBlocked)
+    const blockedBytes = blocked.reduce((sum, member) => sum + member.queuedBytes, 0)
+    const isNeeded = (blockedBytes - this.window.suspendedBytes) * 4 > bytes
+    // If all are blocked, none is waiting for the window.
+    if (!isNeeded || [...this.#members].every(member => member.isBlocked)) return
+    const budget = size.bounds.bytesMax / 2
+    const holders = blocked.filter(member => member.queuedBytes > 0).length
+    for (const member of blocked) member.suspend(blockedBytes <= budget ? budget : budget / holders)
     this.#returnCredit()
   }
 
   #returnCredit(): void {
     if (this.#link === undefined || this.#sub === undefined) return
-    if (this.window.returnCredit(this.#link, this.#sub, this.suspendedBytes)) this.#grants++
+    if (this.window.returnCredit(this.#link, this.#sub)) this.#grants++
   }
 
   #reset(link: Link | undefined): void {
@@ -153,7 +170,7 @@ export class SubscriptionSet {
   get #bounds(): WindowBounds {
     const count = this.#membersMax
     const { bytesMin, bytesMax } = this.#boundsOf(count)
-    return { bytesMin: bytesMin * count, bytesMax: bytesMax * count }
+    return { bytesMin: Math.max(bytesMin, firstWindowBytes), bytesMax: bytesMax * count }
   }
 
   /** Adds partitions to the subscription, or creates it. Never rejects. */
@@ -211,24 +228,17 @@ export class SubscriptionSet {
 
   #scheduleCheck(): void {
     const { clock, closedBy } = this.#connection
-    if (this.#cancelCheck || closedBy || this.window.queuedBytes === this.suspendedBytes) return
+    if (this.#cancelCheck || closedBy || this.window.activeBytes === 0) return
     this.#cancelCheck = clock.schedule(checkMs, () => {
       this.#cancelCheck = undefined
-      if (this.window.queuedBytes === this.suspendedBytes) return
-      this.#suspendBlocked()
+      if (this.window.activeBytes === 0) return
+      this.suspendBlocked()
+      for (const member of this.#members)
+        if (member.queuedBytes > 0 && member.isBlocked) member.detach()
       // A slow application takes long for half a window. Until then, no other partition would get a record.
       const [link, sub] = [this.#link, this.#sub]
       if (link && sub !== undefined && this.window.returnAll(link, sub)) this.#grants++
       this.#scheduleCheck()
     })
-  }
-
-  #suspendBlocked(): void {
-    const blocked = [...this.#members].filter(member => member.checkBlocked())
-    // If all are blocked, none is waiting for the window.
-    if (blocked.length === this.#members.size) return
-    const windowBytes = Math.min(this.#bounds.bytesMin, this.window.size.bytes)
-    for (const member of blocked)
-      if (!member.isSuspended) member.suspend(windowBytes / 2 - this.suspendedBytes)
   }
 }

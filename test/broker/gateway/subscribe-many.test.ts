@@ -192,7 +192,8 @@ describe('a set', () => {
       returned += bytes
     }
     reader.ws.on('message', returnHalves)
-    for (let i = 0; i < 50; i++) await produce(4)
+    // Several at a time, so that the partition also falls behind.
+    for (let i = 0; i < 2; i++) await Promise.all(range(25).map(() => produce(4)))
     await reader.untilPushed(() => itemsOf(4).length === 50)
     resume()
     await reader.untilPushed(() => range(4).every(slot => itemsOf(slot).length === 10))

@@ -3,7 +3,7 @@
 
 import { setImmediate } from 'node:timers/promises'
 import * as fc from 'fast-check'
-import { afterEach, expect, it, vi } from 'vitest'
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
 import { Link } from '../../../client/connection/link.ts'
 import { type Client, connect } from '../../../client/index.ts'
@@ -17,10 +17,10 @@ const { broker, client } = useMemoryBroker()
 const maxBytes = 32 << 10
 const range = (length: number): number[] => Array.from({ length }, (_, i) => i)
 const earliest = { autoOffsetReset: 'earliest', maxBytes } as const
-/** Checks for blocked partitions far more often, so that a short test meets many suspensions. */
+/** Without the periodic check, blocked partitions must be found when there is nothing to read. */
 const clock = {
   ...systemClock,
-  schedule: (ms: number, run: () => void) => systemClock.schedule(ms === 100 ? 1 : ms, run),
+  schedule: (ms: number, run: () => void) => systemClock.schedule(ms === 100 ? 1e9 : ms, run),
 }
 
 afterEach(() => void vi.restoreAllMocks())
@@ -46,7 +46,8 @@ it('subscribes to more partitions than fit in one request, with one subscription
 })
 
 it('reads other partitions while a paused one has far more than the window, and stays within it', async () => {
-  const sdk = await client()
+  const sdk = await connect(broker().url, { clock })
+  onTestFinished(() => sdk.close())
   await sdk.admin().createTopic('t', { partitions: 2 })
   const consumer = sdk.consumer({ groupId: 'g', topics: 't', ...earliest })
   await consumer.join()
@@ -68,6 +69,41 @@ it('reads other partitions while a paused one has far more than the window, and 
   expect(offsets).toEqual([range(200), range(200)])
   expect(queuedBytesMax).toBeGreaterThan(0)
   expect(queuedBytesMax).toBeLessThanOrEqual(maxBytes + 2 * 1100)
+})
+
+it('starts with a small window, which one partition cannot use to delay all others on a slow link', async () => {
+  const sdk = await client()
+  await sdk.admin().createTopic('t', { partitions: 64 })
+  const sets = vi.spyOn(Link.prototype, 'open')
+  await sdk.consumer({ groupId: 'g', topics: 't' }).join()
+  const [, fields] = await until(() => sets.mock.calls[0])
+  expect(fields['credit']).toBe(128 << 10)
+})
+
+it('releases a paused partition while a handler for another one occupies the only slot', async () => {
+  const sdk = await client()
+  for (const topic of ['busy', 'paused']) await sdk.admin().createTopic(topic)
+  await sdk.producer().sendBatch(range(100).map(() => ({ topic: 'paused', value: 'v' })))
+  const options = { groupId: 'g', autoOffsetReset: 'earliest', assignor: 'sticky' } as const
+  const first = sdk.consumer({ ...options, topics: ['busy', 'paused'] })
+  let finish: (() => void) | undefined
+  const running = first.run(async ({ topic }) => {
+    if (topic === 'paused') {
+      first.pause(topic)
+      await sdk.producer().send('busy', { value: 'v' })
+    } else
+      await new Promise<void>(resolve => {
+        finish = resolve
+      })
+  })
+  const finishHandler = await until(() => finish)
+  for await (const { offset } of sdk.consumer({ ...options, topics: 'paused' })) {
+    expect(offset).toBe(1)
+    break
+  }
+  finishHandler()
+  await first.close()
+  await running
 })
 
 it('reads other partitions while onInvalid blocks one', async () => {
@@ -151,7 +187,7 @@ it('delivers each record once and in order under pauses, seeks and cut connectio
     await sdk.admin().createTopic(topic, { partitions: partitionCount })
     const budgets = [...cutAfter]
     const proxy = await CuttingProxy.start(broker().port, () => budgets.shift())
-    const reading = await connect(proxy.url, { clock, retryBackoffMs: 1, retryBackoffMaxMs: 5 })
+    const reading = await connect(proxy.url, { retryBackoffMs: 1, retryBackoffMaxMs: 5 })
     const consumer = reading.consumer({
       groupId: topic,
       topics: topic,
