@@ -21,6 +21,7 @@ const frameBytesSoftMax = 64 << 10
 /** Bounds the frames of deliveries that cost no credit. */
 const deliveriesPerFrameMax = 1024
 const tailReadBytesMin = 4096
+const windowDecay = 15 / 16
 
 /** A partition of the set. */
 export interface Member {
@@ -48,6 +49,9 @@ export class SubscriptionSet implements PushSource {
   private deliveries: Delivery[] = []
   private deliveryBytes = 0
   private credit: number
+  /** An estimate of the client's window: the recent peak of the credit. */
+  private windowBytes: number
+  private readsInFlight = 0
   /** The size limits of the reads in flight. */
   private reservedBytes = 0
   private ended = false
@@ -63,6 +67,7 @@ export class SubscriptionSet implements PushSource {
     this.id = id
     this.asOf = asOf
     this.credit = credit
+    this.windowBytes = credit
   }
 
   get isAtTail(): boolean {
@@ -125,6 +130,7 @@ export class SubscriptionSet implements PushSource {
 
   addCredit(bytes: number): void {
     this.credit = Math.min(this.credit + bytes, this.context.settings.creditBytesMax)
+    this.windowBytes = Math.max(this.credit, this.windowBytes * windowDecay)
     this.receiver.pushes.pumpSoon(this)
   }
 
@@ -188,18 +194,18 @@ export class SubscriptionSet implements PushSource {
   }
 
   /**
-   * The size limit of a member's next read. Members that catch up from storage reserve at most half of the credit
-   * together, so that the others continue while it is slow.
+   * The size limit of a member's next read, or 0 if it has to wait. Members that catch up from storage share half of
+   * the window, so that the others continue while storage is slow, even if the client returns credit by halves.
    */
   private maxBytesFor(stream: PartitionStream): number {
-    const { isAtTail } = stream
-    const { availableBytes, credit, deferred, members, ready, reservedBytes } = this
-    const coldBytes = Math.ceil(credit / 2) - reservedBytes
-    const bytes = isAtTail || (coldBytes <= 0 && stream.isCached) ? availableBytes : coldBytes
-    const share = isAtTail
-      ? Math.max(tailReadBytesMin, credit / members.size)
-      : Math.max(pushBytesMin, bytes / (ready.size + deferred.size))
-    return Math.min(bytes, Math.floor(share), this.receiver.pushes.pushBytes)
+    const { availableBytes, deferred, members, readsInFlight, ready, reservedBytes } = this
+    const half = Math.ceil(this.windowBytes / 2)
+    const share = stream.isAtTail
+      ? Math.max(tailReadBytesMin, this.windowBytes / members.size)
+      : Math.min(half, Math.max(pushBytesMin, half / (ready.size + deferred.size + readsInFlight)))
+    const bytes = Math.min(Math.floor(share), this.receiver.pushes.pushBytes)
+    const mustWait = reservedBytes + bytes > half && !stream.isAtTail && !stream.isCached
+    return mustWait ? 0 : Math.min(bytes, availableBytes)
   }
 
   private read(member: Member, stream: PartitionStream, maxBytes: number): void {
@@ -223,6 +229,7 @@ export class SubscriptionSet implements PushSource {
     reservedBytes: number,
   ): Promise<void> {
     member.isReading = true
+    this.readsInFlight++
     this.reservedBytes += reservedBytes
     try {
       const read = await reading
@@ -234,6 +241,7 @@ export class SubscriptionSet implements PushSource {
       if (this.has(member)) this.fail(member, toStreamError(this.context, this.receiver, error))
     } finally {
       member.isReading = false
+      this.readsInFlight--
       this.reservedBytes -= reservedBytes
       this.flush()
       this.receiver.pushes.pumpSoon(this)
