@@ -81,7 +81,7 @@ export function runProduceMany<C extends Caller>(
     pipeline.run({ op, operation, parse: rethrow, bytes }, respond)
     return
   }
-  const outcomes = new Array<Outcome>(requests.length)
+  const outcomes = requests.map((): Outcome | undefined => undefined) as Outcome[]
   let pending = requests.length
   // The first batch also accounts for the rest of the frame, so that quotas are charged for every byte.
   let restBytes = bytes

@@ -282,11 +282,11 @@ export class Producer {
   /** Like `Promise.all` over {@link send}, but usually without a promise per record. */
   #sendEach(list: readonly BatchEntry<unknown>[], signal?: AbortSignal): Promise<readonly Ack[]> {
     return new Promise((resolve, reject) => {
-      const acks = new Array<Ack>(list.length)
+      const acks = list.map((): Ack | undefined => undefined) as Ack[]
       const common = signal ? { signal } : {}
-      let pending = list.length
-      if (pending === 0) resolve(acks)
+      let pending = 0
       list.forEach((entry, i) => {
+        pending++
         const { topic, partition } = entry
         const options = partition === undefined ? common : { partition, ...common }
         const record = recordOf(entry)
@@ -302,6 +302,7 @@ export class Producer {
         ticket.listen(onAck, reject)
         this.#enqueue(topic, record, options, ticket, sentRecordBytes)
       })
+      if (pending === 0) resolve(acks)
     })
   }
 

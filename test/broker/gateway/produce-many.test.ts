@@ -25,7 +25,10 @@ async function start(options: StartBrokerOptions = {}): Promise<[RawClient, Runn
 }
 
 const joined = (requests: readonly Produce[]): Frame => ({
-  topics: requests.map(({ partition, batch: _, ...fields }) => ({ ...fields, to: [partition] })),
+  topics: requests.map(({ partition, batch: _batch, ...fields }) => ({
+    ...fields,
+    to: [partition],
+  })),
   batches: Buffer.concat(requests.map(({ batch }) => batch)),
 })
 
@@ -166,7 +169,7 @@ describe('produceMany', () => {
     const large = at(1, 'x'.repeat(900_000))
     const responses = await produceMany(client, [at(0), large, at(2)])
     expect(responses.map(outcomeOf)).toEqual([0, 'THROTTLED', 'OUT_OF_ORDER_SEQUENCE'])
-    expect((responses[2]?.['error'] as WireError).message).toContain('was rejected (THROTTLED)')
+    expect(JSON.stringify(responses[2])).toContain('was rejected (THROTTLED)')
     expect((await produceMany(client, [at(1), at(2)])).map(outcomeOf)).toEqual([1, 2])
   })
 

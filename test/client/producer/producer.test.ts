@@ -2,7 +2,13 @@
 
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { type Client, connect, topic } from '../../../client/index.ts'
-import { decodeBatchSync, encodeBatch, LogloomError, readBatchHeader } from '../../../wire/index.ts'
+import {
+  decodeBatchSync,
+  encodeBatch,
+  LogloomError,
+  partitionForKey,
+  readBatchHeader,
+} from '../../../wire/index.ts'
 import { FakeBroker } from '../fake-broker.ts'
 
 let broker: FakeBroker
@@ -339,6 +345,25 @@ describe('producing', () => {
     const tickets = ['b', 'c', 'd'].map(value => producer.enqueue('t', { value }))
     await Promise.all(tickets.map(ticket => ticket.acked))
     expect(stored('t')).toEqual(['a', 'b', 'c', 'd'])
+  })
+
+  it('settles a sendBatch that is empty, exceeds the buffer or has an invalid record', async () => {
+    const producer = client.producer({ maxInflightBytes: 2000 })
+    expect(await producer.sendBatch([])).toEqual([])
+    const entries = Array.from({ length: 50 }, (_, i) => ({ topic: 't', value: `${i}` }))
+    const acks = await producer.sendBatch(entries)
+    expect(acks.map(({ offset }) => offset)).toEqual([...entries.keys()])
+    const invalid = producer.sendBatch([...entries, { topic: 't', value: Number.NaN }])
+    await expect(invalid).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+  })
+
+  it('partitions text keys of any length and alphabet by their UTF-8 bytes', async () => {
+    broker.log.create('t', 97)
+    const keys = ['', 'ab', 'a', 'aü', '😀', 'x'.repeat(128), 'x'.repeat(129), 'ba']
+    const acks = await client.producer().sendBatch(keys.map(key => ({ topic: 't', key })))
+    expect(acks.map(({ partition }) => partition)).toEqual(
+      keys.map(key => partitionForKey(new TextEncoder().encode(key), 97)),
+    )
   })
 
   it('fails the batches sent after a lost one too, because their outcome is unknown', async () => {
