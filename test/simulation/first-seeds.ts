@@ -183,6 +183,8 @@ export const otherSeeds: SeedTable = {
     seeds: 8,
     states: [
       'produce STORAGE_FULL',
+      'produceMany CONNECTION_CLOSED',
+      'produceMany STORAGE_FULL',
       'publish CONNECTION_CLOSED',
       'subscribe ok',
       'switchLog ok',

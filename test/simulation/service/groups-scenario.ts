@@ -23,11 +23,13 @@ export function groupsScenario(seed: number): Promise<RunResult> {
         faults: async () => {
           await cluster.injectFaults()
           // A random fault rarely ends a broker's session while its members stay connected.
-          const node = await cluster.pick()
-          void cluster.strict.call('expire', proposeErrors, () =>
-            node.broker.endSessions(() => true),
-          )
-          await cluster.clock.sleep(500)
+          for (let round = 0; round < 3; round++) {
+            const node = await cluster.pick()
+            void cluster.strict.call('expire', proposeErrors, () =>
+              node.broker.endSessions(() => true),
+            )
+            await cluster.clock.sleep(500)
+          }
         },
         verify: async () => {
           await model.verify()
