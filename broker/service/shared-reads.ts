@@ -7,7 +7,7 @@
 
 import { runSoon } from '../../loglets/ports/timers.ts'
 import { packItemsContiguous, packItemsZeroCopy } from '../../wire/batches/batch-items.ts'
-import { packField } from '../../wire/frames/frame.ts'
+import { type Frame, packField } from '../../wire/frames/frame.ts'
 import type { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { Broker } from '../broker.ts'
 import type { PastResult } from '../engine/read/past-read.ts'
@@ -133,6 +133,10 @@ function isSame({ maxBytes: cachedMaxBytes, read }: CachedRead, maxBytes: number
 
 type Read = PastResult
 
+/** Node pools small buffers. Those are copied into their message, so a send buffer does not retain them. */
+const packPooled = (items: readonly Frame[]): Uint8Array =>
+  packItemsContiguous(items, bytes => Buffer.allocUnsafe(bytes))
+
 function pack(
   result: Read,
   from: number,
@@ -140,7 +144,7 @@ function pack(
   isOwned: boolean,
 ): PackedRead | Promise<PackedRead> {
   const formatted = formatItems(result, from, format)
-  const packWhole = format.records ? packField : packItemsContiguous
+  const packWhole = format.records ? packField : packPooled
   const isZeroCopy =
     isOwned && !format.records && result.bytes >= result.items.length * zeroCopyBytesMin
   const packed = ({ items, next }: Awaited<typeof formatted>): PackedRead => ({

@@ -4,6 +4,7 @@
 // using it, allocates only the records, and rejects everything else (extensions, deeper nesting, a wrong count). Keys
 // and values are views of the body.
 
+import { getU32 } from '../bytes/u64.ts'
 import { viewOf } from '../bytes/view.ts'
 import { LogloomError } from '../errors.ts'
 import { wireLimits } from '../limits.ts'
@@ -92,12 +93,10 @@ export function checkElementCount(elements: number): number {
 
 class BodyReader {
   private readonly bytes: Uint8Array
-  private readonly view: DataView
   private at = 0
 
   constructor(bytes: Uint8Array) {
     this.bytes = bytes
-    this.view = viewOf(bytes)
   }
 
   get remaining(): number {
@@ -168,7 +167,7 @@ class BodyReader {
       case 0xcb:
         this.requireBytes(8, expected)
         this.at += 8
-        return this.view.getFloat64(this.at - 8)
+        return viewOf(this.bytes).getFloat64(this.at - 8)
       default:
         return token >= 0xe0 ? token - 0x100 : this.unexpected(expected, token)
     }
@@ -185,8 +184,9 @@ class BodyReader {
     this.requireBytes(size, expected)
     const at = this.at
     this.at += size
-    if (size === 1) return this.bytes[at] as number
-    return size === 2 ? this.view.getUint16(at) : this.view.getUint32(at)
+    const first = this.bytes[at] as number
+    if (size === 1) return first
+    return size === 2 ? (first << 8) | (this.bytes[at + 1] as number) : getU32(this.bytes, at)
   }
 
   private take(length: number, expected: string): Uint8Array {

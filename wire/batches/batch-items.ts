@@ -25,13 +25,13 @@ const itemHeaderBytesMax =
 const arrayHeaderBytesMax = 5
 
 /** Encodes the list into one buffer, which the caller owns. Items that are not batches go through `packField`. */
-export function packItemsContiguous(items: readonly Frame[]): Uint8Array {
+export function packItemsContiguous(items: readonly Frame[], alloc = allocate): Uint8Array {
   const others = items.map(item => (isBatch(item) ? undefined : packField(item)))
   let capacity = arrayHeaderBytesMax
   items.forEach((item, i) => {
     capacity += others[i]?.length ?? itemHeaderBytesMax + (item as BatchItem).batch.length
   })
-  const bytes = allocate(capacity)
+  const bytes = alloc(capacity)
   let at = put(bytes, 0, arrayHeader(items.length))
   items.forEach((item, i) => {
     const other = others[i]

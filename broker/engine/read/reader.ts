@@ -94,6 +94,7 @@ interface ColdRead {
   readonly gone: Map<IndexEntry, 'trimmed' | 'removed'>
 }
 
+const noneGone: RawRead['gone'] = new Map()
 /** How many times a read follows a relocated batch. The cleaner cannot relocate it more often during one read. */
 const relocationsMax = 10
 /** Maximum batches per result, regardless of their size. */
@@ -173,7 +174,7 @@ export class Reader {
     const endNow = (): number => until ?? (uncommitted ? state.next : lastStableOffset(state))
     const range = { start: state.start, end: endNow() }
     // An offset above the last stable offset is valid: the reader waits for the transaction to end.
-    checkRange({ ...range, end: until ?? state.next }, from)
+    checkRange({ start: state.start, end: until ?? state.next }, from)
     const entries: IndexEntry[] = []
     let bytes = 0
     let records = 0
@@ -198,6 +199,7 @@ export class Reader {
           holeTo = undefined
           break
         }
+        if (entry.base + entry.span >= range.end) break
       }
     const last = entries.at(-1)
     const aborted =
@@ -207,8 +209,9 @@ export class Reader {
     const slices = entries.map(e => prefetched?.(e) ?? this.cached(e))
     const cold = entries.filter((e, i) => slices[i] === undefined && e.length > 0)
     const { chain } = this.options.log
-    const known = { chain, from, entries, aborted, holeTo, abortedFrom: this.abortedFrom(state) }
-    if (cold.length === 0) return buildResult(range, { ...known, slices, gone: new Map() })
+    const abortedFrom = this.abortedFrom(state)
+    const known = { chain, from, entries, aborted, holeTo, abortedFrom, slices, gone: noneGone }
+    if (cold.length === 0) return buildResult(range, known)
     // Copy the cached slices, because views into the cache do not survive an await.
     slices.forEach((slice, i) => {
       slices[i] = slice?.slice()
