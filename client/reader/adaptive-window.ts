@@ -50,18 +50,16 @@ export class AdaptiveWindow {
     return this.#bytes
   }
 
-  /** Starts a new subscription with the previous window, capped at `limit`. @returns the window in bytes */
-  begin(limit: number, nowMs: number): number {
+  /** Starts a new subscription with the previous window, capped at `limit`. */
+  begin(limit: number, nowMs: number): void {
     this.#limit = limit
     this.#sinceMs = nowMs
     this.#set(this.#bytes)
-    return this.#bytes
   }
 
-  /** @returns the change in the window's size */
-  resize(bounds: WindowBounds): number {
+  resize(bounds: WindowBounds): void {
     this.#bounds = bounds
-    return this.#bytes === 0 ? 0 : this.#set(this.#bytes)
+    if (this.#bytes > 0) this.#set(this.#bytes)
   }
 
   /** Call this when the reader has emptied the queue. */
@@ -69,20 +67,18 @@ export class AdaptiveWindow {
     this.#isEmptied = true
   }
 
-  /** Call this when credit is returned. @returns the change in the window's size */
-  adapt(nowMs: number): number {
+  /** Call this when credit is returned. */
+  adapt(nowMs: number): void {
     const tookMs = nowMs - this.#sinceMs
     const isFast = this.#isEmptied && tookMs < fastMs
     const isSlow = !this.#isEmptied || tookMs > slowMs
     this.#isEmptied = false
     this.#sinceMs = nowMs
-    return this.#set(this.#bytes * (isFast ? 2 : isSlow ? 0.5 : 1))
+    this.#set(this.#bytes * (isFast ? 2 : isSlow ? 0.5 : 1))
   }
 
-  #set(bytes: number): number {
-    const before = this.#bytes
+  #set(bytes: number): void {
     const { bytesMin, bytesMax } = this.#bounds
     this.#bytes = Math.min(Math.max(Math.floor(bytes), bytesMin), bytesMax, this.#limit)
-    return this.#bytes - before
   }
 }

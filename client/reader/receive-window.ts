@@ -1,7 +1,7 @@
 // The receiver's side of credit-based flow control, for one partition or for a set (protocol.md 6.4).
 //
-//   │◄──────────────── window ────────────────►│
-//   │ queued │ credit: in flight, or unused │ owed │
+//   │◄───────────────── window ──────────────────►│
+//   │ queued │ credit: in flight or unused │ owed │
 //
 // What is owed is derived from the other parts, so bytes that are dropped instead of consumed are returned too.
 

@@ -1,8 +1,11 @@
 // The producer joins the small batches of one turn into one request, if the broker supports it.
 
+import { mkdtemp, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type StartBrokerOptions, startBroker } from '../../../broker/index.ts'
-import { type Client, connect } from '../../../client/index.ts'
+import { type Ack, type Client, connect } from '../../../client/index.ts'
 import { RequestChannel } from '../../../wire/transport/channel.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
 import { FakeBroker } from '../fake-broker.ts'
@@ -112,6 +115,30 @@ describe('a producer', () => {
     proxy.mend()
     expect((await sent).map(({ offset }) => offset)).toEqual([1, 1, 1, 1, 1])
     expect(await valuesOf(direct, 'a', 4)).toEqual(['first', 'second'])
+  })
+
+  it('reports a switch of the log in the acks of joined batches', async () => {
+    // Batches meet the seal while the new chain is written to disk.
+    const data = await mkdtemp(join(tmpdir(), 'logloom-joined-'))
+    onTestFinished(() => rm(data, { recursive: true, force: true }))
+    const { client, requests } = await start({ loglet: 'file', data })
+    const producer = client.producer()
+    let delayed: readonly Ack[] = []
+    const write = async (): Promise<void> => {
+      while (delayed.length === 0) {
+        const acks = await producer.sendBatch(spread('a', 3))
+        delayed = acks.filter(ack => ack.sealedAndRetried !== undefined)
+      }
+    }
+    const switchLog = async (): Promise<void> => {
+      while (delayed.length === 0) await client.admin().switchLog('file')
+    }
+    await Promise.all([write(), switchLog()])
+    expect(requests()).not.toContain('produce')
+    expect(delayed[0]?.sealedAndRetried).toEqual({
+      index: expect.any(Number),
+      pauseMs: expect.any(Number),
+    })
   })
 
   it('joins batches with acks 0', async () => {

@@ -32,14 +32,15 @@ it('stays the same at a moderate pace, and shrinks when there is little to read'
   expect(sizes(window, 4, 5000)).toEqual([4000, 2000, 1000, 1000])
 })
 
-it("reports its growth, and respects new bounds and the broker's limit", () => {
+it("respects new bounds and the broker's limit", () => {
   const window = new AdaptiveWindow(bounds)
-  expect(window.resize(bounds)).toBe(0)
-  expect(window.begin(600, 0)).toBe(600)
-  expect(window.begin(noLimit, 0)).toBe(1000)
+  const bytesAfter = (change: () => void): number => (change(), window.bytes)
+  expect(bytesAfter(() => window.resize(bounds))).toBe(0)
+  expect(bytesAfter(() => window.begin(600, 0))).toBe(600)
+  expect(bytesAfter(() => window.begin(noLimit, 0))).toBe(1000)
   window.emptied()
-  expect(window.adapt(1)).toBe(1000)
-  expect(window.resize({ bytesMin: 100, bytesMax: 500 })).toBe(-1500)
-  expect(window.adapt(2)).toBe(-250)
-  expect(window.begin(noLimit, 0)).toBe(250)
+  expect(bytesAfter(() => window.adapt(1))).toBe(2000)
+  expect(bytesAfter(() => window.resize({ bytesMin: 100, bytesMax: 500 }))).toBe(500)
+  expect(bytesAfter(() => window.adapt(2))).toBe(250)
+  expect(bytesAfter(() => window.begin(noLimit, 0))).toBe(250)
 })
