@@ -117,6 +117,11 @@ export class Connection {
     return Math.max(0, this.#throttledUntilMs - this.clock.nowMs())
   }
 
+  /** True once a quota has paused the current link. */
+  get wasThrottled(): boolean {
+    return this.#throttledUntilMs > 0
+  }
+
   /** The error that every later call gets once the connection is closed. */
   get closedBy(): LogloomError | undefined {
     return this.#closedBy

@@ -8,6 +8,9 @@
 // released at the end of the event loop iteration in which no request is in flight. This stops while acks are slow, as
 // on a distant link or S3. There it would save little time, but a record that left early would cost one more request,
 // and could make the next records wait for a second write.
+//
+// Where small batches are costly, with compression or under a quota, a steady stream lingers too. A batch then leaves
+// early only if none is likely to follow: its caller has just got an ack, or the producer has been quiet.
 
 import { nextLoopIteration } from '#platform'
 import type { ClientClock } from '../base/clock.ts'
@@ -18,6 +21,13 @@ interface Lingering {
   readonly lane: PartitionLane
   readonly batch: OutgoingBatch
   readonly dueMs: number
+}
+
+/** What an adaptive linger needs to know about its producer. */
+export interface LingerLoad {
+  /** The number of requests that await a response. */
+  inFlight(): number
+  prefersLargeBatches(): boolean
 }
 
 /** Acks are slow if their smoothed latency is above this, which is twice the default `lingerMs`. */
@@ -34,20 +44,26 @@ export class Linger {
   #cancel: (() => void) | undefined
   #suspensions = 0
   #releasing = false
-  readonly #requests: { readonly inFlight: number } | undefined
+  readonly #load: LingerLoad | undefined
+  /** The time of the last response, recorded only while large batches are preferred. */
+  #completedMs = Number.NEGATIVE_INFINITY
+  /** True for the rest of the event loop iteration of a response. */
+  #isAcking = false
   #latencyMs: number | undefined
   #isCheckScheduled = false
 
-  /** Without `requests`, every batch lingers for the full time. */
-  constructor(lingerMs: number, clock: ClientClock, requests?: { readonly inFlight: number }) {
-    this.#requests = requests
+  /** Without `load`, every batch lingers for the full time. */
+  constructor(lingerMs: number, clock: ClientClock, load?: LingerLoad) {
+    this.#load = load
     this.#lingerMs = lingerMs
     this.#clock = clock
   }
 
   add(lane: PartitionLane, batch: OutgoingBatch): void {
-    this.#waiting.push({ lane, batch, dueMs: this.#clock.nowMs() + this.#lingerMs })
-    if (this.#isIdle) this.#checkSoon()
+    const nowMs = this.#clock.nowMs()
+    this.#waiting.push({ lane, batch, dueMs: nowMs + this.#lingerMs })
+    const isStream = !this.#isAcking && nowMs - this.#completedMs < this.#lingerMs
+    if (this.#isIdle && !isStream) this.#checkSoon()
     else if (!this.#armed) this.#arm(this.#lingerMs)
     if (this.#suspensions > 0) this.#releaseSoon()
   }
@@ -59,11 +75,17 @@ export class Linger {
       this.#latencyMs ??= sampleMs
       this.#latencyMs += (sampleMs - this.#latencyMs) * sampleWeight
     }
-    if (this.#waiting.length > 0 && this.#isIdle) this.#checkSoon()
+    if (this.#load?.prefersLargeBatches()) {
+      this.#completedMs = this.#clock.nowMs()
+      this.#isAcking = true
+      void nextLoopIteration().then(() => {
+        this.#isAcking = false
+      })
+    } else if (this.#waiting.length > 0 && this.#isIdle) this.#checkSoon()
   }
 
   get #isIdle(): boolean {
-    return this.#requests?.inFlight === 0 && (this.#latencyMs ?? 0) <= slowMs
+    return this.#load?.inFlight() === 0 && (this.#latencyMs ?? 0) <= slowMs
   }
 
   /** Waits for the end of the iteration, so that callers who were woken by the same ack share a request. */

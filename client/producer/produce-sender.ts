@@ -22,6 +22,8 @@ export interface SenderOptions {
   readonly acks: number
   readonly requestTimeoutMs: number
   readonly clock: ClientClock
+  /** Whether a write to the topic has succeeded. */
+  readonly hasAck: (topic: string) => boolean
   /** Called when a request has completed, with its latency if it got a response. Never called with `acks: 0`. */
   readonly onCompleted: (latencyMs: number | undefined) => void
 }
@@ -64,12 +66,19 @@ export class ProduceSender {
     const isFull =
       this.#queue.length === wireLimits.batchesPerProduceMax ||
       this.#queuedBytes + bytes > Math.min(joinedBytesMax, link.limits.frameBytesMax / 2)
-    if (isAlone || isFull || link !== this.#link) this.#flush()
+    if (isAlone || isFull || link !== this.#link || !this.#mayJoin(fields.topic)) this.#flush()
     if (isAlone) return this.#produce(link, fields)
     this.#link = link
     this.#queuedBytes += bytes
     if (this.#queue.length === 0) void Promise.resolve().then(this.#flush)
     return new Promise((resolve, reject) => this.#queue.push({ fields, resolve, reject }))
+  }
+
+  /** The broker may have to look up or create a new topic, which would delay the response for the others. */
+  #mayJoin(topic: string): boolean {
+    const { acks, hasAck } = this.#options
+    const last = this.#queue.at(-1)?.fields.topic ?? topic
+    return last === topic || acks === 0 || (hasAck(last) && hasAck(topic))
   }
 
   readonly #flush = (): void => {

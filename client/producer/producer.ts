@@ -121,11 +121,16 @@ export class Producer {
       acks,
       requestTimeoutMs,
       clock,
+      hasAck: topic => this.#routes.get(topic)?.hasAck === true,
       onCompleted: latencyMs => this.#linger.onCompleted(latencyMs),
     })
+    const load = {
+      inFlight: () => this.#sender.inFlight,
+      prefersLargeBatches: () => this.#settings.codec !== 'none' || connection.wasThrottled,
+    }
     // Without acks, neither the requests in flight nor the latency are known.
     const isAdaptive = options.lingerMs === undefined && acks !== 0
-    this.#linger = new Linger(lingerMs, clock, isAdaptive ? this.#sender : undefined)
+    this.#linger = new Linger(lingerMs, clock, isAdaptive ? load : undefined)
     this.#owner = this.#laneOwner()
     this.#stopListening = connection.onLink(link => {
       if (link) for (const lane of this.#lanes()) lane.lane.pump()
@@ -273,7 +278,12 @@ export class Producer {
     checkOptions(sendBatchOptions, options)
     if (!Array.isArray(list) || list.some(entry => typeof entry !== 'object' || entry === null))
       throw invalidRequest('sendBatch expects an array of { topic, key, value }')
-    if (!options.atomic) return this.#sendEach(list, options.signal)
+    if (!options.atomic) {
+      const { expect, commit, ack } = options
+      const ignored = expect?.length ? 'expect' : commit ? 'commit' : ack && 'ack'
+      if (ignored) throw invalidRequest(`sendBatch: ${ignored} requires atomic: true`)
+      return this.#sendEach(list, options.signal)
+    }
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
     return this.sendAtomic(list, options)
@@ -432,8 +442,9 @@ export class Producer {
         waits: this.#waits,
         route: name => this.#route(name),
       },
-      list.map(({ topic, partition, ...record }) => {
-        const input = recordInput(topic as Topic<unknown>, record)
+      list.map(entry => {
+        const { topic, partition } = entry
+        const input = recordInput(topic as Topic<unknown>, recordOf(entry))
         const headers = headersOf(input.headers)
         return {
           topic: topicName(topic),
@@ -689,8 +700,10 @@ export class Producer {
           this.#metadata.updateFromError(topic, error)
           this.#settings.onRejected(error, { topic, partition, count: batch.count })
         }
+        const route = this.#routes.get(batch.route.topic)
+        if (route && batch.outcome.first) route.hasAck = true
         this.#window.release(batch.countedBytes)
-        this.#routes.get(batch.route.topic)?.progress.notify()
+        route?.progress.notify()
       },
       tooLarge: ({ route: { topic } }, error) => this.#metadata.updateFromError(topic, error),
       recalled: ({ route: { topic } }, error) => {

@@ -36,6 +36,8 @@ export class TopicRoute {
   loading: Promise<void> | undefined
   /** The partition count that the partitioner last used. */
   partitionCount: number | undefined
+  /** True once a batch has been acknowledged. */
+  hasAck = false
   /** Notified when a batch settles or is recalled, and on close. */
   readonly progress = new Notifier()
   readonly #partitioner: Partitioner | undefined

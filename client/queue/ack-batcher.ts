@@ -5,7 +5,7 @@
 //
 // Unless the application sets a linger, an idle batcher sends at the end of the event loop iteration. While a request
 // is in flight, acknowledgments wait for its response, but at most 2 ms. They wait the full 2 ms where that saves
-// requests at little cost: on a slow link, and if nobody awaits them and more will follow.
+// requests at little cost: on a slow link, under a quota, and if nobody awaits them and more will follow.
 
 import { type Frame, LogloomError, nextLoopIteration, wireLimits } from '../../wire/index.ts'
 import type { RejectedRange } from '../../wire/responses/groups.ts'
@@ -46,6 +46,7 @@ export interface AckBatcherOptions {
   readonly memberId: string
   /** Undefined unless the application has set it. */
   readonly lingerMs: number | undefined
+  readonly wasThrottled: () => boolean
   readonly timeoutMs: number
   readonly tracing: Tracing | undefined
 }
@@ -103,7 +104,8 @@ export class AckBatcher {
   }
 
   #canSkipLinger(): boolean {
-    if (!this.#isUrgent || this.#options.lingerMs !== undefined) return false
+    if (!this.#isUrgent || this.#options.lingerMs !== undefined || this.#options.wasThrottled())
+      return false
     return this.#sending.size === 0 && (this.#lastRoundTripMs ?? 0) < slowRoundTripMs
   }
 

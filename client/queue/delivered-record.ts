@@ -47,6 +47,9 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
     get(this: DeliveredRecord<unknown, unknown>) {
       return this[getSignal]()
     },
+    set(this: object, value: unknown) {
+      Object.defineProperty(this, 'signal', { value, writable: true })
+    },
   }
 
   constructor(owner: RecordOwner, held: HeldRecord, key: K | null, value: V | null) {

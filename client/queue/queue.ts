@@ -123,6 +123,7 @@ export class Queue<V = string, K = string> {
       group,
       memberId: this.#memberId,
       lingerMs,
+      wasThrottled: () => connection.wasThrottled,
       timeoutMs: o.deliveryTimeoutMs,
       tracing: connection.tracing,
     })

@@ -2,7 +2,8 @@
 // only when a test advances it.
 
 import { setImmediate as nextIteration } from 'node:timers/promises'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { Connection } from '../../../client/connection/connection.ts'
 import { type ClientClock, connect, type ProducerOptions } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { FakeBroker } from '../fake-broker.ts'
@@ -57,6 +58,30 @@ async function start(options: ProducerOptions = {}) {
 }
 
 describe('a producer without lingerMs', () => {
+  it.each(['compression', 'a quota'])(
+    'with %s, lingers in a steady stream, but not in a loop',
+    async cause => {
+      const { broker, clock, send, batchesSent } = await start(
+        cause === 'compression' ? { compressionType: 'gzip' } : {},
+      )
+      if (cause === 'a quota') {
+        const spy = vi.spyOn(Connection.prototype, 'wasThrottled', 'get').mockReturnValue(true)
+        onTestFinished(() => spy.mockRestore())
+      }
+      for (let i = 0; i < 3; i++) await send()
+      await batchesSent()
+      const stream = [send()]
+      expect(await batchesSent()).toBe(3)
+      stream.push(send())
+      clock.advance(5)
+      await Promise.all(stream)
+      await batchesSent()
+      clock.advance(5)
+      await send()
+      expect(broker.count('produce')).toBe(5)
+    },
+  )
+
   it('needs no timer for sends, batches and transactions', async () => {
     const { client, producer, send } = await start()
     const entries = [{ topic: 't', value: 'v' }]

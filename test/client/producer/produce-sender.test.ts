@@ -141,6 +141,27 @@ describe('a producer', () => {
     })
   })
 
+  it('keeps a topic that may have to be created out of the request for the others', async () => {
+    const { client, requests } = await start()
+    const producer = client.producer()
+    await producer.sendBatch(spread('a', 2))
+    requests()
+    const entries = [...spread('a', 2), ...spread('new', 1)]
+    await producer.sendBatch(entries)
+    expect(requests()).toEqual(['produceMany', 'produce'])
+    await producer.sendBatch(entries)
+    expect(requests()).toEqual(['produceMany'])
+  })
+
+  it('rejects a condition that it would ignore', async () => {
+    const { client } = await start()
+    const options = { expect: [{ topic: 'a', partition: 0, offset: 99 }] }
+    await expect(client.producer().sendBatch(spread('a', 1), options)).rejects.toThrow(
+      /expect requires atomic/,
+    )
+    expect(await valuesOf(client, 'a', 0)).toEqual([])
+  })
+
   it('joins batches with acks 0', async () => {
     const { client } = await start()
     const sent = vi.spyOn(RequestChannel.prototype, 'send')
