@@ -303,6 +303,7 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   force: v => v === true,
   acks: v => v === -1,
   codecs: v => Array.isArray(v),
+  slots: v => Array.isArray(v),
   keepsDead: v => v === true,
   // Authentication is off here.
   auth: v => typeof v === 'object' && !Array.isArray(v) && !(v instanceof Uint8Array),
