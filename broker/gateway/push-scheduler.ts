@@ -27,6 +27,7 @@ export interface PushSource {
 /** The send buffer of the connection. */
 interface PushOutput {
   readonly isFull: boolean
+  readonly bytes?: number
   /** Holds back writes until `flush`. */
   cork?(): void
   flush?(): void
@@ -201,16 +202,20 @@ export class PushScheduler implements Pushable {
     else this.cancelRetry ??= timers.after(waitMs, this.pumpStalled)
   }
 
-  pumpReady(): void {
+  pumpReady(): number {
     const { ready } = this
     this.ready = undefined
-    if (ready === undefined || this.ended) return
+    if (ready === undefined || this.ended) return 0
     this.output.cork?.()
     if (ready instanceof Set) {
       const inOrder = [...ready].sort((a, b) => Number(b.isAtTail) - Number(a.isAtTail))
       for (const served of inOrder.filter(subscription => this.tryPump(subscription)))
         this.requeue(served)
     } else if (this.tryPump(ready)) this.requeue(ready)
+    return this.output.bytes ?? 0
+  }
+
+  flush(): void {
     this.output.flush?.()
   }
 

@@ -7,9 +7,17 @@ import { sliceClock } from '../../wire/async/time-slice.ts'
 import { sliceMsMax } from '../load/request-scheduler.ts'
 
 export interface Pushable {
-  /** MUST NOT throw. */
-  pumpReady(): void
+  /** Writes the pushes that are due, but holds them back until {@link flush}. Never throws. @returns their size */
+  pumpReady(): number
+  flush(): void
 }
+
+/**
+ * Connections are flushed in groups. System calls cost less back to back, and a receiver with many of the
+ * connections, such as a proxy, is woken less often.
+ */
+const groupSizeMax = 128
+const groupBytesMax = 256 << 10
 
 export class PushLoop {
   private readonly clock: Clock
@@ -43,8 +51,14 @@ export class PushLoop {
     }
     const { round } = this
     const deadline = sliceClock.now() + sliceMsMax
-    do round[this.served++]?.pumpReady()
-    while (this.served < round.length && sliceClock.now() < deadline)
+    do {
+      const first = this.served
+      const end = Math.min(round.length, first + groupSizeMax)
+      let bytes = 0
+      do bytes += round[this.served++]?.pumpReady() ?? 0
+      while (this.served < end && bytes < groupBytesMax && sliceClock.now() < deadline)
+      for (let i = first; i < this.served; i++) round[i]?.flush()
+    } while (this.served < round.length && sliceClock.now() < deadline)
     if (this.served >= round.length) {
       this.round = []
       this.served = 0
