@@ -105,7 +105,7 @@ export async function subscribeMany(
     )
   // Requests are not read while the send buffer is full, which then bounds their deliveries too.
   set.flush()
-  const members = request.partitions.map(({ slot }) => set.add(slot))
+  const members = set.add(request.partitions.map(({ slot }) => slot))
   let catchingUp: Promise<void> | undefined
   const fresh = (): Promise<void> => (catchingUp ??= context.broker.fresh())
   const denials = new Map<string, LogloomError>()

@@ -8,7 +8,7 @@
 import { sliceClock } from '../../wire/async/time-slice.ts'
 import { deliveryHeaderBytesMax, packDeliveryHeader } from '../../wire/batches/batch-items.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { arrayHeader, type Frame, packField, packFramePrefix } from '../../wire/frames/frame.ts'
+import { arrayHeader, type Frame, packFramePrefix, packItems } from '../../wire/frames/frame.ts'
 import { SharedMessage } from '../../wire/transport/binary-frame.ts'
 import type { GatewayContext } from '../service/context.ts'
 import type { PackedRead } from '../service/shared-reads.ts'
@@ -84,22 +84,27 @@ export class SubscriptionSet implements PushSource {
   }
 
   /**
-   * Adds a member, which waits for {@link start} or {@link fail}. Each counts as one subscription.
-   * @returns undefined if it exceeds a limit, which is reported as its error
+   * Adds members, which wait for {@link start} or {@link fail}. Each counts as one subscription.
+   * @returns the members up to the first one that exceeds a limit, which is reported as the error of the other slots
    */
-  add(slot: number): Member | undefined {
-    if (this.ended) return undefined
+  add(slots: readonly number[]): Member[] {
+    const added: Member[] = []
+    if (this.ended) return added
     try {
-      // The first member takes the set's own unit.
-      if (this.members.size > 0) this.receiver.pushes.acquire()
-    } catch (error) {
-      if (!(error instanceof LogloomError)) throw error
-      this.deliveries.push({ fields: { slot, error: error.toWire() } })
-      return undefined
+      for (const slot of slots) {
+        // The first member takes the set's own unit.
+        if (this.members.size > 0) this.receiver.pushes.acquire()
+        const member: Member = { slot, stream: undefined, isReading: false }
+        this.members.set(slot, member)
+        added.push(member)
+      }
+    } catch (cause) {
+      if (!(cause instanceof LogloomError)) throw cause
+      const error = cause.toWire()
+      for (const slot of slots.slice(added.length))
+        this.deliveries.push({ fields: { slot, error } })
     }
-    const member: Member = { slot, stream: undefined, isReading: false }
-    this.members.set(slot, member)
-    return member
+    return added
   }
 
   /** Starts pushing a member's records, unless it was removed in the meantime. `fields` go first. */
@@ -296,14 +301,18 @@ function packDeliveries(
   const frame: Frame = { op: 'deliverMany', sub }
   if (throttleMs > 0) frame.throttleMs = throttleMs
   const chunks = [packFramePrefix(frame, 'deliveries'), arrayHeader(deliveries.length)]
+  // Consecutive deliveries without records are encoded in one call, which costs far less than a call for each.
+  const pending: Frame[] = []
   for (const delivery of deliveries)
-    if ('fields' in delivery) chunks.push(packField(delivery.fields))
+    if ('fields' in delivery) pending.push(delivery.fields)
     else {
+      if (pending.length > 0) chunks.push(packItems(pending.splice(0)))
       const { read, slot } = delivery
       chunks.push(
         packDeliveryHeader(Buffer.allocUnsafe(deliveryHeaderBytesMax), slot, read),
         ...read.packed,
       )
     }
+  if (pending.length > 0) chunks.push(packItems(pending))
   return new SharedMessage(chunks)
 }

@@ -3,17 +3,18 @@
 
 import { encodeBatch, wireLimits } from '../../wire/index.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
+import type { ThreadClient } from './thread-client.ts'
 import type { World } from './world.ts'
 
 export interface Case {
   /** What is large. Default: the broker's state. */
   readonly what?: string
   /** Sets up the case before timing starts; called for each attempt. */
-  readonly fields: (world: World) => Frame | Promise<Frame>
+  readonly fields: (world: World, client: ThreadClient) => Frame | Promise<Frame>
   /** The expected error, which occurs only after most of the work. */
   readonly refused?: string
   /** Cleans up state that would otherwise accumulate. */
-  readonly after?: (world: World, reply: Frame) => Promise<unknown>
+  readonly after?: (world: World, reply: Frame, client: ThreadClient) => Promise<unknown>
 }
 
 const close = async (world: World, { snapshot }: Frame): Promise<unknown> =>
@@ -42,10 +43,17 @@ function joinedBatches(topic: string, records: number): Frame {
   return { topics: [{ topic, to }], batches: Buffer.concat(to.map(() => batch)) }
 }
 
-function partitionSet(topic: string): Frame {
-  const row = (_: unknown, slot: number): Frame => ({ slot, topic, partition: slot, from: 'end' })
-  return { credit: 64 << 20, partitions: Array.from({ length: 1990 }, row) }
+function slots(topic: string, page: number): Frame[] {
+  const length = 1990
+  return Array.from({ length }, (_, partition) => {
+    return { slot: page * length + partition, topic, partition, from: 'end' }
+  })
 }
+
+const newSet = (topic: string): Frame => ({ credit: 64 << 20, partitions: slots(topic, 0) })
+
+const unsubscribe = (_world: World, { sub }: Frame, client: ThreadClient): Promise<unknown> =>
+  client.call({ op: 'unsubscribe', sub })()
 
 /** A topic with many small batches. */
 async function deep(world: World): Promise<{ readonly topic: string; readonly topicId: number }> {
@@ -142,8 +150,19 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
     },
   ],
   subscribeMany: [
-    { what: 'many partitions', fields: () => partitionSet('wide') },
-    { what: 'many missing partitions', fields: () => partitionSet('missing') },
+    { what: 'many partitions', fields: () => newSet('wide'), after: unsubscribe },
+    { what: 'many missing partitions', fields: () => newSet('missing'), after: unsubscribe },
+    {
+      what: 'many partitions over subscriptionsMax',
+      fields: async (_world, client) => {
+        const add = client.call({ op: 'subscribeMany', ...newSet('wide') })
+        const sub = (await add()).frame?.['sub']
+        for (const page of [1, 2, 3, 4])
+          await client.call({ op: 'subscribeMany', sub, partitions: slots('wide', page) })()
+        return { sub, partitions: slots('wide', 5) }
+      },
+      after: unsubscribe,
+    },
   ],
   unsubscribe: [{ fields: () => ({ sub: 999_999 }), refused: 'UNKNOWN_SUBSCRIPTION' }],
   createTopic: [

@@ -29,7 +29,7 @@ export async function measure(
   for (const { after, fields, refused, what } of commands[op] ?? []) {
     let bytes = 0
     const ms = await sampleMedian(async () => {
-      const send = client.call({ op, ...(await fields(world)) })
+      const send = client.call({ op, ...(await fields(world, client)) })
       let answer: Frame = {}
       const took = await longestIteration(async () => {
         const reply = await send()
@@ -42,7 +42,7 @@ export async function measure(
       const error = answer['error'] as
         | { readonly code: string; readonly message: string }
         | undefined
-      await after?.(world, answer)
+      await after?.(world, answer, client)
       if (error?.code !== refused && !(refused === 'any' && error !== undefined))
         throw new Error(`${op}: ${error?.code ?? 'ok'} ${error?.message ?? ''}`)
       return took
