@@ -88,8 +88,13 @@ async function runOne(one: Run, i: number): Promise<void> {
 }
 
 // Kafka verifies concurrent transactional writes together, and picks their error code for the version of one of them.
+const unverifiedWrites = new Set([
+  'Produce: a transaction without added partitions',
+  'Produce: a transactional batch outside of a transaction',
+  'TxnOffsetCommit: a group that was not added',
+])
 const runsAlone = ({ suite, name }: Run): boolean =>
-  `${suite.api.name}: ${name}` === 'Produce: a transaction without added partitions'
+  unverifiedWrites.has(`${suite.api.name}: ${name}`)
 await forEachConcurrent([...runs.entries()], concurrency, async ([i, run]) => {
   if (!runsAlone(run)) await runOne(run, i)
 })
