@@ -1,5 +1,6 @@
 import { configDefaults, defineConfig } from 'vitest/config'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
+import { nodeFlags } from './broker/cli/start/node-flags.ts'
 import quick from './vitest.config.ts'
 
 /** These start first, so that the run does not end waiting for one of them. */
@@ -23,6 +24,18 @@ const longTimeoutMs = 600_000
 /** Long tests start clusters, JVMs and browsers, so more would overload two cores. */
 const maxWorkers = 2
 
+const long = {
+  ...quick.test,
+  exclude: configDefaults.exclude,
+  maxWorkers,
+  testTimeout: longTimeoutMs,
+  hookTimeout: longTimeoutMs,
+  isolate: true,
+}
+
+/** It needs the broker's heap flags: with Node's defaults, a GC pause is about twice as long. */
+const eventLoopTest = 'test/event-loop/commands.long.test.ts'
+
 class SlowestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
     const rank = ({ moduleId }: TestSpecification): number => {
@@ -38,20 +51,20 @@ export default defineConfig({
   test: {
     sequence: { sequencer: SlowestFirst },
     projects: [
+      // Projects run in the order of their names.
       {
         ...quick,
         test: {
-          ...quick.test,
-          // Projects run in the order of their names.
+          ...long,
           name: 'long',
           include: ['test/**/*.long.test.ts'],
-          exclude: configDefaults.exclude,
-          maxWorkers,
-          testTimeout: longTimeoutMs,
-          hookTimeout: longTimeoutMs,
-          isolate: true,
+          exclude: [...configDefaults.exclude, eventLoopTest],
           globalSetup: ['test/broker/cli/one-file.ts'],
         },
+      },
+      {
+        ...quick,
+        test: { ...long, name: 'pauses', include: [eventLoopTest], execArgv: [...nodeFlags] },
       },
       { ...quick, test: { ...quick.test, name: 'quick', maxWorkers } },
     ],
