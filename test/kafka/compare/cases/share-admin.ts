@@ -108,7 +108,10 @@ export const suites = [
     ...forEachGroup((side, group) =>
       showOffsets(side, group, group.topic === side.found.full ? undefined : 2, side.version),
     ),
-    'a partition': inEmptyGroup(describeOffsets(undefined, 0)),
+    'a partition': inEmptyGroup(async (side, group) => {
+      await showOffsets(side, group, 2)
+      await describeOffsets(undefined, 0)(side, group)
+    }),
     'an unknown partition': inEmptyGroup(describeOffsets(undefined, 9)),
     'an unknown topic': inEmptyGroup(describeOffsets('none-at-all', 0)),
     'a topic that the group does not read': inEmptyGroup((side, group) =>
