@@ -74,9 +74,7 @@ export class AckBatcher {
     const result = new Promise<void>((resolve, reject) => {
       this.enqueue(ack, true, error => (error === undefined ? resolve() : reject(error)))
     })
-    // A caller that ignores the result learns of a failure through the record's signal or its redelivery.
-    result.catch(() => {})
-    return result
+    return ignorable(result)
   }
 
   /** Like {@link add}, without the cost of a promise. Unless `isUrgent`, it also lingers while idle. */
@@ -239,4 +237,10 @@ export function ackOf({ raw }: HeldRecord, type: AckKind, ms = 0): OffsetAck {
 function compare(a: string, b: string): number {
   if (a === b) return 0
   return a < b ? -1 : 1
+}
+
+/** Prevents an unhandled rejection. `result` still rejects, and the record's signal or redelivery shows the failure. */
+export function ignorable(result: Promise<void>): Promise<void> {
+  result.catch(() => {})
+  return result
 }

@@ -5,6 +5,7 @@
 
 import type { Offset } from '../base/positions.ts'
 import { headerText } from '../reader/decoder.ts'
+import { ignorable } from './ack-batcher.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueRecord } from './queue-record.ts'
 
@@ -74,10 +75,4 @@ export class DeliveredRecord<V, K> implements QueueRecord<V, K> {
     if (typeof record !== 'object' || record === null || !(#held in record)) return undefined
     return { queue: record.#owner.queue, held: record.#held }
   }
-}
-
-/** Makes a promise safe to ignore. A failure also shows in the record's signal or its redelivery. */
-function ignorable(result: Promise<void>): Promise<void> {
-  result.catch(() => {})
-  return result
 }
