@@ -63,6 +63,8 @@ export const zookeeperLevel = 20
 export const verifiableLevel = zookeeperLevel
 /** Decommissioning and replica repair: UPGRADING.md lists what it adds. */
 export const operationsLevel = 21
+/** Jobs, and queues that isolate the records of a crashed member: UPGRADING.md lists what it adds. */
+export const jobsLevel = 22
 
 /** A node and the feature level that it supports. */
 export interface NodeLevel {
