@@ -1,4 +1,4 @@
-// The names that the broker and its clients derive from a job queue's topic (docs/jobs.md).
+// What brokers and clients share about jobs (protocol.md 17): reserved names, limits and responses.
 
 /** `true` on a topic of jobs, `failed` on the topic of its failed jobs. Retention then keeps the unfinished ones. */
 export const jobsConfigKey = 'logloom.jobs'
@@ -7,3 +7,77 @@ export const pausedConfigKey = 'logloom.jobs.paused'
 
 export const workersGroupName = (topic: string): string => `${topic}.workers`
 export const failedTopicName = (topic: string): string => `${topic}.failed`
+
+/** Record header: the id of a job that has a row. */
+export const jobIdHeader = 'logloom.job.id'
+/** Record header: the id of the repeating job that added the record. */
+export const repeatHeader = 'logloom.job.repeat'
+/** The headers that a dead letter adds to its record start with this (KIP-1191). */
+export const failureHeaderPrefix = '__dlq.errors.'
+
+const kib = 1024
+
+export const jobLimits = {
+  jobIdBytesMax: 256,
+  /** The value and headers of a job that is scheduled or has an id. */
+  jobBytesMax: 256 * kib,
+  jobResultBytesMax: 64 * kib,
+  jobProgressBytesMax: kib,
+  jobActionsMax: 1000,
+  /** A hundred years. */
+  jobDelayMsMax: 3_155_760_000_000,
+  repeatEveryMsMin: 10,
+} as const
+
+/** The states in which jobs can be counted and listed. `waiting` includes the backoff between two attempts. */
+export const listedStates = ['scheduled', 'waiting', 'running', 'failed'] as const
+export type ListedState = (typeof listedStates)[number]
+
+/** `dropped` means that the job has left the queue without a result, for example by retention or a group reset. */
+export type JobState = ListedState | 'completed' | 'cancelled' | 'dropped'
+
+export type JobCounts = { readonly [State in ListedState]: number }
+
+export type JobQueueListing = JobCounts & {
+  readonly topic: string
+  readonly paused: boolean
+}
+
+/** When a job repeats: by a cron expression, or at a fixed interval. */
+export type JobRepeat =
+  | { readonly cron: string; readonly timeZone?: string }
+  | { readonly everyMs: number }
+
+export type JobFailure = {
+  readonly message: string
+  readonly stack?: string
+}
+
+/** An element of the response of `listJobs`. */
+export type JobEntry = {
+  readonly id?: string
+  /** Null for a tombstone, and for a record that is too large to list. */
+  readonly value: Uint8Array | null
+  /** Unix ms: when the job is due if it is scheduled, when it failed, or else when it entered the queue. */
+  readonly time: number
+  /** The record's position. That of a failed job is in the topic of failed jobs. */
+  readonly partition?: number
+  readonly offset?: number
+  /** The attempts so far, including a running one. */
+  readonly attempts?: number
+  readonly repeat?: JobRepeat
+  /** A repeating job is skipped while the principal that added it may not write to the topic. */
+  readonly denied?: true
+  readonly error?: JobFailure
+}
+
+/** The response of `getJob`. `progress` and `result` are JSON. */
+export type JobDescription = {
+  readonly state: JobState
+  readonly dueAt?: number
+  readonly finishedAt?: number
+  readonly progress?: string
+  readonly result?: string
+  /** Why the job has failed, or why its result is missing. */
+  readonly error?: string
+}

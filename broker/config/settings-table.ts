@@ -178,6 +178,13 @@ const topics = {
   tablesBytesMax: bytes(1024 * mib, 'size of all tables: keys, values and 32 bytes per row', {
     limit: 'writes that add bytes get `LIMIT_EXCEEDED`',
   }),
+  jobsBytesMax: bytes(
+    1024 * mib,
+    'size of all scheduled jobs, and of the rows of jobs with an id',
+    {
+      limit: 'adding such a job gets `LIMIT_EXCEEDED`',
+    },
+  ),
 } as const satisfies Record<string, Setting>
 
 const cleaner = {

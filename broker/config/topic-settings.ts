@@ -1,6 +1,7 @@
 // The topic settings of Kafka 4.4: their types, defaults and allowed values, and whether they have an effect here.
 // Validation, `describeTopic` and Kafka's DescribeConfigs all read this table.
 
+import { jobsConfigKey, pausedConfigKey } from '../../wire/jobs.ts'
 import { sqlColumnsKey } from '../../wire/sql.ts'
 import { tableConfigKey } from '../../wire/tables.ts'
 import { verifiableConfigKey } from '../../wire/verifiable.ts'
@@ -66,6 +67,18 @@ export const topicSettings: Readonly<Record<string, TopicSetting>> = {
   'leader.replication.throttled.replicas': ignored('list', ''),
   'local.retention.bytes': ignored('long', '-2'),
   'local.retention.ms': ignored('long', '-2'),
+  [jobsConfigKey]: {
+    type: 'string',
+    default: '',
+    values: ['true', 'failed'],
+    doc: 'The topic holds jobs, or failed jobs. Retention and trims keep the unfinished ones.',
+  },
+  [pausedConfigKey]: {
+    type: 'boolean',
+    default: 'false',
+    values: ['true', 'false'],
+    doc: 'Workers and share consumers get no records of the topic.',
+  },
   [sqlColumnsKey]: {
     type: 'string',
     default: '',

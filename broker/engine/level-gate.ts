@@ -70,8 +70,9 @@ export class LevelGate {
   admit(proposed: Command): Command {
     // The hot path. Once the newest level is finalized, each member reads all forms of this command.
     if (proposed.type === 'produce' && this.has(featureLevel)) return proposed
-    if (proposed.type === 'application') {
-      const { type, level } = this.options.machine.applications.specOf(proposed)
+    const own = proposed.type === 'publish' ? proposed.action : proposed
+    if (own !== undefined && 'code' in own) {
+      const { type, level } = this.options.machine.applications.specOf(own)
       this.require(type, level)
     }
     const command = this.has(integrityLevel) ? proposed : withoutLeaderEpochs(proposed)

@@ -42,6 +42,8 @@ export interface Job {
   readonly consequence: string
   /** The time between the end of one run and the start of the next. */
   readonly intervalMs: number
+  /** The longest backoff after a failure. Default: `intervalMs`. */
+  readonly retryMsMax?: number
   /** `signal` is aborted when the broker stops, which waits for the result. */
   run(signal: AbortSignal): Promise<unknown>
 }
@@ -85,7 +87,14 @@ export class BackgroundJobs {
   add(job: Job): Promise<void> {
     this.consequences.set(job.name, job.consequence)
     this.failures.set(job.name, 0)
-    return this.every(job.name as JobName, job.intervalMs, () => job.run(this.signal))
+    const { name, intervalMs, retryMsMax } = job
+    return this.every(
+      name as JobName,
+      intervalMs,
+      () => job.run(this.signal),
+      intervalMs,
+      retryMsMax,
+    )
   }
 
   /**

@@ -40,12 +40,18 @@ export class Accounts {
 
   /** Counts a new connection and returns its account. @throws QUOTA_EXCEEDED */
   connect(principal: Principal): Account {
-    const account = this.accountOf(principal)
-    this.refresh(account)
+    const account = this.of(principal)
     const limit = account.quota.connections
     if (limit !== undefined && account.connections >= limit)
       throw quotaExceeded('connections', principal.name, limit, account.connections + 1, true)
     account.connections++
+    return account
+  }
+
+  /** The account to charge for work that the broker does for a principal, which need not be connected. */
+  of(principal: Principal): Account {
+    const account = this.accountOf(principal)
+    this.refresh(account)
     return account
   }
 

@@ -1,5 +1,7 @@
 // How code outside broker/metrics/ declares metrics. Their values are read from plain numbers at scrape time.
 
+import type { Histogram } from './stats.ts'
+
 export type Series<L extends string> = Iterable<readonly [Record<L, string>, number]>
 /** Label values and their counts. */
 export type Counts = Iterable<readonly [string | number, number]>
@@ -17,6 +19,14 @@ export interface MetricRegistry {
   scalarCounter(name: string, help: string, value: () => number | undefined): void
   /** A counter with one label. */
   counterBy(name: string, help: string, label: string, counts: () => Counts): void
+  /** A histogram for each value of `label`, or a single one without it. */
+  histogram(
+    name: string,
+    help: string,
+    label: string | undefined,
+    bounds: readonly number[],
+    rows: () => Iterable<readonly [string, Histogram]>,
+  ): void
 }
 
 /** One series for each of the first `seriesMax` items, and the sum of the others as `_other`. */

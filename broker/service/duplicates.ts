@@ -44,11 +44,12 @@ export function offsetsOf(
   decision: Accepted,
   batches: readonly Pick<PartitionOffset, 'topicId' | 'partition'>[],
   partitionedByBroker: boolean,
+  hasAction = false,
 ): readonly PartitionOffset[] {
   const { duplicate, offsets = [], result } = decision
   if (duplicate !== true) return offsets
   const isMismatch =
-    result !== undefined ||
+    (result !== undefined) !== hasAction ||
     offsets.length !== batches.length ||
     offsets.some(({ topicId, partition }, i) => {
       const requested = batches[i]
@@ -73,7 +74,7 @@ export function hasStaleTopic(
   )
 }
 
-function sequenceReused(): LogloomError {
+export function sequenceReused(): LogloomError {
   return new LogloomError(
     'INVALID_REQUEST',
     'field producer: this sequence was already used by another request, so this one was not executed',

@@ -190,5 +190,5 @@ export function healthFor(
 
 /** @throws if an application rejects the loglet */
 async function checkLoglet(all: readonly ServiceRules[], spec: string): Promise<void> {
-  for (const rules of all) await rules.checkLoglet(spec)
+  for (const rules of all) await rules.checkLoglet?.(spec)
 }

@@ -6,14 +6,17 @@ import { readBatchHeader } from '../../wire/batches/batch.ts'
 import { BatchBuilder } from '../../wire/batches/batch-builder.ts'
 import { partitionForKey } from '../../wire/batches/partitioner.ts'
 import { LogloomError } from '../../wire/errors.ts'
+import type { Frame } from '../../wire/frames/frame.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import type { ProposalResult } from '../engine/proposer.ts'
 import type {
+  ApplicationCommand,
   Conditions,
   Expectation,
   PartitionBatch,
   PartitionMap,
   PartitionOffset,
+  PublishAction,
 } from '../state/commands.ts'
 import { cleanupPolicy } from '../state/topics/topic-policy.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -65,12 +68,21 @@ export interface PublishAddition {
   readonly onlyDeletes?: boolean
   readonly batches: readonly PartitionBatch[]
   readonly conditions: Conditions | undefined
+  readonly action?: ActionAddition | undefined
+}
+
+/** A command for `ApplicationMachine.prepare`, and the batches that it may append. */
+export interface ActionAddition {
+  readonly command: ApplicationCommand
+  readonly batches: readonly PartitionBatch[]
 }
 
 export interface Published {
   readonly response: ServiceResponse<'publish'>
   /** The base offsets of the added batches, which the response does not include. */
   readonly added: readonly PartitionOffset[]
+  /** The result of the action. */
+  readonly result: Frame | undefined
 }
 
 type Add = () => PublishAddition | Promise<PublishAddition>
@@ -127,7 +139,7 @@ async function publishInSlot(
   const expect = await expectations(context, request.expect)
   const consumed = commit === undefined ? undefined : await commitOf(context, commit)
   const acknowledged = ack === undefined ? undefined : await shareAckOf(context, ack)
-  const { batches: added, conditions, onlyDeletes } = await add()
+  const { batches: added, conditions, onlyDeletes, action } = await add()
   const predecessors = slot.waitForPredecessors()
   if (predecessors !== undefined) await predecessors
   // Last, so that decompressed batches are not held while the request waits.
@@ -139,8 +151,9 @@ async function publishInSlot(
   const propose = ({ batches: partitionBatches, maps }: PreparedPublish): Promise<ProposalResult> =>
     context.broker.propose({
       type: 'publish',
-      batches: partitionBatches.concat(added),
+      batches: partitionBatches.concat(added, action?.batches ?? []),
       expect,
+      ...(action === undefined ? {} : { action: actionOf(action) }),
       ...(conditions === undefined ? {} : { conditions }),
       ...(onlyDeletes === true && partitionBatches.length === 0 ? { usesHeadroom: true } : {}),
       ...(producer === undefined ? {} : { producer }),
@@ -169,7 +182,7 @@ async function publishInSlot(
       prepared = await prepareRecords(context, request, caller, decision.lsn)
   }
   const written = prepared.batches.concat(added)
-  const offsets = offsetsOf(decision, written, isRecords)
+  const offsets = offsetsOf(decision, written, isRecords, action !== undefined)
   // A duplicate has written nothing new.
   if (decision.duplicate !== true)
     for (const { topicId, header, batch } of written) {
@@ -186,7 +199,12 @@ async function publishInSlot(
     }),
     ...sealedAndRetried(decision),
   }
-  return { response, added: offsets.slice(prepared.batches.length) }
+  return { response, added: offsets.slice(prepared.batches.length), result: decision.result }
+}
+
+/** The `action` of a publish whose last batches are those of the addition. */
+export function actionOf({ command, batches }: ActionAddition): PublishAction {
+  return { ...command, batches: batches.length }
 }
 
 async function withOwnedPrepared(

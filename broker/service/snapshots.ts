@@ -18,6 +18,7 @@ import {
   parseProducers,
   parseSecurityEntries,
   parseShareGroups,
+  parseTopicStatePage,
   parseTopics,
   RowsError,
 } from '../snapshot/rows.ts'
@@ -229,8 +230,11 @@ export async function restoreState(
   { restore, kind = '', page, nextProducerId }: RestoreStateRequest,
 ): Promise<Frame> {
   checkId(restore, 'restore')
-  if (kind === 'application' && page !== undefined) {
-    const parsed = parseOrReject(() => parseApplicationPage(page))
+  if ((kind === 'application' || kind === 'topicState') && page !== undefined) {
+    const parsed =
+      kind === 'application'
+        ? parseOrReject(() => parseApplicationPage(page))
+        : withTopicId(context, restore, page)
     const restorer = context.applications.restorers.get(parsed.application)
     if (restorer?.restorePage === undefined)
       throw invalid('page', `is for the unknown application ${parsed.application}`)
@@ -245,6 +249,11 @@ export async function restoreState(
     ...(nextProducerId === undefined ? {} : { nextProducerId }),
   })
   return { ...decision.result }
+}
+
+function withTopicId(context: GatewayContext, restore: string, page: Uint8Array) {
+  const parsed = parseOrReject(() => parseTopicStatePage(page))
+  return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
 }
 
 export async function finishRestore(

@@ -29,7 +29,7 @@ export interface TopicServiceHooks {
 /** For an application that restricts changes, but owns no topics. Each throws the reason to reject the change. */
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
-  checkLoglet(spec: string): void | Promise<void>
+  checkLoglet?(spec: string): void | Promise<void>
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
 }

@@ -21,7 +21,9 @@ import {
   parseProducers,
   parseSecurityEntries,
   parseShareGroups,
+  parseTopicStatePage,
   parseTopics,
+  RowsError,
   type TopicRow,
 } from './rows.ts'
 
@@ -83,6 +85,7 @@ const order: readonly ChunkType[] = [
   'security',
   'groupConfigs',
   'application',
+  'topicState',
   'batches',
   'footer',
 ]
@@ -271,6 +274,11 @@ export class ArchiveCheck {
         const before = this.applicationItems.get(application) ?? 0
         this.applicationItems.set(application, before + items.length)
         return
+      }
+      case 'topicState': {
+        const { index } = parseTopicStatePage(payload)
+        if (index < this.topics.length) return
+        throw new RowsError(`a page refers to topic ${index} of ${this.topics.length}`)
       }
       case 'batches':
         this.checkBatches(chunk)

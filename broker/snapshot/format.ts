@@ -14,6 +14,8 @@
 //   groupConfigs 8 pages of rows. Releases up to 0.6.0 reject an archive that has any.
 //   application 10 msgpack map { application, items, … }: a page of an application's state, such as ZooKeeper nodes.
 //                  Releases up to 0.8.1 reject an archive that has any.
+//   topicState 11  like application, with the `index` of the topic that the page belongs to, such as its scheduled jobs.
+//                  Releases up to 0.9.1 reject an archive that has any.
 //   batches 7      u32 topic index   u32 partition   items (items.ts); ordered by partition, then offset
 //   footer 9       msgpack map: totals, and the SHA-256 of everything before it
 //
@@ -48,6 +50,7 @@ export const chunkTypes = {
   groupConfigs: 8,
   footer: 9,
   application: 10,
+  topicState: 11,
 } as const
 export type ChunkType = keyof typeof chunkTypes
 

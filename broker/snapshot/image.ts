@@ -52,22 +52,34 @@ const manyRows = 64
 export async function packImage(copy: StateCopy): Promise<SnapshotImage> {
   const { position, time, nextProducerId, openForMs, applications } = copy
   try {
-    const pages = await corePages(copy)
+    const indexOf = new Map(copy.topics.map(({ id }, index) => [id, index]))
+    const pages = await corePages(copy, indexOf)
+    const topicPages: ImagePage[] = []
     for (const [application, snapshot] of applications)
-      for (const page of snapshot.pages) {
-        pages.push({ type: 'application', page: packFrame({ application, ...page }) })
+      for (const { topicId, ...fields } of snapshot.pages) {
+        const index = topicId === undefined ? undefined : indexOf.get(topicId)
+        if (topicId === undefined)
+          pages.push({ type: 'application', page: packFrame({ application, ...fields }) })
+        // A topic that is being restored has no index.
+        else if (index !== undefined)
+          topicPages.push({
+            type: 'topicState',
+            page: packFrame({ application, index, ...fields }),
+          })
         await nextSlice()
       }
-    return { position, time, nextProducerId, openForMs, pages }
+    return { position, time, nextProducerId, openForMs, pages: pages.concat(topicPages) }
   } finally {
     for (const snapshot of applications.values()) snapshot.close()
   }
 }
 
-async function corePages(copy: StateCopy): Promise<ImagePage[]> {
+async function corePages(
+  copy: StateCopy,
+  indexOf: ReadonlyMap<number, number>,
+): Promise<ImagePage[]> {
   const { topics, groups, shares, producers, rights } = copy
   const pages = new Pages()
-  const indexOf = new Map(topics.map(({ id }, index) => [id, index]))
   await pages.add('topics', topics, rowOf)
   await pages.add('groups', groupsOf(groups, indexOf), groupRow)
   await pages.add('shares', shareGroupsOf(shares, indexOf), shareGroupRow)

@@ -79,6 +79,16 @@ export function parseApplicationPage(
   throw new RowsError("an application's page needs a name and items")
 }
 
+export function parseTopicStatePage(
+  page: Uint8Array,
+): ReturnType<typeof parseApplicationPage> & { readonly index: number } {
+  const parsed = parseApplicationPage(page)
+  const { index } = parsed
+  if (typeof index === 'number' && Number.isSafeInteger(index) && index >= 0)
+    return { ...parsed, index }
+  throw new RowsError("a page of a topic's state needs the topic's index")
+}
+
 export function topicRow(row: TopicRow): unknown {
   const { topic, config, createdAt, epochs, ranges, compactedEnds = [] } = row
   const k = compactedEnds.some(end => end > 0) ? { k: packNumbers(compactedEnds) } : {}

@@ -5,9 +5,10 @@
 // throwing. The details of a rejection are hashed as JSON, so they may hold only numbers and strings.
 
 import { type Frame, packFrame } from '../../wire/frames/frame.ts'
-import type { ApplicationCommand, Conditions, ParsedCommand } from './commands.ts'
+import type { ApplicationCommand, Conditions, ParsedCommand, PartitionOffset } from './commands.ts'
 import type { ApplyContext, Outcome, Rejection } from './decisions.ts'
 import type { Rows } from './rows/rows.ts'
+import type { ShareRegistry } from './share/share-registry.ts'
 import type { TopicState } from './topics/topics.ts'
 
 export type { Rows }
@@ -35,6 +36,10 @@ export interface ApplicationHost {
   readonly rows: Rows
   readonly topics: TopicView
   readonly internalTopics: InternalTopics
+  /** The share groups, which it must not change. */
+  readonly shares: Pick<ShareRegistry, 'byName' | 'onTopic'>
+  /** The log's finalized feature level. */
+  level(): number
   /** The machine of an application that this one depends on. */
   machine<N extends ApplicationMachine>(other: StateApplication<N>): N
 }
@@ -64,6 +69,8 @@ export interface InternalTopics {
 export interface ApplicationMachine {
   /** A rejection undoes the command's changes to rows, but not to the machine's own fields. */
   apply?(command: { readonly type: string }, context: ApplyContext): Outcome
+  /** For a command that is the `action` of a publish. Has no side effects, since the publish may still be rejected. */
+  prepare?(command: { readonly type: string }, context: ApplyContext): PreparedAction | Rejection
   readonly topics?: TopicHooks
   readonly topicRules?: TopicRules
   /** Log positions were lost, with any commands of this application. Called from its first feature level on. */
@@ -74,10 +81,25 @@ export interface ApplicationMachine {
   restoreEnded?(restore: string, isFinished: boolean): void
 }
 
+/** Runs once the publish has appended its other batches. @returns the decision's result */
+export type PreparedAction = (publish: ActionPublish) => Frame
+
+export interface ActionPublish {
+  /** The base offsets of the other batches. */
+  readonly offsets: readonly PartitionOffset[]
+  /** Appends the action's batch with this index. */
+  append(index: number): PartitionOffset
+}
+
 /** The state at the time of the call, although apply continues while the pages are read. */
 export interface ApplicationSnapshot {
-  /** Each page must fit into one request. `ApplicationService.restorePage` gets them back in order. */
-  readonly pages: Iterable<Frame & { readonly items: readonly unknown[] }>
+  /**
+   * Each page must fit into one request. `ApplicationService.restorePage` gets them back in order. A page with a
+   * `topicId` is restored with that topic, and then has its new id.
+   */
+  readonly pages: Iterable<
+    Frame & { readonly items: readonly unknown[]; readonly topicId?: number }
+  >
   close(): void
 }
 

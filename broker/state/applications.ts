@@ -7,6 +7,7 @@ import {
   type ApplicationSnapshot,
   type CommandDefinition,
   isTopicChange,
+  type PreparedAction,
   type StateApplication,
   type TopicChange,
   type TopicHooks,
@@ -19,12 +20,14 @@ import type {
   ParsedCommand,
   ParsedEntry,
   PartitionBatch,
+  PublishAction,
 } from './commands.ts'
 import { type ApplyContext, type Outcome, type Rejection, rejected } from './decisions.ts'
 import type { SummarizedBatch } from './entry/batch-summary.ts'
 import { EntryFormatError, firstApplicationCode } from './entry/command-format.ts'
 import { applicationsLevel } from './feature-level.ts'
 import { StoredRows } from './rows/rows.ts'
+import type { ShareRegistry } from './share/share-registry.ts'
 import type { StateHash } from './state-hash.ts'
 import type { PendingCommit } from './steps.ts'
 import type { StateStore } from './store/store.ts'
@@ -36,6 +39,7 @@ import { unpackTrusted } from './trusted-frame.ts'
 export interface ApplicationsDependencies {
   readonly store: StateStore
   readonly topics: TopicRegistry
+  readonly shares: ShareRegistry
   readonly hash: StateHash
   readonly level: () => number
 }
@@ -99,6 +103,8 @@ export class Applications {
       rows: this.rows.get(application.prefix) as StoredRows,
       topics: this.deps.topics,
       internalTopics: internalTopicsIn(this.deps.topics, this.deps.hash),
+      shares: this.deps.shares,
+      level: this.deps.level,
       machine: other => this.machineOf(other),
     })
     this.machines.set(application, machine)
@@ -113,7 +119,7 @@ export class Applications {
   }
 
   /** @throws EntryFormatError */
-  specOf({ code }: ApplicationCommand): CommandSpec {
+  specOf({ code }: Pick<ApplicationCommand, 'code'>): CommandSpec {
     const spec = this.specs.get(code)
     if (spec !== undefined) return spec
     throw new EntryFormatError(`command type ${code} is newer than this broker supports`)
@@ -123,6 +129,7 @@ export class Applications {
   requireKnown({ commands }: ParsedEntry): void {
     for (const { command } of commands) {
       if (command.type === 'application') this.specOf(command)
+      if (command.type === 'publish' && command.action !== undefined) this.specOf(command.action)
       const prefix = command.type === 'publish' ? command.conditions?.application : undefined
       if (prefix !== undefined && this.hooks.get(prefix)?.checkConditions === undefined)
         throw new EntryFormatError(
@@ -152,6 +159,15 @@ export class Applications {
     const outcome = machine.apply(fields, context)
     for (const rows of this.rows.values()) rows.endCommand(outcome.ok)
     return outcome
+  }
+
+  /** See {@link ApplicationMachine.prepare}. */
+  prepare(action: PublishAction, context: ApplyContext): PreparedAction | Rejection {
+    const { application, type } = this.specOf(action)
+    const machine = this.machineOf(application)
+    if (machine.prepare === undefined) throw new Error(`${application.name} cannot prepare ${type}`)
+    this.hasChanges = true
+    return machine.prepare(Object.assign(unpackTrusted(action.payload), { type }), context)
   }
 
   checkChange(command: ParsedCommand): Rejection | undefined {

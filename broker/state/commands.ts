@@ -94,6 +94,13 @@ export interface Conditions extends Pick<ApplicationCommand, 'payload' | 'rows'>
   readonly application: number
 }
 
+/** A command of an application that takes effect atomically with a publish. */
+export interface PublishAction
+  extends Pick<ApplicationCommand, 'code' | 'payload' | 'rows' | 'isBulk'> {
+  /** How many of the publish's batches, at the end of its list, are appended only if the action says so. */
+  readonly batches: number
+}
+
 /** A command as apply sees it. Its type hides the records, which may not have been read from the log. */
 export type ParsedCommand = Command<SummarizedBatch>
 
@@ -120,6 +127,7 @@ export type Command<B extends SummarizedBatch = WholeBatch> =
       /** Share group records, acknowledged atomically with the batches. */
       readonly ack?: ShareAck
       readonly conditions?: Conditions
+      readonly action?: PublishAction
       /** Accepts it while the log is full, because it only deletes or a deletion waits for it. Not encoded. */
       readonly usesHeadroom?: true
       /** As in a produce, for all its batches. */

@@ -128,6 +128,7 @@ export class StateMachine {
     const applications = new Applications(registered, {
       store,
       topics,
+      shares: shares.registry,
       hash,
       level: () => this.level,
     })

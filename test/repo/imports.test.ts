@@ -18,6 +18,7 @@ const importers: Readonly<Record<string, RegExp>> = {
   '@aws-sdk/credential-provider-node': /^broker\/backends\/aws-sdk\.ts$/,
   '@bufbuild/protobuf': /^broker\/schemas\/worker\//,
   protobufjs: /^broker\/schemas\/worker\/proto-text\.ts$/,
+  croner: /^broker\/applications\/jobs\/repeat\.ts$/,
   commander: /^broker\/cli\//,
 }
 

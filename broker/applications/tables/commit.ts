@@ -6,7 +6,7 @@ import type { Frame } from '../../../wire/frames/frame.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
 import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
-import { type PublishAddition, publishWith } from '../../service/publish.ts'
+import { type ActionAddition, type PublishAddition, publishWith } from '../../service/publish.ts'
 import { messageBytesMax } from '../../service/record-limits.ts'
 import { conditionsOf } from '../../state/application.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
@@ -38,16 +38,26 @@ export const commitOperation: FrameOperation<TableCommitRequest, Caller> = {
 }
 
 /** The caller has checked {@link mayCommitRows}. */
-export async function commit(
+export function commit(
   context: GatewayContext,
   request: TableCommitRequest,
   caller: Caller,
 ): Promise<Frame> {
+  return commitWith(context, request, caller)
+}
+
+/** Like {@link commit}. With `act`, the response also has the fields of that action's result. */
+export async function commitWith(
+  context: GatewayContext,
+  request: TableCommitRequest,
+  caller: Caller,
+  act?: () => Promise<ActionAddition>,
+): Promise<Frame> {
   const { tables, batches = [], expect, commit: consumed, ack, producer } = request
   checkRequest(request)
-  if (!isLogged(request)) return testOnly(context, request)
+  if (act === undefined && !isLogged(request)) return testOnly(context, request)
   let topics: readonly TopicState[] = []
-  const { response, added } = await publishWith(
+  const { response, added, result } = await publishWith(
     context,
     { batches, expect, commit: consumed, ack, producer },
     caller,
@@ -57,7 +67,9 @@ export async function commit(
       const conditions = conditionsFor(request, topics)
       if (conditions !== undefined)
         await new UnexpiredRows(context.broker).deleteCovered(conditions.tables)
-      return prepare(context, request, topics, conditions)
+      if (act === undefined) return prepare(context, request, topics, conditions)
+      const action = await act()
+      return { ...prepare(context, request, topics, conditions), action, onlyDeletes: false }
     },
   )
   const bases = new Map(added.map(({ topicId, offset }) => [topicId, offset]))
@@ -69,7 +81,7 @@ export async function commit(
     bases.set(id, revision + writes.length)
     return revision
   })
-  return { revisions, topicIds: topics.map(({ id }) => id), ...response }
+  return { revisions, topicIds: topics.map(({ id }) => id), ...response, ...result }
 }
 
 /** Answers a commit that writes nothing, like a lookup. */

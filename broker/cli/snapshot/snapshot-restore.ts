@@ -27,7 +27,7 @@ import {
 } from '../../snapshot/check-archive.ts'
 import { type ChunkType, chunkBytesMax, corrupt } from '../../snapshot/format.ts'
 import { parseItems } from '../../snapshot/items.ts'
-import { packPage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
+import { packPage, parseTopicStatePage, topicRow, unpackNumbers } from '../../snapshot/rows.ts'
 import { formatList } from '../base/table.ts'
 
 export interface RestoreOptions {
@@ -310,17 +310,18 @@ class SnapshotRestorer {
     await this.createTopics([...selected].filter(([index]) => archive.topics[index]?.compactedEnds))
   }
 
-  /** Restores groups and producers sequentially; they are small. */
+  /** Restores groups, producers and the state that applications keep for the topics. */
   async sendState(security: boolean): Promise<void> {
     // Do this first, so that no restored producer id is issued again.
     await this.call('restoreState', { nextProducerId: this.archive.head.nextProducerId })
-    const types: ChunkType[] = ['groups', 'shares', 'producers', 'groupConfigs']
+    const types: ChunkType[] = ['groups', 'shares', 'producers', 'groupConfigs', 'topicState']
     await this.sendPages(security ? [...types, 'security'] : types)
   }
 
   async sendPages(types: readonly ChunkType[]): Promise<void> {
     for await (const { type, payload } of this.chunks()) {
       if (type === 'batches' || type === 'footer') break
+      if (type === 'topicState' && !this.selected.has(parseTopicStatePage(payload).index)) continue
       if (types.includes(type)) await this.call('restoreState', { kind: type, page: payload })
     }
   }

@@ -49,7 +49,8 @@ const bucketRemedy = `${remedy}; if deletions are rejected too, raise the bucket
 
 /** Whether the command is rejected at the watermark. */
 export function addsRecords(command: Command): boolean {
-  if (command.type === 'publish') return command.batches.length > 0 && !command.usesHeadroom
+  if (command.type === 'publish')
+    return (command.batches.length > 0 || command.action?.isBulk === true) && !command.usesHeadroom
   if (command.type === 'application') return command.isBulk === true && !command.usesHeadroom
   return command.type === 'produce' || command.type === 'restoreBatches'
 }

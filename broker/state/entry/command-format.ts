@@ -12,8 +12,8 @@
 //             24 expectations { u32 topic id, u32 partition, u64 offset } …
 //             then batches { u32 topic id, u32 partition, u32 length, batch } …
 //   publish with an offset commit (type 23):   0 u32 length   4 msgpack map of the commit, then as publish
-//   publish with partition counts (type 41), an acknowledgment (type 50) or conditions (type 91):
-//             0 u32 length   4 msgpack map { maps, commit, ack, conditions }, then as publish
+//   publish with partition counts (type 41), an acknowledgment (type 50), conditions (type 91) or an action (type 120):
+//             0 u32 length   4 msgpack map { maps, commit, ack, conditions, action }, then as publish
 //   relocate: 0 u32 moves
 //             4 { u32 topic id, u32 partition, u64 base offset, u64 old LSN, u32 old start, u32 length, batch } …
 //   restoreBatches (type 60):   0 u32 topic id   4 u32 partition   8 u64 preceding offset   16 u32 batches
@@ -47,6 +47,8 @@ export const mappedPublishCode = 41
 export const ackPublishCode = 50
 /** A publish with conditions. Its own code stops brokers that would ignore them. */
 export const conditionalPublishCode = 91
+/** A publish with a command of an application. */
+export const actionPublishCode = 120
 export const firstApplicationCode = 128
 /** An acquire that excludes delayed records from the lock limit. Its own code stops brokers that would count them. */
 export const delayingAcquireCode = 67
@@ -122,6 +124,7 @@ typeNames.set(mappedProduceCode, 'produce')
 typeNames.set(mappedPublishCode, 'publish')
 typeNames.set(ackPublishCode, 'publish')
 typeNames.set(conditionalPublishCode, 'publish')
+typeNames.set(actionPublishCode, 'publish')
 typeNames.set(delayingAcquireCode, 'acquireRecords')
 
 /** An entry that this version cannot read: the node must stop rather than diverge. */

@@ -6,6 +6,7 @@ import { removedLength } from '../restore/commands.ts'
 import { type BatchSummary, summaryBytes, writeSummary } from './batch-summary.ts'
 import {
   ackPublishCode,
+  actionPublishCode,
   commandHeaderBytes,
   conditionalPublishCode,
   delayingAcquireCode,
@@ -50,7 +51,8 @@ function isInline(command: Command): boolean {
 /** At most how many rows applications read or write for a command. */
 export function rowsOf(command: Command): number {
   if (command.type === 'application') return command.rows ?? 1
-  const checked = command.type === 'publish' ? (command.conditions?.rows ?? 0) : 0
+  const checked =
+    command.type === 'publish' ? (command.conditions?.rows ?? 0) + (command.action?.rows ?? 0) : 0
   if (!isInline(command)) return checked
   return batchesOf(command).reduce((sum, { header }) => sum + (header?.count ?? 0), checked)
 }
@@ -231,7 +233,8 @@ function writeRestored(
   })
 }
 
-function publishCode({ maps, commit, ack, conditions }: Of<'publish'>): number {
+function publishCode({ maps, commit, ack, conditions, action }: Of<'publish'>): number {
+  if (action !== undefined) return actionPublishCode
   if (conditions !== undefined) return conditionalPublishCode
   if (ack !== undefined) return ackPublishCode
   if (maps !== undefined) return mappedPublishCode
@@ -244,10 +247,13 @@ function publishPrefix(command: Of<'publish'>): Uint8Array | undefined {
   if (code === typeCodes.publish) return undefined
   const known = packedMaps.get(command)
   if (known !== undefined) return known
-  const { maps, commit, ack, conditions: all } = command
+  const { maps, commit, ack, conditions: all, action: given } = command
+  const action = given && { code: given.code, payload: given.payload, batches: given.batches }
   const conditions = all && { application: all.application, payload: all.payload }
   const fields: Record<string, unknown> =
-    code === publishCommitCode ? { ...commit } : definedFields({ maps, commit, ack, conditions })
+    code === publishCommitCode
+      ? { ...commit }
+      : definedFields({ maps, commit, ack, conditions, action })
   const map = packFrame(fields)
   const bytes = Buffer.allocUnsafe(4 + map.length)
   bytes.writeUInt32BE(map.length)

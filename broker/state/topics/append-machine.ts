@@ -1,4 +1,4 @@
-// Applies `produce` and `publish`. A publish is atomic across its batches, conditions and consumed input.
+// Applies `produce` and `publish`. A publish is atomic across its batches, conditions, action and consumed input.
 
 import type { OpenedBatch } from '../applications.ts'
 import type {
@@ -51,7 +51,7 @@ export class AppendMachine {
 
   /** Appends all batches or none: everything is validated against one state before anything changes. */
   publish(command: Of<'publish'>, batchStarts: readonly number[], context: ApplyContext): Decision {
-    const { ack, batches, commit, conditions, expect, maps = [] } = command
+    const { ack, action, batches, commit, conditions, expect, maps = [] } = command
     const { applications } = this.deps
     const rejection =
       firstRejection(maps, ([topicId, count]) => this.checkPartitionCount(topicId, count)) ??
@@ -62,12 +62,23 @@ export class AppendMachine {
     if (rejection !== undefined) return rejection
     const opened = applications.openBatches(command, batches)
     if ('ok' in opened) return opened
-    const offsets = batches.map((batch, i) =>
-      this.appendBatch(batch, batchStarts[i] as number, opened[i], context),
-    )
+    const prepared = action && applications.prepare(action, context)
+    if (prepared !== undefined && 'ok' in prepared) return prepared
+    const append = (i: number): PartitionOffset =>
+      this.appendBatch(
+        batches[i] as (typeof batches)[number],
+        batchStarts[i] as number,
+        opened[i],
+        context,
+      )
+    const offsets: PartitionOffset[] = []
+    while (offsets.length < batches.length - (action?.batches ?? 0))
+      offsets.push(append(offsets.length))
+    const result = prepared?.({ offsets, append: i => append(offsets.length + i) })
     if (commit !== undefined) this.deps.groups.commit(commit, context)
     if (ack !== undefined) this.deps.shares.applyAck(ack, context.time)
-    return { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets }
+    const decision = { ok: true, lsn: context.effectLsn, timestamp: context.time, offsets } as const
+    return result === undefined ? decision : { ...decision, result }
   }
 
   /** The partition MUST exist. */

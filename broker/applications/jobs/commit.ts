@@ -1,0 +1,232 @@
+// `commitJobs`: changes jobs atomically with anything that `commit` can do (protocol.md 17.2).
+
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { failedTopicName, workersGroupName } from '../../../wire/jobs.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import { rows } from '../../gateway/parse/fields.ts'
+import type { Access } from '../../security/authorizer.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { sequenceReused } from '../../service/duplicates.ts'
+import { existingTopic } from '../../service/fetch.ts'
+import type { ActionAddition } from '../../service/publish.ts'
+import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
+import { commandOf } from '../../state/application.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
+import { jobsLevel } from '../../state/feature-level.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { commitWith } from '../tables/commit.ts'
+import { mayCommitRows } from '../tables/permissions.ts'
+import { parseCommit, type TableCommitRequest } from '../tables/requests.ts'
+import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
+import { requireUncompacted } from './open.ts'
+import { firstRun } from './repeat.ts'
+import {
+  checkJobLimit,
+  invalid,
+  parseAction,
+  type RequestedAction,
+  recordBytes,
+} from './requests.ts'
+import type { JobAction } from './state/commands.ts'
+import { jobState } from './state/machine.ts'
+import type { Schedule } from './state/rows.ts'
+
+interface JobCommitRequest extends TableCommitRequest {
+  readonly jobs: readonly RequestedAction[]
+}
+
+type Of<T extends RequestedAction['type']> = Extract<RequestedAction, { readonly type: T }>
+
+/** Covers the keys, field names and overhead of a job's rows. */
+const jobOverheadBytes = 200
+
+export const commitJobsOperation: FrameOperation<JobCommitRequest, Caller> = {
+  api: 'produce',
+  parse: frame => {
+    const jobs = rows(frame, 'jobs', parseAction)
+    checkJobLimit(jobs.length, 'changes to jobs in one request', 'jobActionsMax')
+    return { ...parseCommit({ tables: [], ...frame }), jobs }
+  },
+  rule: (access, request) => {
+    mayCommitRows(access, request)
+    for (const action of request.jobs) requirePermission(access, action)
+  },
+  handle: commitJobs,
+}
+
+async function commitJobs(
+  context: GatewayContext,
+  request: JobCommitRequest,
+  caller: Caller,
+): Promise<Frame> {
+  context.broker.levels.require('jobs', jobsLevel)
+  const response = await commitWith(context, request, caller, () =>
+    prepare(context, request, caller),
+  )
+  if ((response['jobs'] as readonly boolean[]).length !== request.jobs.length)
+    throw sequenceReused()
+  return response
+}
+
+/** Adding and cancelling are writes. A worker needs what it needs to consume the job. */
+function requirePermission(access: Access, action: RequestedAction): void {
+  if (!('position' in action)) {
+    access.require('topic', action.topic, 'write')
+    return
+  }
+  access.require('topic', action.topic, 'read')
+  access.require('group', workersGroupName(action.topic), 'read')
+}
+
+async function prepare(
+  context: GatewayContext,
+  request: JobCommitRequest,
+  caller: Caller,
+): Promise<ActionAddition> {
+  const topics = new Map<string, TopicState>()
+  for (const { topic } of request.jobs)
+    if (!topics.has(topic)) topics.set(topic, await existingTopic(context, topic))
+  const builder = new ActionBuilder(context, request, caller)
+  const actions = await mapSliced(request.jobs, job =>
+    builder.build(job, topics.get(job.topic) as TopicState),
+  )
+  const isBulk = request.jobs.some(({ type }) => type === 'add' || type === 'repeat')
+  const options = { rows: rowsPerJob * actions.length, isBulk }
+  const command = commandOf(jobState, { type: 'changeJobs', actions }, options)
+  return { command, batches: builder.batches }
+}
+
+/** Turns the actions of one request into those of its command. */
+class ActionBuilder {
+  readonly batches: PartitionBatch[] = []
+  private readonly context: GatewayContext
+  private readonly request: JobCommitRequest
+  private readonly caller: Caller
+  private readonly now: number
+  /** The limit is a broker setting, so it is tested here: concurrent requests can exceed it by their size. */
+  private freeBytes: number
+  /** The index of the batch that the last `fail` has used. */
+  private deadLetter = -1
+
+  constructor(context: GatewayContext, request: JobCommitRequest, caller: Caller) {
+    const { broker, settings } = context
+    this.context = context
+    this.request = request
+    this.caller = caller
+    this.now = broker.time
+    this.freeBytes = settings.jobsBytesMax - broker.machineOf(jobState).store.bytes
+  }
+
+  build(job: RequestedAction, topic: TopicState): JobAction {
+    const topicId = topic.id
+    if (job.type === 'add') return this.add(job, topic)
+    if (job.type === 'repeat') return this.repeat(job, topic)
+    if (job.type === 'cancel') return { type: 'cancel', topicId, id: job.id }
+    const held = { topicId, id: job.id, position: job.position }
+    if (job.type === 'start') return { type: 'start', ...held }
+    if (job.type === 'progress') return { type: 'progress', progress: job.progress, ...held }
+    this.requireAck(job)
+    if (job.type === 'complete') return { type: 'complete', ...held, ...this.outcomeOf(job) }
+    return { type: 'fail', error: job.error, deadLetter: this.nextDeadLetter(job), ...held }
+  }
+
+  private add(
+    { id, value, headers, delayMs, at, keepMs }: Of<'add'>,
+    topic: TopicState,
+  ): JobAction {
+    const schedule = id === undefined ? { value, headers } : { value, headers, id }
+    const dueAt = at ?? this.now + (delayMs ?? 0)
+    const batch = this.batchOf(schedule, topic)
+    if (id === undefined || dueAt > this.now) {
+      this.reserve(recordBytes(schedule), id)
+      return {
+        type: 'schedule',
+        topicId: topic.id,
+        dueAt: Math.max(dueAt, this.now),
+        keepMs,
+        schedule,
+      }
+    }
+    this.reserve(0, id)
+    this.batches.push(batch)
+    return { type: 'append', topicId: topic.id, id, keepMs }
+  }
+
+  private repeat(
+    { id, value, headers, repeat, keepMs }: Of<'repeat'>,
+    topic: TopicState,
+  ): JobAction {
+    const { principal, address } = this.caller
+    const { name, mechanism, superUser } = principal
+    const schedule = { value, headers, id, repeat, owner: { name, mechanism, superUser, address } }
+    const dueAt = firstRun(repeat, this.now)
+    this.batchOf(schedule, topic)
+    this.reserve(recordBytes(schedule), id)
+    return { type: 'repeat', topicId: topic.id, dueAt, keepMs, schedule }
+  }
+
+  /** @throws if the topic would not accept the record now */
+  private batchOf(schedule: Schedule, topic: TopicState): PartitionBatch {
+    requireUncompacted(topic)
+    const bytesMax = messageBytesMax(this.context, topic)
+    const builder = new JobBatch(this.context.broker, topic, bytesMax)
+    builder.tryAppend(recordOf(schedule))
+    const batch = builder.build()[0] as PartitionBatch
+    if (batch.batch.length > bytesMax) throw batchTooLarge(this.context, topic, batch.batch.length)
+    return batch
+  }
+
+  /** @throws LIMIT_EXCEEDED */
+  private reserve(bytes: number, id = ''): void {
+    this.freeBytes -= jobOverheadBytes + 2 * id.length + bytes
+    if (this.freeBytes >= 0) return
+    const { jobsBytesMax: limit } = this.context.settings
+    throw new LogloomError(
+      'LIMIT_EXCEEDED',
+      `scheduled jobs and jobs with an id may take ${limit} bytes in total (jobsBytesMax)`,
+      { limit },
+      { hint: 'cancel jobs, add them with a lower keepMs, or raise jobsBytesMax on all brokers' },
+    )
+  }
+
+  /** A job that has run must be able to finish, so a result that does not fit is replaced by an error. */
+  private outcomeOf({ result, error }: Of<'complete'>): { result?: string; error?: string } {
+    if (result === undefined) return error === undefined ? {} : { error }
+    this.freeBytes -= result.length
+    if (this.freeBytes >= 0) return { result }
+    return {
+      error: `the jobs have reached their limit of ${this.context.settings.jobsBytesMax} bytes (jobsBytesMax)`,
+    }
+  }
+
+  /** The acknowledgment is what proves that the worker still holds the job. @throws INVALID_REQUEST */
+  private requireAck({ type, topic, position }: Of<'complete' | 'fail'>): void {
+    const { ack } = this.request
+    const { partition, offset } = position
+    const isAcknowledged =
+      ack?.group === workersGroupName(topic) &&
+      ack.records.some(
+        run =>
+          run.partition === partition &&
+          run.offset <= offset &&
+          offset < run.offset + (run.count ?? 1) &&
+          run.topic === topic &&
+          run.type !== 'release' &&
+          run.type !== 'renew',
+      )
+    if (!isAcknowledged)
+      throw invalid('ack', `${type} must acknowledge the job in ${workersGroupName(topic)}`)
+  }
+
+  /** @throws INVALID_REQUEST */
+  private nextDeadLetter({ topic }: Of<'fail'>): number {
+    const failed = failedTopicName(topic)
+    const { batches = [] } = this.request
+    this.deadLetter = batches.findIndex((batch, i) => i > this.deadLetter && batch.topic === failed)
+    if (this.deadLetter < 0) throw invalid('batches', `each fail needs a batch for ${failed}`)
+    return this.deadLetter
+  }
+}

@@ -1,0 +1,66 @@
+// Finds the job queues, and counts their jobs from the share group and the counters, without reading records.
+
+import {
+  failedTopicName,
+  type JobQueueListing,
+  jobsConfigKey,
+  pausedConfigKey,
+  workersGroupName,
+} from '../../../wire/jobs.ts'
+import type { Broker } from '../../broker.ts'
+import { topicPartitionKey } from '../../state/share/share-group.ts'
+import type { SharePartition } from '../../state/share/share-partition.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { isFailedTopic } from './open.ts'
+import { resolvedFrom } from './state/failed-jobs.ts'
+import { jobState } from './state/machine.ts'
+
+/** The topics that `client.jobs` has created or worked on, or that have rows. */
+export function* jobTopics(broker: Broker): Generator<TopicState> {
+  const { store } = broker.machineOf(jobState)
+  for (const topic of broker.topics()) {
+    const role = topic.config[jobsConfigKey]
+    if (role === 'failed') continue
+    if (role === 'true' || store.counters(topic.id).bytes > 0 || failedTopicOf(broker, topic))
+      yield topic
+  }
+}
+
+export function failedTopicOf(broker: Broker, { name }: TopicState): TopicState | undefined {
+  const failed = broker.topicByName(failedTopicName(name))
+  return isFailedTopic(failed) ? failed : undefined
+}
+
+/** Undefined until a worker has started. */
+export function workersPartition(
+  broker: Broker,
+  { id, name }: TopicState,
+  partition: number,
+): SharePartition | undefined {
+  return broker.shareGroup(workersGroupName(name))?.partitions.get(topicPartitionKey(id, partition))
+}
+
+export function describeQueue(broker: Broker, topic: TopicState): JobQueueListing {
+  const { store } = broker.machineOf(jobState)
+  const { scheduled, cancelled } = store.counters(topic.id)
+  let [unfinished, running] = [0, 0]
+  for (const { partition, start } of topic.partitions) {
+    const share = workersPartition(broker, topic, partition)
+    running += share?.held ?? 0
+    unfinished +=
+      (share?.records.size ?? 0) + broker.lagRecords(topic.id, partition, share?.end ?? start)
+  }
+  const failedTopic = failedTopicOf(broker, topic)
+  const start = failedTopic?.partitions[0]?.start ?? 0
+  const failed =
+    failedTopic &&
+    broker.lagRecords(failedTopic.id, 0, start) - resolvedFrom(store, failedTopic.id, start)
+  return {
+    topic: topic.name,
+    scheduled,
+    waiting: Math.max(0, unfinished - running - cancelled),
+    running,
+    failed: Math.max(0, failed ?? 0),
+    paused: topic.config[pausedConfigKey] === 'true',
+  }
+}

@@ -1,0 +1,68 @@
+// Jobs: scheduled records, job ids and failed jobs, on top of topics and share groups (docs/jobs.md, protocol.md 17).
+
+import { jobsConfigKey, pausedConfigKey } from '../../../wire/jobs.ts'
+import type { Broker } from '../../broker.ts'
+import type { Application } from '../../gateway/application.ts'
+import { rejectionError } from '../../service/propose.ts'
+import type { ServiceRules } from '../../service/topic-hooks.ts'
+import { jobsLevel } from '../../state/feature-level.ts'
+import { commitJobsOperation } from './commit.ts'
+import { getJobOperation } from './get-job.ts'
+import { describeJobsOperation, listJobsOperation } from './list.ts'
+import { jobMetrics } from './metrics.ts'
+import { openJobsOperation } from './open.ts'
+import { resolveOperation } from './resolve.ts'
+import { restorePage } from './restore.ts'
+import { Scheduler } from './scheduler.ts'
+import { jobState } from './state/machine.ts'
+
+export const jobs: Application = {
+  state: jobState,
+  start: context => {
+    const scheduler = new Scheduler(context)
+    return {
+      operations: {
+        openJobs: openJobsOperation,
+        commitJobs: commitJobsOperation,
+        getJob: getJobOperation(context),
+        describeJobs: describeJobsOperation,
+        listJobs: listJobsOperation,
+        retryJobs: resolveOperation(true),
+        discardJobs: resolveOperation(false),
+      },
+      rules: rulesOf(context.broker),
+      restorePage: (_restore, page) => restorePage(context, page),
+      jobs: [
+        {
+          name: 'job-delivery',
+          consequence: 'scheduled jobs are not added to their topics',
+          intervalMs: 0,
+          retryMsMax: 1000,
+          run: signal => scheduler.run(signal),
+        },
+        {
+          name: 'job-expiry',
+          consequence: 'the rows of finished jobs are not deleted',
+          intervalMs: 1000,
+          run: signal => scheduler.expire(signal),
+        },
+      ],
+      metrics: registry => jobMetrics(registry, context, scheduler),
+    }
+  },
+}
+
+function rulesOf(broker: Broker): ServiceRules {
+  return {
+    checkChange(command, topic) {
+      const key = [jobsConfigKey, pausedConfigKey].find(
+        each => 'config' in command && each in command.config,
+      )
+      // An older broker would store the setting, but not enforce it.
+      if (key !== undefined) broker.levels.require(`the topic setting ${key}`, jobsLevel)
+      const rejection = broker.machineOf(jobState).topicRules.checkChange?.(command, topic)
+      // It is not in the log, so it has not used up the producer's sequence number.
+      if (rejection !== undefined) throw rejectionError({ ...rejection, decided: false })
+    },
+  }
+}

@@ -1,0 +1,202 @@
+// `describeJobs` and `listJobs` (protocol.md 17.4). A page is current when it is read; the pages are not one snapshot.
+
+import { mapSliced } from '../../../wire/async/time-slice.ts'
+import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import { optStr, optUint, str } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import {
+  failedTopicName,
+  type JobEntry,
+  type ListedState,
+  listedStates,
+} from '../../../wire/jobs.ts'
+import { partitionPoint } from '../../../wire/partition-point.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { existingTopic } from '../../service/fetch.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { unpackTrusted } from '../../state/trusted-frame.ts'
+import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
+import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
+import { invalid, timeMax } from './requests.ts'
+import { mayWrite } from './scheduler.ts'
+import { nextUnresolved } from './state/failed-jobs.ts'
+import { jobState } from './state/machine.ts'
+import { dueKey, parseDueKey, type Schedule, sectionKey, sections } from './state/rows.ts'
+
+/** A partition and an offset, or a due time and a sequence. */
+type Cursor = readonly [number, number]
+
+interface ListJobsRequest {
+  readonly topic: string
+  readonly state: ListedState
+  readonly cursor: Cursor
+  readonly limit: number
+}
+
+interface Page {
+  readonly jobs: readonly JobEntry[]
+  readonly next: Cursor | undefined
+}
+
+const pageJobsDefault = 100
+const pageJobsMax = 500
+const pageBytes = 512 << 10
+const recordBytesMax = (1 << 20) + (64 << 10)
+
+export const describeJobsOperation: FrameOperation<{ readonly topic: string | undefined }, Caller> =
+  {
+    api: 'admin',
+    parse: frame => ({ topic: optStr(frame, 'topic') }),
+    rule: (access, { topic }) => {
+      if (topic !== undefined) access.require('topic', topic, 'describe')
+    },
+    handle: async (context, { topic }, { access }) => {
+      const { broker } = context
+      await broker.fresh()
+      const topics =
+        topic === undefined
+          ? [...jobTopics(broker)].filter(({ name }) => access?.mayDescribe('topic', name) ?? true)
+          : [await existingTopic(context, topic)]
+      const queues = await mapSliced(
+        topics,
+        each => broker.topicById(each.id) && describeQueue(broker, each),
+      )
+      return {
+        queues: queues
+          .filter(queue => queue !== undefined)
+          .sort((a, b) => (a.topic < b.topic ? -1 : 1)),
+      }
+    },
+    isListing: true,
+  }
+
+export const listJobsOperation: FrameOperation<ListJobsRequest, Caller> = {
+  api: 'fetch',
+  parse: parseListJobs,
+  rule: (access, { topic, state }) => {
+    access.require('topic', topic, 'read')
+    if (state === 'failed') access.require('topic', failedTopicName(topic), 'read')
+  },
+  handle: async (context, request, _caller, call) => {
+    await context.broker.fresh()
+    const topic = await existingTopic(context, request.topic)
+    const list = {
+      scheduled: listScheduled,
+      failed: listFailed,
+      waiting: listQueued,
+      running: listQueued,
+    }
+    const { jobs, next } = await list[request.state](context, topic, request)
+    for (const { value } of jobs) call.readBytes += value?.length ?? 0
+    return next === undefined ? { jobs } : { jobs, cursor: next.join('-') }
+  },
+}
+
+function parseListJobs(frame: Frame): ListJobsRequest {
+  const state = listedStates.find(each => each === str(frame, 'state'))
+  if (state === undefined) throw invalid('state', `use one of ${listedStates.join(', ')}`)
+  const [, major, minor] = /^(\d{1,15})-(\d{1,15})$/.exec(optStr(frame, 'cursor') ?? '0-0') ?? []
+  const cursor = [Number(major), Number(minor)] as const
+  if (!(cursor[0] <= timeMax && (state !== 'scheduled' || cursor[1] <= timeMax)))
+    throw invalid('cursor', 'use the cursor of the previous page')
+  const limit = Math.min(Math.max(optUint(frame, 'limit') ?? pageJobsDefault, 1), pageJobsMax)
+  return { topic: str(frame, 'topic'), state, cursor, limit }
+}
+
+function listScheduled(context: GatewayContext, topic: TopicState, request: ListJobsRequest): Page {
+  const { store } = context.broker.machineOf(jobState)
+  const [dueAt, sequence] = request.cursor
+  const to = sectionKey(sections.due + 1)
+  const jobs: JobEntry[] = []
+  let bytes = 0
+  for (let from: Uint8Array = dueKey({ dueAt, sequence }); ; ) {
+    const [row] = store.scan(topic.id, { from, to }, 1)
+    if (row === undefined) return { jobs, next: undefined }
+    const [key, stored] = row
+    const slot = parseDueKey(key)
+    if (jobs.length === request.limit || bytes >= pageBytes)
+      return { jobs, next: [slot.dueAt, slot.sequence] }
+    const { id, value, repeat, owner } = unpackTrusted(stored) as Schedule
+    jobs.push({
+      time: slot.dueAt,
+      value,
+      ...(id !== undefined && { id }),
+      ...(repeat && { repeat }),
+      ...(owner && !mayWrite(context, owner, topic) && { denied: true }),
+    })
+    bytes += stored.length
+    from = keyAfter(key)
+  }
+}
+
+/** A page has the jobs of one partition. */
+async function listQueued(
+  { broker }: GatewayContext,
+  topic: TopicState,
+  { state, cursor, limit }: ListJobsRequest,
+): Promise<Page> {
+  const { lifecycle } = broker.machineOf(jobState)
+  const topicId = topic.id
+  for (
+    let [partition, from] = cursor;
+    partition < topic.partitions.length;
+    [partition, from] = [partition + 1, 0]
+  ) {
+    const share = workersPartition(broker, topic, partition)
+    const { start = 0, next: end = 0 } = topic.partitions[partition] ?? {}
+    const attempts = new Map<number, number>()
+    for (const [offset, { holder, count }] of share?.records ?? [])
+      if (offset >= from && (holder !== undefined) === (state === 'running'))
+        attempts.set(offset, count)
+    const delivered = [...attempts.keys()]
+    const undelivered = state === 'waiting' ? Math.max(start, share?.end ?? 0) : Infinity
+    const next = (offset: number): number => {
+      const found = delivered[partitionPoint(delivered, each => each < offset)]
+      const first = found ?? Math.max(offset, undelivered)
+      return first < end ? first : Infinity
+    }
+    if (next(from) === Infinity) continue
+    const page = await readJobs(broker, { topicId, partition, next, recordBytesMax }, from, limit)
+    const jobs = page.records
+      .filter(({ offset }) => !lifecycle.isCancelled(topicId, { partition, offset }))
+      .map(record => ({
+        ...entryOf(record, partition),
+        attempts: attempts.get(record.offset) ?? 0,
+      }))
+    return { jobs, next: page.next === Infinity ? [partition + 1, 0] : [partition, page.next] }
+  }
+  return { jobs: [], next: undefined }
+}
+
+async function listFailed(
+  { broker }: GatewayContext,
+  topic: TopicState,
+  { cursor: [, from], limit }: ListJobsRequest,
+): Promise<Page> {
+  const failed = failedTopicOf(broker, topic)
+  if (failed === undefined) return { jobs: [], next: undefined }
+  const { store } = broker.machineOf(jobState)
+  const next = (offset: number): number => nextUnresolved(store, failed.id, offset)
+  const end = failed.partitions[0]?.next ?? 0
+  const selection = { topicId: failed.id, partition: 0, next, recordBytesMax }
+  const page = await readJobs(broker, selection, Math.min(from, end), limit)
+  const jobs = page.records.map((record): JobEntry => {
+    const stack = failureField(record, 'stack')
+    const attempts = Number(failureField(record, 'delivery.count'))
+    const message =
+      failureField(record, 'message') ?? 'the record was too large to include its error'
+    return {
+      ...entryOf(record, 0),
+      ...(Number.isSafeInteger(attempts) && { attempts }),
+      error: stack === undefined ? { message } : { message, stack },
+    }
+  })
+  return { jobs, next: page.next >= end ? undefined : [0, page.next] }
+}
+
+function entryOf(record: JobRecord, partition: number): JobEntry {
+  const { timestamp: time, value, offset } = record
+  return { time, value, partition, offset, ...idOf(record) }
+}

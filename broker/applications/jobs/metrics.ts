@@ -1,0 +1,52 @@
+// Job metrics (docs/metrics.md). All brokers have the same state, so only the job leader reports the counts.
+
+import { listedStates } from '../../../wire/jobs.ts'
+import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
+import { latencyBuckets } from '../../load/stats.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { describeQueue, jobTopics } from './counts.ts'
+import type { Scheduler } from './scheduler.ts'
+import { jobState } from './state/machine.ts'
+
+export function jobMetrics(
+  registry: MetricRegistry,
+  { broker, settings }: GatewayContext,
+  scheduler: Scheduler,
+): void {
+  const { store } = broker.machineOf(jobState)
+  registry.gauge('logloom_jobs', 'Jobs by state', ['topic', 'state'], function* () {
+    const topics = broker.isOldest ? [...jobTopics(broker)] : []
+    const queues = topics.map(topic => ({ name: topic.name, ...describeQueue(broker, topic) }))
+    for (const state of listedStates)
+      for (const [labels, count] of cappedSeries(
+        'topic',
+        queues,
+        settings.metricsTopicsMax,
+        queue => queue[state],
+      ))
+        yield [{ ...labels, state }, count]
+  })
+  registry.scalarGauge(
+    'logloom_jobs_usage_ratio',
+    'Size of the scheduled jobs and the rows of jobs as a fraction of jobsBytesMax',
+    () => store.bytes / Math.max(1, settings.jobsBytesMax),
+  )
+  registry.scalarGauge(
+    'logloom_jobs_overdue_seconds',
+    'Time since the oldest scheduled job that is not in its topic yet was due',
+    () => (broker.isOldest ? scheduler.overdueMs / 1000 : undefined),
+  )
+  registry.histogram(
+    'logloom_jobs_lateness_seconds',
+    'Time from the due time of a scheduled job until its record is appended',
+    undefined,
+    latencyBuckets,
+    () => [['', scheduler.lateness]],
+  )
+  registry.counterBy(
+    'logloom_jobs_skipped_total',
+    'Scheduled runs that did not happen',
+    'reason',
+    () => scheduler.skipped,
+  )
+}

@@ -1,0 +1,111 @@
+// `openJobs`: creates the topics of a job queue if they are missing (protocol.md 17.1).
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { optBool, str } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { failedTopicName, jobsConfigKey } from '../../../wire/jobs.ts'
+import { checkTopicName } from '../../../wire/topic-name.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { existingTopic } from '../../service/fetch.ts'
+import { topic as topicRule } from '../../service/permissions.ts'
+import { createTopic } from '../../service/topic-admin.ts'
+import { jobsLevel } from '../../state/feature-level.ts'
+import { cleanupPolicy, numberOf } from '../../state/topics/topic-policy.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+
+interface OpenJobsRequest {
+  readonly topic: string
+  /** A worker also needs the topic of failed jobs. */
+  readonly worker: boolean
+}
+
+/** Leaves space for the error and its stack. */
+const failureHeadersBytes = 16 << 10
+
+export const openJobsOperation: FrameOperation<OpenJobsRequest, Caller> = {
+  api: 'admin',
+  parse: frame => ({ topic: str(frame, 'topic'), worker: optBool(frame, 'worker') ?? false }),
+  rule: (access, request) => {
+    topicRule('describe')(access, request)
+    // Otherwise the worker would stop at its first failed job.
+    if (request.worker) access.require('topic', failedTopicName(request.topic), 'write')
+  },
+  handle: openJobs,
+}
+
+async function openJobs(
+  context: GatewayContext,
+  { topic: name, worker }: OpenJobsRequest,
+  caller: Caller,
+): Promise<Frame> {
+  const { broker, settings } = context
+  checkTopicName(name)
+  checkTopicName(failedTopicName(name))
+  await broker.fresh()
+  broker.levels.require('jobs', jobsLevel)
+  const topic = await findOrCreate(context, caller, name, { [jobsConfigKey]: 'true' })
+  requireUncompacted(topic)
+  if (worker) await openFailed(context, caller, topic)
+  const keepsUnfinished = topic.config[jobsConfigKey] === 'true'
+  return {
+    topicId: topic.id,
+    keepsUnfinished,
+    retentionMs: numberOf(topic, 'retention.ms', settings.logRetentionMs),
+    retentionBytes: numberOf(topic, 'retention.bytes', settings.logRetentionBytes),
+  }
+}
+
+async function openFailed(
+  context: GatewayContext,
+  caller: Caller,
+  source: TopicState,
+): Promise<void> {
+  const name = failedTopicName(source.name)
+  const { batchBytesMax, topicBatchBytesMax } = context.settings
+  const bytes = numberOf(source, 'max.message.bytes', batchBytesMax) + failureHeadersBytes
+  const config = {
+    [jobsConfigKey]: 'failed',
+    'max.message.bytes': Math.min(bytes, topicBatchBytesMax),
+  }
+  const failed = await findOrCreate(context, caller, name, config, 1)
+  if (isFailedTopic(failed)) return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${name} exists, and is not a topic of failed jobs`,
+    { topic: name, key: jobsConfigKey },
+    {
+      hint: `delete it, or if it has one partition: logloom topic alter ${name} --config ${jobsConfigKey}=failed`,
+    },
+  )
+}
+
+async function findOrCreate(
+  context: GatewayContext,
+  caller: Caller,
+  topic: string,
+  config: Frame,
+  partitions?: number,
+): Promise<TopicState> {
+  if (context.broker.topicByName(topic) === undefined) {
+    caller.access?.requireCreate(topic)
+    await createTopic(context, { topic, config, partitions, ifNotExists: true }, caller)
+  }
+  return existingTopic(context, topic)
+}
+
+export function isFailedTopic(topic: TopicState | undefined): topic is TopicState {
+  return topic?.config[jobsConfigKey] === 'failed'
+}
+
+/** Jobs have no key, and compaction would remove unfinished ones. @throws INVALID_CONFIG */
+export function requireUncompacted(topic: TopicState): void {
+  if (!cleanupPolicy(topic).compact) return
+  throw new LogloomError(
+    'INVALID_CONFIG',
+    `${topic.name} is a table or a compacted topic, so it cannot hold jobs`,
+    { topic: topic.name, key: 'cleanup.policy' },
+    { hint: 'use another topic; client.jobs creates it' },
+  )
+}

@@ -1,0 +1,78 @@
+// Computes when a repeating job runs next. It runs outside apply, because time zone data differs between nodes.
+
+import { Cron } from 'croner'
+import { LogloomError } from '../../../wire/errors.ts'
+import { optStr, optUint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
+
+const cronLengthMax = 200
+const cronHint =
+  "use minute, hour, day, month and weekday, such as '0 9 * * 1'; seconds may come first"
+
+/** The first run after `after`, or undefined if there is none. An interval is counted from `startAt`. */
+export function nextRun(repeat: JobRepeat, after: number, startAt = after): number | undefined {
+  if ('everyMs' in repeat) {
+    const { everyMs } = repeat
+    return startAt + (Math.floor((after - startAt) / everyMs) + 1) * everyMs
+  }
+  // Without a function, it starts no timer.
+  const cron = new Cron(repeat.cron, { timezone: repeat.timeZone ?? 'UTC' })
+  return cron.nextRun(new Date(after))?.getTime()
+}
+
+/** @throws INVALID_REQUEST */
+export function parseRepeat(frame: Frame): JobRepeat {
+  const cron = optStr(frame, 'cron')
+  const timeZone = optStr(frame, 'timeZone')
+  const everyMs = optUint(frame, 'everyMs')
+  if (everyMs !== undefined && (cron ?? timeZone) === undefined) {
+    const { repeatEveryMsMin: min, jobDelayMsMax: max } = jobLimits
+    if (everyMs >= min && everyMs <= max) return { everyMs }
+    throw invalid('everyMs', `everyMs is ${everyMs}`, `use ${min} to ${max}`)
+  }
+  if (cron === undefined || everyMs !== undefined)
+    throw invalid(
+      'cron',
+      'a repeating job needs either cron or everyMs',
+      'timeZone applies only to cron',
+    )
+  // Croner would take a text with a colon for the date of a single run.
+  if (cron.length > cronLengthMax || cron.includes(':'))
+    throw invalidCron(cron, 'it is not an expression')
+  return timeZone === undefined ? { cron } : { cron, timeZone }
+}
+
+/** Like {@link nextRun}, for a client's input. @throws INVALID_REQUEST */
+export function firstRun(repeat: JobRepeat, now: number): number {
+  if ('everyMs' in repeat) return now + repeat.everyMs
+  const { cron, timeZone = 'UTC' } = repeat
+  try {
+    new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions()
+  } catch (error) {
+    if (!(error instanceof RangeError)) throw error
+    const shown = JSON.stringify(timeZone.slice(0, 60))
+    throw invalid(
+      'timeZone',
+      `unknown time zone ${shown}`,
+      "use an IANA name, such as 'Europe/Berlin'",
+    )
+  }
+  let first: number | undefined
+  try {
+    first = nextRun(repeat, now)
+  } catch (error) {
+    throw invalidCron(cron, (error as Error).message.replace('CronPattern: ', ''))
+  }
+  if (first !== undefined && first - now <= jobLimits.jobDelayMsMax) return first
+  throw invalidCron(cron, 'it matches no date in the next hundred years')
+}
+
+function invalidCron(cron: string, reason: string): LogloomError {
+  const shown = JSON.stringify(cron.slice(0, cronLengthMax))
+  return invalid('cron', `invalid cron expression ${shown}: ${reason}`, cronHint)
+}
+
+function invalid(field: string, message: string, hint: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', message, { field }, { hint })
+}

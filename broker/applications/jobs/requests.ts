@@ -1,0 +1,163 @@
+// The `jobs` field of `commitJobs`, and the fields that the other operations share (protocol.md 17).
+
+import { LogloomError } from '../../../wire/errors.ts'
+import { bin, optArray, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { type JobRepeat, jobLimits } from '../../../wire/jobs.ts'
+import { parseRepeat } from './repeat.ts'
+import type { Headers, Position } from './state/rows.ts'
+
+interface NewJob {
+  readonly topic: string
+  readonly value: Uint8Array
+  readonly headers: Headers
+  readonly keepMs: number
+}
+
+interface HeldJob {
+  readonly topic: string
+  readonly id: string
+  readonly position: Position
+}
+
+export type RequestedAction =
+  | (NewJob & {
+      readonly type: 'add'
+      readonly id: string | undefined
+      readonly delayMs: number | undefined
+      readonly at: number | undefined
+    })
+  | (NewJob & { readonly type: 'repeat'; readonly id: string; readonly repeat: JobRepeat })
+  | { readonly type: 'cancel'; readonly topic: string; readonly id: string }
+  | (HeldJob & { readonly type: 'start' })
+  | (HeldJob & { readonly type: 'progress'; readonly progress: string })
+  | (HeldJob & {
+      readonly type: 'complete'
+      readonly result: string | undefined
+      readonly error: string | undefined
+    })
+  | (HeldJob & { readonly type: 'fail'; readonly error: string })
+
+const keepMsDefault = 86_400_000
+const errorLengthMax = 1024
+const headersMax = 64
+/** The year 8900. A delay added to it still fits into a key. */
+export const timeMax = 2 ** 47 + 2 ** 46
+
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function parseAction(row: Frame): RequestedAction {
+  const type = str(row, 'type')
+  const topic = str(row, 'topic')
+  switch (type) {
+    case 'add': {
+      const id = optStr(row, 'id') === undefined ? undefined : parseId(row)
+      const [delayMs, at] = [optDuration(row, 'delayMs'), optUint(row, 'at')]
+      if (delayMs !== undefined && at !== undefined) throw invalid('at', 'use either at or delayMs')
+      if (at !== undefined && at > timeMax) throw invalid('at', `${at} is not a Unix time in ms`)
+      if ((id ?? delayMs ?? at) === undefined)
+        throw invalid('id', 'add needs id, delayMs or at: write other jobs as records')
+      return { type, id, delayMs, at, ...parseNewJob(row) }
+    }
+    case 'repeat':
+      return { type, id: parseId(row), repeat: parseRepeat(row), ...parseNewJob(row) }
+    case 'cancel':
+      return { type, topic, id: parseId(row) }
+    case 'start':
+      return { type, ...parseHeldJob(row) }
+    case 'progress':
+      return {
+        type,
+        progress: boundedText(row, 'progress', 'jobProgressBytesMax'),
+        ...parseHeldJob(row),
+      }
+    case 'complete': {
+      const hasResult = optStr(row, 'result') !== undefined
+      const result = hasResult ? boundedText(row, 'result', 'jobResultBytesMax') : undefined
+      const error = optStr(row, 'error')?.slice(0, errorLengthMax)
+      return { type, result, error, ...parseHeldJob(row) }
+    }
+    case 'fail':
+      return { type, error: str(row, 'error').slice(0, errorLengthMax), ...parseHeldJob(row) }
+    default:
+      throw invalid(
+        'type',
+        `${JSON.stringify(type.slice(0, 40))} is not one of add, repeat, cancel, start, progress, complete, fail`,
+      )
+  }
+}
+
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function parseId(frame: Frame): string {
+  const id = boundedText(frame, 'id', 'jobIdBytesMax')
+  if (id === '') throw invalid('id', 'the id of a job cannot be empty')
+  return id
+}
+
+/** @throws INVALID_REQUEST */
+export function parsePosition(frame: Frame): Position {
+  const partition = uint(frame, 'partition')
+  if (partition >= 2 ** 31) throw invalid('partition', `${partition} is not a partition`)
+  return { partition, offset: uint(frame, 'offset') }
+}
+
+/** The value and headers of a job. @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function parseRecord(frame: Frame): Pick<NewJob, 'value' | 'headers'> {
+  const value = bin(frame, 'value')
+  const pairs = optArray(frame, 'headers') ?? []
+  const isHeader = (pair: unknown): pair is Headers[number] =>
+    Array.isArray(pair) &&
+    pair.length === 2 &&
+    typeof pair[0] === 'string' &&
+    pair[1] instanceof Uint8Array
+  if (pairs.length > headersMax || !pairs.every(isHeader))
+    throw invalid('headers', `use at most ${headersMax} pairs of a string and binary`)
+  checkJobLimit(
+    recordBytes({ value, headers: pairs }),
+    'bytes in a job that is scheduled or has an id',
+    'jobBytesMax',
+  )
+  return { value, headers: pairs }
+}
+
+export function recordBytes({ value, headers }: Pick<NewJob, 'value' | 'headers'>): number {
+  return headers.reduce((sum, [name, bytes]) => sum + name.length + bytes.length, value.length)
+}
+
+/** @throws INVALID_REQUEST */
+export function optDuration(frame: Frame, field: string): number | undefined {
+  const ms = optUint(frame, field)
+  const { jobDelayMsMax: max } = jobLimits
+  if (ms !== undefined && ms > max) throw invalid(field, `${ms}: use 0 to ${max} (jobDelayMsMax)`)
+  return ms
+}
+
+/** @throws LIMIT_EXCEEDED */
+export function checkJobLimit(actual: number, unit: string, name: keyof typeof jobLimits): void {
+  const limit = jobLimits[name]
+  if (actual <= limit) return
+  const message = `${actual} ${unit}, the limit is ${limit} (${name})`
+  const hint =
+    name === 'jobActionsMax'
+      ? 'use several transactions'
+      : 'store large data elsewhere, and refer to it by a key'
+  throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual }, { hint })
+}
+
+export function invalid(field: string, reason: string): LogloomError {
+  return new LogloomError('INVALID_REQUEST', `field ${field}: ${reason}`, { field })
+}
+
+function parseNewJob(row: Frame): NewJob {
+  const keepMs = optDuration(row, 'keepMs') ?? keepMsDefault
+  return { topic: str(row, 'topic'), keepMs, ...parseRecord(row) }
+}
+
+function parseHeldJob(row: Frame): HeldJob {
+  return { topic: str(row, 'topic'), id: parseId(row), position: parsePosition(row) }
+}
+
+function boundedText(frame: Frame, field: string, limit: keyof typeof jobLimits): string {
+  const text = str(frame, field)
+  checkJobLimit(Buffer.byteLength(text), `bytes in a job's ${field}`, limit)
+  return text
+}

@@ -1,0 +1,152 @@
+// `retryJobs` and `discardJobs` (protocol.md 17.5). A retry appends the job again and resolves its failure in one
+// command, so concurrent or repeated requests add it once.
+
+import { compressBatch, readBatchHeader } from '../../../wire/batches/batch.ts'
+import { LogloomError } from '../../../wire/errors.ts'
+import { optBool, optStr, optUint, str } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { failedTopicName, failureHeaderPrefix } from '../../../wire/jobs.ts'
+import type { FrameOperation } from '../../gateway/operations.ts'
+import type { Caller } from '../../service/caller.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { existingTopic } from '../../service/fetch.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
+import { chargeQuota } from '../../service/request-pipeline.ts'
+import type { PartitionBatch } from '../../state/commands.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
+import { failedTopicOf } from './counts.ts'
+import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
+import { invalid, parseId } from './requests.ts'
+import { nextUnresolved } from './state/failed-jobs.ts'
+import { jobState } from './state/machine.ts'
+
+/** Selects the failed job with this id, or those at the offsets `[from, to)` of the topic of failed jobs. */
+interface ResolveRequest {
+  readonly topic: string
+  readonly id: string | undefined
+  readonly from: number
+  readonly to: number | undefined
+}
+
+export function resolveOperation(isRetry: boolean): FrameOperation<ResolveRequest, Caller> {
+  return {
+    api: 'admin',
+    parse: parseResolve,
+    rule: (access, { topic }) => {
+      access.require('topic', topic, 'write')
+      access.require('topic', failedTopicName(topic), 'read')
+    },
+    handle: (context, request, caller) => resolveJobs(context, request, caller, isRetry),
+    auditedFields: ['topic', 'id', 'from', 'to'],
+  }
+}
+
+function parseResolve(frame: Frame): ResolveRequest {
+  const id = optStr(frame, 'id') === undefined ? undefined : parseId(frame)
+  const to = optUint(frame, 'to')
+  // A misspelled field must not select all jobs.
+  if ([id, to, optBool(frame, 'all') || undefined].filter(each => each !== undefined).length !== 1)
+    throw invalid('id', 'use exactly one of id, to and all')
+  return { topic: str(frame, 'topic'), id, from: optUint(frame, 'from') ?? 0, to }
+}
+
+/** Resolves one batch. If more is left, the response has the range for the next request. */
+async function resolveJobs(
+  context: GatewayContext,
+  request: ResolveRequest,
+  caller: Caller,
+  isRetry: boolean,
+): Promise<Frame> {
+  const { broker } = context
+  const { store, lifecycle } = broker.machineOf(jobState)
+  await broker.fresh()
+  const topic = await existingTopic(context, request.topic)
+  const failed = failedTopicOf(broker, topic)
+  if (failed === undefined) return { count: 0 }
+  const end = failed.partitions[0]?.next ?? 0
+  const only =
+    request.id === undefined
+      ? undefined
+      : (lifecycle.row(topic.id, request.id)?.failedOffset ?? end)
+  const from = only ?? request.from
+  const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
+  const next = (offset: number): number => {
+    const unresolved = nextUnresolved(store, failed.id, offset)
+    return unresolved < to ? unresolved : Infinity
+  }
+  const recordBytesMax = context.settings.topicBatchBytesMax
+  for (;;) {
+    const page = await readJobs(
+      broker,
+      { topicId: failed.id, partition: 0, next, recordBytesMax },
+      from,
+      batchJobsMax,
+    )
+    // The topic of failed jobs may have been deleted and created again.
+    const found = page.records.filter(
+      record => request.id === undefined || idOf(record).id === request.id,
+    )
+    const { records, batches } = isRetry
+      ? await batchOf(context, topic, found)
+      : { records: found, batches: [] }
+    if (records.length === 0) return { count: 0 }
+    const jobs = records.map(record => ({ offset: record.offset, ...idOf(record) }))
+    const command = {
+      type: 'resolveJobs',
+      topicId: topic.id,
+      failedTopicId: failed.id,
+      jobs,
+      isRetry,
+    } as const
+    const decision = await proposeWithBatches(broker, command, batches)
+    // Another request has resolved some of them, so there are fewer each time.
+    if (!decision.ok && decision.code === 'CONFLICT') continue
+    if (!decision.ok) throw rejectionError(decision)
+    for (const { header, batch } of batches) {
+      context.stats.produced(topic.name, header.count, batch.length)
+      chargeQuota(context, context.load.accounts.of(caller.principal), 'produce', batch.length)
+    }
+    const rest = next((records.at(-1) as JobRecord).offset + 1)
+    return rest === Infinity ? { count: jobs.length } : { count: jobs.length, from: rest, to }
+  }
+}
+
+/** The original records of as many dead letters as fit into one batch. @throws MESSAGE_TOO_LARGE */
+async function batchOf(
+  context: GatewayContext,
+  topic: TopicState,
+  letters: readonly JobRecord[],
+): Promise<{
+  readonly records: readonly JobRecord[]
+  readonly batches: readonly PartitionBatch[]
+}> {
+  const bytesMax = messageBytesMax(context, topic)
+  const builder = new JobBatch(context.broker, topic, bytesMax)
+  const records: JobRecord[] = []
+  for (const letter of letters) {
+    if (letter.isTooLarge && records.length === 0) throw tooLarge(letter)
+    const headers = letter.headers.filter(([name]) => !name.startsWith(failureHeaderPrefix))
+    if (letter.isTooLarge || !builder.tryAppend({ key: letter.key, value: letter.value, headers }))
+      break
+    records.push(letter)
+  }
+  const [built] = builder.build()
+  if (built === undefined || built.batch.length <= bytesMax)
+    return { records, batches: built ? [built] : [] }
+  // Its producer may have compressed it.
+  const batch = await compressBatch(built.batch, 'gzip')
+  if (batch.length > bytesMax) throw batchTooLarge(context, topic, batch.length)
+  return { records, batches: [{ ...built, batch, header: readBatchHeader(batch) }] }
+}
+
+function tooLarge({ offset }: JobRecord): LogloomError {
+  const message = `the failed job at offset ${offset} decompresses to more than topicBatchBytesMax`
+  return new LogloomError(
+    'MESSAGE_TOO_LARGE',
+    message,
+    { offset },
+    { hint: 'discard it, and add it again' },
+  )
+}

@@ -1,0 +1,109 @@
+// Restores one page of a topic's rows (state/snapshot.ts). An archive is not trusted, so each row is parsed and encoded
+// again.
+
+import type { LogloomError } from '../../../wire/errors.ts'
+import { array, bool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
+import { mechanisms } from '../../security/principal.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { proposeOrThrow } from '../../service/propose.ts'
+import { commandOf } from '../../state/application.ts'
+import { parseRepeat } from './repeat.ts'
+import { invalid, optDuration, parseId, parsePosition, parseRecord, timeMax } from './requests.ts'
+import { jobState } from './state/machine.ts'
+import {
+  cancellationKey,
+  dueKey,
+  idKey,
+  parseDueKey,
+  resolvedKey,
+  rowStates,
+  sections,
+} from './state/rows.ts'
+import { pageRowsMax } from './state/snapshot.ts'
+
+export async function restorePage(context: GatewayContext, page: Frame): Promise<void> {
+  const items = array(page, 'items')
+  if (items.length > pageRowsMax) throw invalid('items', `a page has at most ${pageRowsMax} rows`)
+  const rows = items.map(item => {
+    const [key, value] = Array.isArray(item) ? (item as readonly unknown[]) : []
+    if (!(key instanceof Uint8Array && value instanceof Uint8Array)) throw malformed()
+    const [expectedKey, row] = parseRow(Buffer.from(key), unpackFrame(value))
+    if (!expectedKey.equals(key)) throw malformed()
+    return [key, packFrame(withoutUndefined(row))]
+  })
+  const command = { type: 'restoreJobs', topicId: uint(page, 'topicId'), rows }
+  await proposeOrThrow(
+    context,
+    commandOf(jobState, command, { rows: 2 * rows.length, isBulk: true }),
+  )
+}
+
+/** @returns the row, and the key that it must have */
+function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
+  if (key[0] === sections.due && key.length === dueKey({ dueAt: 0, sequence: 0 }).length)
+    return [dueKey(parseSlot(parseDueKey(key))), parseSchedule(row)]
+  if (key[0] === sections.ids)
+    return [idKey(parseId({ id: key.subarray(1).toString() })), parseJobRow(row)]
+  if (key[0] === sections.cancelled) {
+    const position = parsePosition(row)
+    return [cancellationKey(position), { ...position, expiresAt: optTime(row, 'expiresAt') ?? 0 }]
+  }
+  const range = { from: uint(row, 'from'), to: uint(row, 'to') }
+  if (range.to <= range.from) throw malformed()
+  return [resolvedKey(range.from), range]
+}
+
+function parseSchedule(row: Frame): Frame {
+  const [repeat, owner] = [optMap(row, 'repeat'), optMap(row, 'owner')]
+  if ((repeat === undefined) !== (owner === undefined)) throw malformed()
+  return {
+    ...parseRecord(row),
+    id: optStr(row, 'id') === undefined ? undefined : parseId(row),
+    repeat: repeat && parseRepeat(repeat),
+    startAt: optTime(row, 'startAt'),
+    owner: owner && {
+      name: str(owner, 'name'),
+      mechanism: oneOf(mechanisms, owner['mechanism']),
+      superUser: bool(owner, 'superUser'),
+      address: str(owner, 'address'),
+    },
+  }
+}
+
+function parseJobRow(row: Frame): Frame {
+  const [slot, position] = [optMap(row, 'slot'), optMap(row, 'position')]
+  return {
+    state: oneOf(rowStates, row['state']),
+    keepMs: optDuration(row, 'keepMs') ?? 0,
+    slot: slot && parseSlot(slot),
+    position: position && parsePosition(position),
+    failedOffset: optUint(row, 'failedOffset'),
+    finishedAt: optTime(row, 'finishedAt'),
+    expiresAt: optTime(row, 'expiresAt'),
+    progress: optStr(row, 'progress'),
+    result: optStr(row, 'result'),
+    error: optStr(row, 'error'),
+  }
+}
+
+function parseSlot(slot: Frame): { dueAt: number; sequence: number } {
+  return { dueAt: optTime(slot, 'dueAt') ?? 0, sequence: optTime(slot, 'sequence') ?? 0 }
+}
+
+/** A number that fits into a key. */
+function optTime(row: Frame, field: string): number | undefined {
+  const time = optUint(row, field)
+  if (time !== undefined && time > timeMax) throw malformed()
+  return time
+}
+
+function oneOf(values: readonly unknown[], value: unknown): unknown {
+  if (!values.includes(value)) throw malformed()
+  return value
+}
+
+const withoutUndefined = (row: Frame): Frame =>
+  Object.fromEntries(Object.entries(row).filter(([, value]) => value !== undefined))
+
+const malformed = (): LogloomError => invalid('page', 'a row of the jobs is malformed')

@@ -1,0 +1,248 @@
+// Appends scheduled jobs to their topics when they are due, on the job leader.
+//
+// One command appends the records and deletes their schedules, and apply rejects it if one of those is gone. Each job
+// therefore arrives once, even if two brokers think that they are the leader. An idle scheduler reads no rows.
+
+import { sleepUnless } from '../../../wire/async/abortable.ts'
+import { forEachConcurrentDrained } from '../../../wire/async/map-concurrent.ts'
+import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
+import { keyAfter } from '../../../wire/bytes/key-range.ts'
+import type { LogloomError } from '../../../wire/errors.ts'
+import { Histogram } from '../../load/stats.ts'
+import type { GatewayContext } from '../../service/context.ts'
+import { rejectionError } from '../../service/propose.ts'
+import { messageBytesMax } from '../../service/record-limits.ts'
+import { chargeQuota } from '../../service/request-pipeline.ts'
+import { commandOf } from '../../state/application.ts'
+import type { TopicState } from '../../state/topics/topics.ts'
+import { unpackTrusted } from '../../state/trusted-frame.ts'
+import { batchJobsMax, JobBatch, proposeWithBatches, recordOf, rowsPerJob } from './batches.ts'
+import { nextRun } from './repeat.ts'
+import { recordBytes, timeMax } from './requests.ts'
+import type { DueJob } from './state/commands.ts'
+import type { JobStore, StoredRow } from './state/job-store.ts'
+import { expiredRowsMax, jobState } from './state/machine.ts'
+import {
+  dueKey,
+  type Owner,
+  parseDueKey,
+  type Schedule,
+  type Slot,
+  sectionKey,
+  sections,
+  timeOfKey,
+} from './state/rows.ts'
+
+/**
+ * Why a scheduled run did not happen. `missed`: a repeating job was so late that its next run was due too. `denied`:
+ * its owner may not write to the topic. `deleted`: the topic was deleted.
+ */
+export const skipReasons = ['missed', 'denied', 'deleted'] as const
+export type SkipReason = (typeof skipReasons)[number]
+
+interface PlannedJob {
+  readonly job: DueJob
+  readonly schedule: Schedule
+  readonly skipped?: SkipReason
+}
+
+const concurrentTopicsMax = 8
+/** How often the leader checks that it still is one, and that its clock has not moved. */
+const sleepMsMax = 1000
+/** Keeps a scan of the largest rows at a few MiB. */
+const scanRows = 32
+
+export class Scheduler {
+  /** Seconds from each job's due time until its record was appended. */
+  readonly lateness = new Histogram()
+  readonly skipped = new Map<SkipReason, number>(skipReasons.map(reason => [reason, 0]))
+  private readonly context: GatewayContext
+  private readonly store: JobStore
+  /** The wall-clock time until which `run` sleeps, and the controller that ends that early. */
+  private sleep: { readonly until: number; readonly wake: AbortController } | undefined
+  private readonly warnedAt = new Map<SkipReason, number>()
+
+  constructor(context: GatewayContext) {
+    const { broker } = context
+    const machine = broker.machineOf(jobState)
+    this.context = context
+    this.store = machine.store
+    this.store.listeners.add((_, key) => {
+      const { sleep } = this
+      if (sleep && key?.[0] === sections.due && timeOfKey(key) < sleep.until) sleep.wake.abort()
+    })
+    machine.onTopicDeleted = (topic, scheduled) => {
+      if (broker.isOldest) this.report('deleted', topic, { jobs: scheduled }, scheduled)
+    }
+  }
+
+  /** Delivers jobs for up to a second, or until none is due. Returning lets `health` see a recovery. */
+  async run(signal: AbortSignal): Promise<void> {
+    const { broker } = this.context
+    const endsAt = broker.clock.now() + sleepMsMax
+    while (!signal.aborted && broker.clock.now() < endsAt) {
+      const now = broker.time
+      const { due, nextAt } = broker.isOldest
+        ? this.findTopics(sections.due, now)
+        : { due: [], nextAt: Infinity }
+      // One batch of each topic, so that none waits for another's backlog.
+      if (due.length > 0) await this.forEach(due, topic => this.deliver(topic), signal)
+      else await this.sleepUntil(Math.min(nextAt, now + sleepMsMax), signal)
+    }
+  }
+
+  /** Deletes the expired rows. Like retention, it waits while the clock is suspect. */
+  async expire(signal: AbortSignal): Promise<void> {
+    const { broker } = this.context
+    const options = { rows: rowsPerJob * expiredRowsMax, isBulk: true, usesHeadroom: true }
+    if (!broker.isOldest || broker.doubtMs > 0) return
+    const { due } = this.findTopics(sections.expiry, broker.now)
+    await this.forEach(
+      due,
+      async ({ id: topicId }) => {
+        for (let more = true; more && !signal.aborted; ) {
+          const decision = await broker.propose(
+            commandOf(jobState, { type: 'expireJobs', topicId }, options),
+          )
+          more = decision.ok && decision.result?.['more'] === true
+        }
+      },
+      signal,
+    )
+  }
+
+  /** The age of the oldest job that is due, in ms. */
+  get overdueMs(): number {
+    const now = this.context.broker.time
+    let oldest = now
+    for (const { id } of this.findTopics(sections.due, now).due)
+      oldest = Math.min(oldest, this.store.firstTime(id, sections.due))
+    return now - oldest
+  }
+
+  private findTopics(section: typeof sections.due | typeof sections.expiry, now: number) {
+    const due: TopicState[] = []
+    let nextAt = Infinity
+    for (const id of this.store.topicIds()) {
+      // A topic that is being restored cannot be written yet.
+      const topic = this.context.broker.topicById(id)
+      if (topic === undefined) continue
+      const time = this.store.firstTime(id, section)
+      if (time <= now) due.push(topic)
+      else nextAt = Math.min(nextAt, time)
+    }
+    return { due, nextAt }
+  }
+
+  /** Backpressure is not a failure: it waits, and the next pass continues. */
+  private async forEach(
+    topics: readonly TopicState[],
+    work: (topic: TopicState) => Promise<void>,
+    signal: AbortSignal,
+  ): Promise<void> {
+    try {
+      await forEachConcurrentDrained(topics, concurrentTopicsMax, work)
+    } catch (error) {
+      const { code, details } = error as LogloomError
+      if (code !== 'THROTTLED') throw error
+      await sleepUnless(this.context.broker.clock, Number(details['retryAfterMs'] ?? 50), signal)
+    }
+  }
+
+  private async sleepUntil(until: number, signal: AbortSignal): Promise<void> {
+    const { broker } = this.context
+    const wake = new AbortController()
+    this.sleep = { until, wake }
+    await sleepUnless(broker.clock, Math.max(1, until - broker.time), signal, wake.signal)
+    this.sleep = undefined
+  }
+
+  private async deliver(topic: TopicState): Promise<void> {
+    const { broker, stats } = this.context
+    const now = broker.time
+    const batch = new JobBatch(broker, topic, messageBytesMax(this.context, topic))
+    const slicer = new TimeSlicer(broker.clock)
+    const planned: PlannedJob[] = []
+    for (const [key, value] of this.dueRows(topic.id, now)) {
+      const schedule = unpackTrusted(value) as Schedule
+      const next = this.plan(topic, parseDueKey(key), schedule, now)
+      if (!next.job.isSkipped && !batch.tryAppend(recordOf(schedule))) break
+      if (!next.job.isSkipped) this.charge(schedule)
+      if (planned.push(next) === batchJobsMax) break
+      if (schedule.repeat !== undefined && slicer.isOver) await slicer.next()
+    }
+    if (planned.length === 0) return
+    const batches = batch.build()
+    const jobs = planned.map(({ job }) => job)
+    const decision = await proposeWithBatches(
+      broker,
+      { type: 'deliverJobs', topicId: topic.id, jobs },
+      batches,
+    )
+    if (!decision.ok) {
+      if (decision.code === 'CONFLICT' || decision.code === 'UNKNOWN_TOPIC') return
+      throw rejectionError(decision)
+    }
+    for (const { header, batch: bytes } of batches)
+      stats.produced(topic.name, header.count, bytes.length)
+    const appendedAt = broker.time
+    for (const { job, schedule, skipped } of planned) {
+      if (!job.isSkipped) this.lateness.observe((appendedAt - job.dueAt) / 1000)
+      if (skipped !== undefined)
+        this.report(skipped, topic, { id: schedule.id, owner: schedule.owner?.name })
+    }
+  }
+
+  private *dueRows(topicId: number, now: number): Generator<StoredRow> {
+    const to = dueKey({ dueAt: now + 1, sequence: 0 })
+    for (let from: Uint8Array = sectionKey(sections.due); ; ) {
+      const rows = this.store.scan(topicId, { from, to }, scanRows)
+      yield* rows
+      if (rows.length < scanRows) return
+      from = keyAfter((rows.at(-1) as StoredRow)[0])
+    }
+  }
+
+  /** Each run of a repeating job is a new write by its owner. Other jobs were authorized when they were added. */
+  private plan(topic: TopicState, slot: Slot, schedule: Schedule, now: number): PlannedJob {
+    const { repeat, owner, startAt } = schedule
+    if (repeat === undefined || owner === undefined) return { job: slot, schedule }
+    const { broker, load } = this.context
+    const isDenied = !mayWrite(this.context, owner, topic)
+    const throttleMs = isDenied ? 0 : load.accounts.of(owner).debtMs('produce', broker.clock.now())
+    if (throttleMs > 0)
+      return { job: { ...slot, isSkipped: true, nextAt: now + Math.ceil(throttleMs) }, schedule }
+    let nextAt = nextRun(repeat, slot.dueAt, startAt)
+    const hasMissed = nextAt !== undefined && nextAt <= now
+    if (hasMissed) nextAt = nextRun(repeat, now, startAt)
+    const job = nextAt === undefined || nextAt > timeMax ? slot : { ...slot, nextAt }
+    if (isDenied) return { job: { ...job, isSkipped: true }, schedule, skipped: 'denied' }
+    return hasMissed ? { job, schedule, skipped: 'missed' } : { job, schedule }
+  }
+
+  private charge(schedule: Schedule): void {
+    if (schedule.owner === undefined) return
+    const account = this.context.load.accounts.of(schedule.owner)
+    chargeQuota(this.context, account, 'produce', recordBytes(schedule))
+  }
+
+  /** Counts each skip, and logs each reason at most once a second. */
+  private report(reason: SkipReason, { name }: TopicState, fields: object, count = 1): void {
+    const { broker, logger } = this.context
+    this.skipped.set(reason, (this.skipped.get(reason) ?? 0) + count)
+    const now = broker.clock.now()
+    if (reason !== 'deleted' && now - (this.warnedAt.get(reason) ?? -Infinity) < 1000) return
+    this.warnedAt.set(reason, now)
+    logger.warn({ topic: name, reason, ...fields }, skipMessages[reason])
+  }
+}
+
+const skipMessages: Readonly<Record<SkipReason, string>> = {
+  missed: 'a repeating job was late, and runs once for the runs that it has missed',
+  denied: 'a repeating job was skipped, because its owner may not write to the topic',
+  deleted: 'scheduled jobs were deleted with their topic',
+}
+
+export function mayWrite({ authorizer }: GatewayContext, owner: Owner, topic: TopicState): boolean {
+  return authorizer.accessOf(owner, owner.address)?.may('topic', topic.name, 'write') ?? true
+}

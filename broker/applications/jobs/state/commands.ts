@@ -1,0 +1,66 @@
+// The commands of the jobs application. They are stored as msgpack, so an optional field is absent, never undefined.
+
+import type { JobRepeat } from '../../../../wire/jobs.ts'
+import type { Position, Schedule, Slot } from './rows.ts'
+
+type ById = { readonly topicId: number; readonly id: string }
+/** A worker names the record that it holds, because the id may have been cancelled and added again. */
+type ByRecord = ById & { readonly position: Position }
+
+/** What clients do to jobs. Each has a boolean result, and none is rejected because of another job's state. */
+export type JobAction =
+  /** Appends the action's next batch, unless the id exists. @returns whether it did */
+  | (ById & { readonly type: 'append'; readonly keepMs: number })
+  /** @returns false if the id exists */
+  | {
+      readonly type: 'schedule'
+      readonly topicId: number
+      readonly dueAt: number
+      readonly keepMs: number
+      readonly schedule: Schedule
+    }
+  /** Adds or replaces a repeating job. @returns false if an unfinished job that does not repeat has the id */
+  | {
+      readonly type: 'repeat'
+      readonly topicId: number
+      readonly dueAt: number
+      readonly keepMs: number
+      readonly schedule: Schedule & { readonly id: string; readonly repeat: JobRepeat }
+    }
+  /** @returns true if the job was scheduled or waiting, and will not run */
+  | (ById & { readonly type: 'cancel' })
+  /** @returns false if the job is cancelled */
+  | (ByRecord & { readonly type: 'start' })
+  | (ByRecord & { readonly type: 'progress'; readonly progress: string })
+  | (ByRecord & { readonly type: 'complete'; readonly result?: string; readonly error?: string })
+  /** `deadLetter` is the index of the publish's batch that holds it. */
+  | (ByRecord & { readonly type: 'fail'; readonly error: string; readonly deadLetter: number })
+
+/** A due schedule. Without `isSkipped`, it has the next record of the batch. A repeating one moves to `nextAt`. */
+export type DueJob = Slot & { readonly nextAt?: number; readonly isSkipped?: true }
+
+export type ResolvedJob = { readonly offset: number; readonly id?: string }
+
+/** These are actions of a publish. */
+export type JobPublishCommand =
+  | { readonly type: 'changeJobs'; readonly actions: readonly JobAction[] }
+  /** Rejected if a schedule has changed, so that each is delivered once. */
+  | { readonly type: 'deliverJobs'; readonly topicId: number; readonly jobs: readonly DueJob[] }
+  /** Discards failed jobs, or with `isRetry` appends their batch to the topic. Rejected if one is already resolved. */
+  | {
+      readonly type: 'resolveJobs'
+      readonly topicId: number
+      readonly failedTopicId: number
+      readonly jobs: readonly ResolvedJob[]
+      readonly isRetry: boolean
+    }
+
+export type JobCommand =
+  /** Deletes the first rows that have expired in log time. Its result says whether there may be more. */
+  | { readonly type: 'expireJobs'; readonly topicId: number }
+  /** Has no effect once the topic's restore has finished. */
+  | {
+      readonly type: 'restoreJobs'
+      readonly topicId: number
+      readonly rows: readonly (readonly [key: Uint8Array, value: Uint8Array])[]
+    }

@@ -1,0 +1,46 @@
+// Which failed jobs are still unresolved. A failed job is a record in partition 0 of its own topic, and costs no row.
+// The rows are the ranges that were retried or discarded, and adjacent ranges are merged.
+//
+//   start                                                  end
+//     |  resolved ········ |  failed  |  resolved  |  failed  |
+
+import { keyAfter } from '../../../../wire/bytes/key-range.ts'
+import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import type { JobStore } from './job-store.ts'
+import { type ResolvedRange, resolvedKey, sectionKey, sections } from './rows.ts'
+
+/** The first offset from `offset` on that is not resolved. */
+export function nextUnresolved(store: JobStore, topicId: number, offset: number): number {
+  const [range] = rangesUpTo(store, topicId, offset, 1)
+  return Math.max(offset, range?.to ?? 0)
+}
+
+/** The number of resolved offsets from the partition's start on. */
+export function resolvedFrom(store: JobStore, topicId: number, start: number): number {
+  let { resolved } = store.counters(topicId)
+  for (const { from, to } of rangesUpTo(store, topicId, start, Infinity))
+    resolved -= Math.min(to, start) - from
+  return resolved
+}
+
+/** Marks an offset as resolved. It MUST NOT be resolved yet. */
+export function resolve(store: JobStore, topicId: number, offset: number): void {
+  const [before] = rangesUpTo(store, topicId, offset, 1)
+  const after = store.get<ResolvedRange>(topicId, resolvedKey(offset + 1))
+  if (after !== undefined) store.set(topicId, resolvedKey(after.from), undefined)
+  const from = before?.to === offset ? before.from : offset
+  store.set(topicId, resolvedKey(from), { from, to: after?.to ?? offset + 1 })
+}
+
+/** The ranges that start at or before `offset`, the last one first. */
+function rangesUpTo(
+  store: JobStore,
+  topicId: number,
+  offset: number,
+  limit: number,
+): readonly ResolvedRange[] {
+  const range = { from: sectionKey(sections.resolved), to: keyAfter(resolvedKey(offset)) }
+  return store
+    .scan(topicId, { ...range, reverse: true }, limit)
+    .map(([, value]) => unpackTrusted(value) as ResolvedRange)
+}

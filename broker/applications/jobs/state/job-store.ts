@@ -1,0 +1,194 @@
+// Stores the rows of rows.ts, and keeps what is derived from them: the expiry index and each topic's counters.
+//
+// Only the counters and two cached times per topic are in memory, so the heap does not grow with the number of jobs.
+
+import { type KeyRange, rangeOfPrefix } from '../../../../wire/bytes/key-range.ts'
+import { type Frame, packFrame } from '../../../../wire/frames/frame.ts'
+import type { Rows } from '../../../state/application.ts'
+import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import {
+  type Counters,
+  expiryKey,
+  parseDueKey,
+  type ResolvedRange,
+  sectionKey,
+  sections,
+  timeOfKey,
+} from './rows.ts'
+
+export type StoredRow = readonly [key: Buffer, value: Uint8Array]
+
+/** Called inside apply, before a row changes. `key` is undefined if all rows of the topic are deleted. */
+export type RowListener = (topicId: number, key?: Buffer, old?: Uint8Array) => void
+
+export interface ScanRange extends KeyRange {
+  readonly reverse?: boolean
+}
+
+/** What a row costs beyond its key and value, including its entry in the expiry index. */
+export const rowOverheadBytes = 32
+
+const noCounters: Readonly<Counters> = {
+  bytes: 0,
+  scheduled: 0,
+  cancelled: 0,
+  resolved: 0,
+  nextSequence: 0,
+}
+const noValue = new Uint8Array(0)
+const prefixBytes = 5
+
+export class JobStore {
+  /** The size of all topics' rows. */
+  bytes = 0
+  readonly listeners = new Set<RowListener>()
+  private readonly rows: Rows
+  private readonly byTopic = new Map<number, Counters>()
+  private readonly changed = new Set<number>()
+  /** For the two sections that are ordered by time, each topic's first time, if it is known. */
+  private readonly firstTimes = new Map<number, Map<number, number>>([
+    [sections.due, new Map()],
+    [sections.expiry, new Map()],
+  ])
+
+  constructor(rows: Rows) {
+    this.rows = rows
+    for (const [key, value] of rows.range({ ...rangeOfPrefix(Buffer.of(0)), limit: Infinity })) {
+      const counters = unpackTrusted(value) as Counters
+      this.byTopic.set(Buffer.from(key).readUInt32BE(1), counters)
+      this.bytes += counters.bytes
+    }
+  }
+
+  /** The topics that have had rows. */
+  topicIds(): Iterable<number> {
+    return this.byTopic.keys()
+  }
+
+  counters(topicId: number): Readonly<Counters> {
+    return this.byTopic.get(topicId) ?? noCounters
+  }
+
+  /** The earliest due time or expiry time of a topic; Infinity if there is none. */
+  firstTime(topicId: number, section: typeof sections.due | typeof sections.expiry): number {
+    const known = this.firstTimes.get(section) as Map<number, number>
+    let time = known.get(topicId)
+    if (time === undefined) {
+      const [first] = this.scan(topicId, rangeOfPrefix(sectionKey(section)), 1)
+      time = first === undefined ? Infinity : timeOfKey(first[0])
+      known.set(topicId, time)
+    }
+    return time
+  }
+
+  get<Row extends Frame>(topicId: number, key: Buffer): Row | undefined {
+    const value = this.rows.get(fullKey(topicId, key))
+    return value && (unpackTrusted(value) as Row)
+  }
+
+  /** Without `to`, the range ends with the topic's rows. */
+  scan(topicId: number, { from, to, reverse }: ScanRange, limit: number): readonly StoredRow[] {
+    const end = to === undefined ? topicKey(1, topicId + 1) : fullKey(topicId, to)
+    return this.rows
+      .range({ from: fullKey(topicId, from), to: end, reverse, limit })
+      .map(([key, value]) => [Buffer.from(key.subarray(prefixBytes)), value])
+  }
+
+  /** Replaces the row, or deletes it if `row` is undefined. Call {@link flush} at the end of the command. */
+  set(topicId: number, key: Buffer, row: Frame | undefined): void {
+    const stored = fullKey(topicId, key)
+    const old = this.rows.get(stored)
+    if (old === undefined && row === undefined) return
+    for (const listener of this.listeners) listener(topicId, key, old)
+    if (old !== undefined)
+      this.account(topicId, key, old.length, key[0] === sections.due ? {} : unpackTrusted(old), -1)
+    if (row === undefined) {
+      this.rows.delete(stored)
+      return
+    }
+    const value = packFrame(row)
+    this.rows.put(stored, value)
+    this.account(topicId, key, value.length, row, 1)
+  }
+
+  /** A sequence that none of the topic's schedules has. */
+  nextSequence(topicId: number): number {
+    return this.mutableCounters(topicId).nextSequence++
+  }
+
+  /** Writes the counters that have changed. */
+  flush(): void {
+    for (const topicId of this.changed)
+      this.rows.put(topicKey(0, topicId), packFrame(this.counters(topicId)))
+    this.changed.clear()
+  }
+
+  /** Deletes all rows of a topic, in constant time. */
+  drop(topicId: number): void {
+    if (!this.byTopic.has(topicId)) return
+    for (const listener of this.listeners) listener(topicId)
+    this.bytes -= this.counters(topicId).bytes
+    this.byTopic.delete(topicId)
+    for (const known of this.firstTimes.values()) known.delete(topicId)
+    this.rows.delete(topicKey(0, topicId))
+    this.rows.deleteRange(rangeOfPrefix(topicKey(1, topicId)))
+  }
+
+  private account(
+    topicId: number,
+    key: Buffer,
+    valueBytes: number,
+    row: Frame,
+    sign: 1 | -1,
+  ): void {
+    const counters = this.mutableCounters(topicId)
+    const bytes = sign * (rowOverheadBytes + key.length + valueBytes)
+    counters.bytes += bytes
+    this.bytes += bytes
+    const [section] = key
+    if (section === sections.due) {
+      counters.scheduled += sign
+      // A restore brings its own sequences.
+      counters.nextSequence = Math.max(counters.nextSequence, parseDueKey(key).sequence + 1)
+      this.timeChanged(topicId, section, timeOfKey(key), sign)
+    } else if (section === sections.cancelled) counters.cancelled += sign
+    else if (section === sections.resolved) {
+      const { from, to } = row as ResolvedRange
+      counters.resolved += sign * (to - from)
+    }
+    const { expiresAt } = row
+    if (typeof expiresAt !== 'number') return
+    const indexKey = fullKey(topicId, expiryKey(expiresAt, key))
+    if (sign > 0) this.rows.put(indexKey, noValue)
+    else this.rows.delete(indexKey)
+    this.timeChanged(topicId, sections.expiry, expiresAt, sign)
+  }
+
+  private timeChanged(topicId: number, section: number, time: number, sign: 1 | -1): void {
+    const known = this.firstTimes.get(section) as Map<number, number>
+    const first = known.get(topicId)
+    if (first === undefined || time > first) return
+    if (sign > 0) known.set(topicId, time)
+    else known.delete(topicId)
+  }
+
+  private mutableCounters(topicId: number): Counters {
+    const counters = this.byTopic.get(topicId) ?? { ...noCounters }
+    this.byTopic.set(topicId, counters)
+    this.changed.add(topicId)
+    return counters
+  }
+}
+
+function topicKey(kind: number, topicId: number, more = 0): Buffer {
+  const key = Buffer.allocUnsafe(prefixBytes + more)
+  key[0] = kind
+  key.writeUInt32BE(topicId, 1)
+  return key
+}
+
+function fullKey(topicId: number, key: Uint8Array): Buffer {
+  const full = topicKey(1, topicId, key.length)
+  full.set(key, prefixBytes)
+  return full
+}

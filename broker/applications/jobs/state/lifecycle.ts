@@ -1,0 +1,251 @@
+// The life of a job that is scheduled or has an id.
+//
+//   schedule ──► scheduled ──► queued ──► completed ──► expired
+//   append ──────────│─────────► │ ▲
+//                    ▼           ▼ └── retry
+//                 cancelled ◄────┴───► failed
+//
+// A record cannot be taken out of its topic, so a cancellation stays until a worker has acknowledged that record.
+
+import { failedTopicName, workersGroupName } from '../../../../wire/jobs.ts'
+import type { ActionPublish, ApplicationHost } from '../../../state/application.ts'
+import type { PartitionOffset } from '../../../state/commands.ts'
+import { topicPartitionKey } from '../../../state/share/share-group.ts'
+import type { DueJob, JobAction, ResolvedJob } from './commands.ts'
+import { nextUnresolved } from './failed-jobs.ts'
+import type { JobStore } from './job-store.ts'
+import {
+  type Cancellation,
+  cancellationKey,
+  dueKey,
+  expiringRowKey,
+  expiryKey,
+  idKey,
+  type JobRow,
+  type Position,
+  type Schedule,
+  type Slot,
+  sections,
+} from './rows.ts'
+
+type Of<T extends JobAction['type']> = Extract<JobAction, { readonly type: T }>
+
+/** The row of an unfinished job is checked this often, in case the job has left the queue without a worker. */
+const recheckMs = 3_600_000
+
+export class Lifecycle {
+  private readonly host: ApplicationHost
+  private readonly store: JobStore
+
+  constructor(host: ApplicationHost, store: JobStore) {
+    this.host = host
+    this.store = store
+  }
+
+  row(topicId: number, id: string): JobRow | undefined {
+    return this.store.get<JobRow>(topicId, idKey(id))
+  }
+
+  isCancelled(topicId: number, position: Position): boolean {
+    if (this.store.counters(topicId).cancelled === 0) return false
+    return this.store.get(topicId, cancellationKey(position)) !== undefined
+  }
+
+  /** Where a record of the topic is, for the workers' group. */
+  recordState(topicId: number, { partition, offset }: Position): 'waiting' | 'locked' | 'gone' {
+    const topic = this.host.topics.byId.get(topicId)
+    if (topic === undefined || offset < (topic.partitions[partition]?.start ?? Infinity))
+      return 'gone'
+    const group = this.host.shares.byName.get(workersGroupName(topic.name))
+    const share = group?.partitions.get(topicPartitionKey(topicId, partition))
+    if (share === undefined || offset >= share.end) return 'waiting'
+    const delivery = share.records.get(offset)
+    if (delivery === undefined) return 'gone'
+    return delivery.holder === undefined ? 'waiting' : 'locked'
+  }
+
+  /** Applies the actions in order. @returns their results */
+  change(actions: readonly JobAction[], publish: ActionPublish, time: number): readonly boolean[] {
+    let batch = 0
+    return actions.map(action => {
+      switch (action.type) {
+        case 'append':
+          return this.append(action, publish, batch++, time)
+        case 'schedule':
+          return this.schedule(action)
+        case 'repeat':
+          return this.repeat(action)
+        case 'cancel':
+          return this.cancel(action, time)
+        case 'start':
+          if (this.isCancelled(action.topicId, action.position)) return false
+          return this.update(action, row => ({ ...row, isStarted: true }))
+        case 'progress':
+          return this.update(action, row => ({ ...row, progress: action.progress }))
+        default:
+          return this.finish(action, publish, time)
+      }
+    })
+  }
+
+  /** Removes schedules whose records start at `first`. They MUST exist. */
+  deliver(topicId: number, jobs: readonly DueJob[], first: Position, time: number): void {
+    let { offset } = first
+    for (const job of jobs) {
+      const schedule = this.store.get<Schedule>(topicId, dueKey(job)) as Schedule
+      this.store.set(topicId, dueKey(job), undefined)
+      const position = { partition: first.partition, offset: job.isSkipped ? offset : offset++ }
+      const { id, repeat } = schedule
+      const row = id === undefined ? undefined : this.row(topicId, id)
+      if (id === undefined || row === undefined) continue
+      if (repeat === undefined) this.enqueue(topicId, id, row.keepMs, position, time)
+      else if (job.nextAt !== undefined) this.put(topicId, job.nextAt, schedule, row.keepMs)
+      else this.store.set(topicId, idKey(id), undefined)
+    }
+  }
+
+  /** Moves the rows of failed jobs back to the queue, in which their records start at `first`. */
+  retry(topicId: number, jobs: readonly ResolvedJob[], first: Position, time: number): void {
+    jobs.forEach(({ id, offset }, i) => {
+      const row = id === undefined ? undefined : this.row(topicId, id)
+      if (id === undefined || row?.failedOffset !== offset) return
+      const position = { partition: first.partition, offset: first.offset + i }
+      this.enqueue(topicId, id, row.keepMs, position, time)
+    })
+  }
+
+  /** Deletes up to `limit` expired rows, or postpones them if their jobs are unfinished. @returns how many */
+  expire(topicId: number, time: number, limit: number): number {
+    const expired = this.store.scan(topicId, { from: expiryKey(0), to: expiryKey(time + 1) }, limit)
+    for (const [indexKey] of expired) {
+      const key = expiringRowKey(indexKey)
+      const row = this.store.get<JobRow | Cancellation>(topicId, key) as JobRow | Cancellation
+      const isNeeded =
+        key[0] === sections.ids
+          ? this.isUnfinished(topicId, row as JobRow)
+          : this.recordState(topicId, row as Cancellation) !== 'gone'
+      this.store.set(topicId, key, isNeeded ? { ...row, expiresAt: time + recheckMs } : undefined)
+    }
+    return expired.length
+  }
+
+  /** A failed job is unfinished until it is retried or discarded. */
+  private isUnfinished(topicId: number, { position, failedOffset }: JobRow): boolean {
+    if (position !== undefined) return this.recordState(topicId, position) !== 'gone'
+    const { byId, byName } = this.host.topics
+    const failed = byName.get(failedTopicName(byId.get(topicId)?.name ?? ''))
+    if (failedOffset === undefined || failed === undefined) return false
+    const { start = 0, next = 0 } = failed.partitions[0] ?? {}
+    const isStored = failedOffset >= start && failedOffset < next
+    return isStored && nextUnresolved(this.store, failed.id, failedOffset) === failedOffset
+  }
+
+  /** A cancelled id can be added again. */
+  private exists(topicId: number, id: string): boolean {
+    const row = this.row(topicId, id)
+    return row !== undefined && row.state !== 'cancelled'
+  }
+
+  private append(
+    action: Of<'append'>,
+    publish: ActionPublish,
+    batch: number,
+    time: number,
+  ): boolean {
+    const { topicId, id, keepMs } = action
+    if (this.exists(topicId, id)) return false
+    const { partition, offset } = publish.append(batch)
+    this.enqueue(topicId, id, keepMs, { partition, offset }, time)
+    return true
+  }
+
+  private schedule({ topicId, dueAt, keepMs, schedule }: Of<'schedule'>): boolean {
+    if (schedule.id !== undefined && this.exists(topicId, schedule.id)) return false
+    this.put(topicId, dueAt, schedule, keepMs)
+    return true
+  }
+
+  /** An unchanged interval or expression keeps its next run, so an application can call this at each start. */
+  private repeat({ topicId, dueAt, keepMs, schedule }: Of<'repeat'>): boolean {
+    const row = this.row(topicId, schedule.id)
+    const slot = row?.slot
+    const old = slot && this.store.get<Schedule>(topicId, dueKey(slot))
+    const isTaken = old === undefined ? row && this.isUnfinished(topicId, row) : !old.repeat
+    if (isTaken === true) return false
+    if (slot !== undefined) this.store.set(topicId, dueKey(slot), undefined)
+    if (slot !== undefined && JSON.stringify(old?.repeat) === JSON.stringify(schedule.repeat))
+      this.put(topicId, slot.dueAt, { ...schedule, startAt: old?.startAt ?? dueAt }, keepMs)
+    else this.put(topicId, dueAt, { ...schedule, startAt: dueAt }, keepMs)
+    return true
+  }
+
+  private cancel({ topicId, id }: Of<'cancel'>, time: number): boolean {
+    const row = this.row(topicId, id)
+    if (row?.slot !== undefined) this.store.set(topicId, dueKey(row.slot), undefined)
+    else if (row?.position !== undefined) {
+      const state = this.recordState(topicId, row.position)
+      if (state === 'gone' || (state === 'locked' && row.isStarted)) return false
+      const cancellation: Cancellation = { ...row.position, expiresAt: time + recheckMs }
+      this.store.set(topicId, cancellationKey(row.position), cancellation)
+    } else return false
+    this.store.set(topicId, idKey(id), finished(row, 'cancelled', time))
+    return true
+  }
+
+  private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
+    const { topicId, position, error } = action
+    if (this.isCancelled(topicId, position))
+      this.store.set(topicId, cancellationKey(position), undefined)
+    return this.update(action, row => {
+      if (action.type === 'fail') {
+        const { offset } = publish.offsets[action.deadLetter] as PartitionOffset
+        return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
+      }
+      const { result } = action
+      return {
+        ...finished(row, 'completed', time),
+        ...(result !== undefined && { result }),
+        ...(error !== undefined && { error }),
+      }
+    })
+  }
+
+  /** Changes the row if it belongs to the record. A record without one, such as a replayed one, still runs. */
+  private update(
+    { topicId, id, position }: Of<'start' | 'progress' | 'complete' | 'fail'>,
+    change: (row: JobRow) => JobRow,
+  ): true {
+    const row = this.row(topicId, id)
+    if (row?.position?.partition === position.partition && row.position.offset === position.offset)
+      this.store.set(topicId, idKey(id), change(row))
+    return true
+  }
+
+  private put(topicId: number, dueAt: number, schedule: Schedule, keepMs: number): void {
+    const slot: Slot = { dueAt, sequence: this.store.nextSequence(topicId) }
+    this.store.set(topicId, dueKey(slot), schedule)
+    if (schedule.id !== undefined)
+      this.store.set(topicId, idKey(schedule.id), {
+        state: 'scheduled',
+        keepMs,
+        slot,
+      } satisfies JobRow)
+  }
+
+  private enqueue(
+    topicId: number,
+    id: string,
+    keepMs: number,
+    position: Position,
+    time: number,
+  ): void {
+    const expiresAt = time + Math.max(keepMs, recheckMs)
+    const row: JobRow = { state: 'queued', keepMs, position, expiresAt }
+    this.store.set(topicId, idKey(id), row)
+  }
+}
+
+function finished({ keepMs, progress }: JobRow, state: JobRow['state'], time: number): JobRow {
+  const row = { state, keepMs, finishedAt: time, expiresAt: time + keepMs }
+  return progress === undefined ? row : { ...row, progress }
+}

@@ -1,0 +1,141 @@
+// The replicated state of jobs (docs/adr/0015-jobs.md): schedules, the rows of jobs with an id, and resolved failures.
+// The queue itself is a topic and a share group.
+//
+// Apply cannot build records, so a command that adds one is the action of a publish, which brings the batch.
+
+import type {
+  ApplicationHost,
+  ApplicationMachine,
+  ApplicationSnapshot,
+  PreparedAction,
+  StateApplication,
+  TopicRules,
+} from '../../../state/application.ts'
+import {
+  type ApplyContext,
+  done,
+  type Outcome,
+  type Rejection,
+  rejected,
+  unknownTopic,
+} from '../../../state/decisions.ts'
+import { jobsLevel } from '../../../state/feature-level.ts'
+import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
+import { unpackTrusted } from '../../../state/trusted-frame.ts'
+import type { JobCommand, JobPublishCommand } from './commands.ts'
+import { nextUnresolved, resolve } from './failed-jobs.ts'
+import { JobStore } from './job-store.ts'
+import { Lifecycle } from './lifecycle.ts'
+import { dueKey } from './rows.ts'
+import { snapshotOf } from './snapshot.ts'
+import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
+
+type Of<T extends JobPublishCommand['type']> = Extract<JobPublishCommand, { readonly type: T }>
+
+export const jobState: StateApplication<JobMachine> = {
+  name: 'jobs',
+  prefix: 36,
+  commands: {
+    changeJobs: { code: 160, level: jobsLevel },
+    deliverJobs: { code: 161, level: jobsLevel },
+    resolveJobs: { code: 162, level: jobsLevel },
+    expireJobs: { code: 163, level: jobsLevel, isNeverRejected: true },
+    restoreJobs: { code: 164, level: jobsLevel, isNeverRejected: true },
+  },
+  open: host => new JobMachine(host),
+}
+
+/** Per command. */
+export const expiredRowsMax = 250
+
+export class JobMachine implements ApplicationMachine {
+  readonly store: JobStore
+  readonly lifecycle: Lifecycle
+  /** Called inside apply, before the schedules of a deleted topic are dropped. It must not change the state. */
+  onTopicDeleted: ((topic: TopicState, scheduled: number) => void) | undefined
+  readonly topicRules: TopicRules = {
+    checkChange: (command, topic) =>
+      this.host.level() < jobsLevel
+        ? undefined
+        : checkJobTopicChange(command, topic, this.topicRules.trimLimit),
+    created: () => {},
+    deleted: topic => {
+      const { scheduled } = this.store.counters(topic.id)
+      if (scheduled > 0 && !isHidden(topic)) this.onTopicDeleted?.(topic, scheduled)
+      this.store.drop(topic.id)
+    },
+    trimLimit: (topic, partition) => oldestUnfinished(this.host, this.store, topic, partition),
+  }
+  private readonly host: ApplicationHost
+
+  constructor(host: ApplicationHost) {
+    this.host = host
+    this.store = new JobStore(host.rows)
+    this.lifecycle = new Lifecycle(host, this.store)
+  }
+
+  apply(command: JobCommand, { time }: ApplyContext): Outcome {
+    const { topicId } = command
+    const topic = this.host.topics.byId.get(topicId)
+    let outcome = done
+    if (command.type === 'expireJobs') {
+      const more = this.lifecycle.expire(topicId, time, expiredRowsMax) === expiredRowsMax
+      outcome = { ok: true, result: { more } }
+    } else if (topic !== undefined && isHidden(topic))
+      for (const [key, value] of command.rows)
+        this.store.set(topicId, Buffer.from(key), unpackTrusted(value))
+    this.store.flush()
+    return outcome
+  }
+
+  prepare(command: JobPublishCommand, { time }: ApplyContext): PreparedAction | Rejection {
+    const topicIds =
+      command.type === 'changeJobs'
+        ? command.actions.map(({ topicId }) => topicId)
+        : [command.topicId, ...(command.type === 'resolveJobs' ? [command.failedTopicId] : [])]
+    const missing = topicIds.find(id => !this.host.topics.byId.has(id))
+    if (missing !== undefined) return unknownTopic(missing)
+    const action =
+      command.type === 'changeJobs'
+        ? this.change(command, time)
+        : command.type === 'deliverJobs'
+          ? this.deliver(command, time)
+          : this.resolve(command, time)
+    if ('ok' in action) return action
+    return publish => {
+      const result = action(publish)
+      this.store.flush()
+      return result
+    }
+  }
+
+  snapshot(): ApplicationSnapshot | undefined {
+    return this.store.bytes === 0 ? undefined : snapshotOf(this.store)
+  }
+
+  private change({ actions }: Of<'changeJobs'>, time: number): PreparedAction {
+    return publish => ({ jobs: this.lifecycle.change(actions, publish, time) })
+  }
+
+  private deliver({ topicId, jobs }: Of<'deliverJobs'>, time: number): PreparedAction | Rejection {
+    if (jobs.some(job => this.store.get(topicId, dueKey(job)) === undefined))
+      return rejected('CONFLICT', 'a scheduled job was cancelled or delivered', { topicId })
+    return publish => {
+      const hasBatch = jobs.some(({ isSkipped }) => !isSkipped)
+      const first = hasBatch ? publish.append(0) : { partition: 0, offset: 0 }
+      this.lifecycle.deliver(topicId, jobs, first, time)
+      return {}
+    }
+  }
+
+  private resolve(command: Of<'resolveJobs'>, time: number): PreparedAction | Rejection {
+    const { topicId, failedTopicId, jobs, isRetry } = command
+    if (jobs.some(({ offset }) => nextUnresolved(this.store, failedTopicId, offset) !== offset))
+      return rejected('CONFLICT', 'a failed job was already retried or discarded', { topicId })
+    return publish => {
+      for (const { offset } of jobs) resolve(this.store, failedTopicId, offset)
+      if (isRetry) this.lifecycle.retry(topicId, jobs, publish.append(0), time)
+      return {}
+    }
+  }
+}

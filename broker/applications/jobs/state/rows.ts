@@ -1,0 +1,127 @@
+// The rows of the jobs application. Numbers in keys are big-endian, and values are msgpack maps.
+//
+//   0, topic id                              → Counters
+//   1, topic id, 'c', partition, offset      → Cancellation of a job that is already in the topic
+//   1, topic id, 'd', due time, sequence     → Schedule
+//   1, topic id, 'i', job id                 → JobRow
+//   1, topic id, 'r', first offset           → ResolvedRange, in a topic of failed jobs
+//   1, topic id, 'x', time, key of a c or i  → nothing: the expiry index
+//
+// A key below is the part after the topic id.
+
+import type { JobRepeat } from '../../../../wire/jobs.ts'
+import type { Mechanism } from '../../../security/principal.ts'
+
+export type Headers = readonly (readonly [name: string, value: Uint8Array])[]
+
+export type Position = { readonly partition: number; readonly offset: number }
+
+/** The client that added a repeating job. Its ACLs and quota apply to each run. */
+export type Owner = {
+  readonly name: string
+  readonly mechanism: Mechanism
+  readonly superUser: boolean
+  readonly address: string
+}
+
+/** A record that waits for its due time. */
+export type Schedule = {
+  readonly value: Uint8Array
+  readonly headers: Headers
+  readonly id?: string
+  readonly repeat?: JobRepeat
+  /** With `repeat`: the first due time, from which intervals are counted. */
+  readonly startAt?: number
+  readonly owner?: Owner
+}
+
+/** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */
+export type Slot = { readonly dueAt: number; readonly sequence: number }
+
+export const rowStates = ['scheduled', 'queued', 'completed', 'failed', 'cancelled'] as const
+
+/** A job with an id. The share group knows whether a `queued` one is waiting or running. */
+export type JobRow = {
+  readonly state: (typeof rowStates)[number]
+  /** How long the row is kept after the job has finished. */
+  readonly keepMs: number
+  /** While it is scheduled. */
+  readonly slot?: Slot
+  /** While it is queued. */
+  readonly position?: Position
+  readonly isStarted?: true
+  /** While it is failed: the offset of its dead letter. */
+  readonly failedOffset?: number
+  readonly finishedAt?: number
+  /** When the row is deleted, unless the job is still unfinished. Absent while it is scheduled. */
+  readonly expiresAt?: number
+  readonly progress?: string
+  readonly result?: string
+  readonly error?: string
+}
+
+export type Cancellation = Position & { readonly expiresAt: number }
+
+/** Failed jobs that were retried or discarded, up to the exclusive offset `to`. */
+export type ResolvedRange = { readonly from: number; readonly to: number }
+
+export type Counters = {
+  bytes: number
+  scheduled: number
+  cancelled: number
+  /** The number of offsets in the resolved ranges. */
+  resolved: number
+  nextSequence: number
+}
+
+export const sections = {
+  cancelled: 0x63,
+  due: 0x64,
+  ids: 0x69,
+  resolved: 0x72,
+  expiry: 0x78,
+} as const
+
+/** Six bytes hold any time in ms, and any sequence. An offset may need all 53 bits. */
+const numberBytes = 6
+
+export const sectionKey = (section: number): Buffer => Buffer.of(section)
+
+export const idKey = (id: string): Buffer =>
+  Buffer.concat([sectionKey(sections.ids), Buffer.from(id)])
+
+export function dueKey({ dueAt, sequence }: Slot): Buffer {
+  const key = Buffer.alloc(1 + 2 * numberBytes, sections.due)
+  key.writeUIntBE(dueAt, 1, numberBytes)
+  key.writeUIntBE(sequence, 1 + numberBytes, numberBytes)
+  return key
+}
+
+export function parseDueKey(key: Buffer): Slot {
+  return { dueAt: timeOfKey(key), sequence: key.readUIntBE(1 + numberBytes, numberBytes) }
+}
+
+export function cancellationKey({ partition, offset }: Position): Buffer {
+  const key = Buffer.alloc(13, sections.cancelled)
+  key.writeUInt32BE(partition, 1)
+  key.writeBigUInt64BE(BigInt(offset), 5)
+  return key
+}
+
+export function resolvedKey(from: number): Buffer {
+  const key = Buffer.alloc(9, sections.resolved)
+  key.writeBigUInt64BE(BigInt(from), 1)
+  return key
+}
+
+export function expiryKey(time: number, rowKey: Uint8Array = new Uint8Array(0)): Buffer {
+  const key = Buffer.alloc(1 + numberBytes + rowKey.length, sections.expiry)
+  key.writeUIntBE(time, 1, numberBytes)
+  key.set(rowKey, 1 + numberBytes)
+  return key
+}
+
+export const expiringRowKey = (key: Buffer): Buffer => key.subarray(1 + numberBytes)
+
+/** The time in a due key or an expiry key. */
+export const timeOfKey = (key: Buffer): number => key.readUIntBE(1, numberBytes)
