@@ -217,8 +217,14 @@ export class Client {
     table: AnyTable,
     options: { readonly as: 'bytes'; readonly keyAs?: 'bytes' },
   ): Table<Uint8Array, Uint8Array>
-  table<T>(table: Topic<T>, options: BinaryKeys & { readonly as?: never }): Table<T, Uint8Array>
-  table<T>(table: Topic<T>, options?: TextKeys & { readonly as?: never }): Table<T>
+  table<T, Input = T>(
+    table: Topic<T, Input>,
+    options: BinaryKeys & { readonly as?: never },
+  ): Table<T, Uint8Array, Input>
+  table<T, Input = T>(
+    table: Topic<T, Input>,
+    options?: TextKeys & { readonly as?: never },
+  ): Table<T, string, Input>
   table<T = unknown>(
     table: AnyTable,
     options: BinaryKeys & { readonly as: 'json' },

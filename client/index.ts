@@ -96,6 +96,7 @@ export {
   type StandardSchema,
   type Topic,
   type TopicCodec,
+  type TopicOrName,
   topic,
 } from './base/topic.ts'
 export { type Client, connect } from './client.ts'

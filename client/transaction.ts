@@ -92,10 +92,10 @@ export class Transaction {
    * match, the transaction fails with CONFLICT and is not retried.
    * @throws INVALID_REQUEST, LIMIT_EXCEEDED
    */
-  put<V, K>(
-    table: Table<V, K>,
+  put<V, K, Input = V>(
+    table: Table<V, K, Input>,
     key: NoInfer<K>,
-    value: NoInfer<V>,
+    value: NoInfer<Input>,
     options: Omit<PutOptions, 'signal'> = {},
   ): void {
     const context = this.#contextOf(table)
@@ -122,7 +122,7 @@ export class Transaction {
 
   /** Adds a record to the transaction. @throws INVALID_REQUEST if the transaction has already ended */
   send<T = PlainValue>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<NoInfer<T>>,
     options: { readonly partition?: number } = {},
   ): void {
@@ -207,7 +207,7 @@ export class Transaction {
     view.write(write)
   }
 
-  #contextOf<V, K>(table: Table<V, K>): TableContext<V, K> {
+  #contextOf<V, K>(table: Table<V, K, never>): TableContext<V, K> {
     const context = tableContexts.get(table) as TableContext<V, K> | undefined
     if (context?.connection === this.#attempt.client.connection) return context
     throw invalidRequest('a transaction expects a table from client.table() of the same client', {

@@ -18,33 +18,50 @@ export interface TopicCodec<T> {
 }
 
 /** The subset of Standard Schema v1 that the SDK uses. Validators must be synchronous. */
-export interface StandardSchema<T> {
+export interface StandardSchema<T, Input = unknown> {
   readonly '~standard': {
     readonly version: 1
     readonly vendor: string
     readonly validate: (value: unknown) => unknown
-    readonly types?: { readonly input: unknown; readonly output: T } | undefined
+    readonly types?: { readonly input: Input; readonly output: T } | undefined
   }
 }
 
-/** A topic name together with the codec for its values. Create one with {@link topic}. */
-export interface Topic<T> extends TopicCodec<T> {
+/**
+ * A topic name together with the codec for its values. Reads return `T`, and writes take `Input`. Create one with
+ * {@link topic}.
+ */
+export interface Topic<T, Input = T>
+  extends Pick<TopicCodec<Input>, 'serialize'>,
+    Pick<TopicCodec<T>, 'deserialize'> {
   readonly name: string
 }
+
+/** A topic name, or a typed topic of which only the name is used. */
+export type TopicOrName = string | Topic<unknown, never>
 
 /** A value for an untyped topic. Strings and bytes (any buffer or view) are stored as is, anything else as JSON. */
 export type PlainValue = string | Uint8Array | object | number | boolean
 
 /**
- * Defines a typed topic, which producers, readers, consumers and queues accept in place of a name. It does not create
- * the topic on the broker.
+ * Defines a typed topic with a schema. Reads return the schema's output type. Writes take that too, and also the input
+ * type unless it is `unknown`, which would turn type checking off.
+ * @throws INVALID_TOPIC_NAME
+ */
+export function topic<T, Input>(
+  name: string,
+  schema: StandardSchema<T, Input>,
+): Topic<T, T | (unknown extends Input ? never : Input)>
+/**
+ * Defines a typed topic, which the SDK accepts in place of a name. It does not create the topic on the broker.
  * @param codec a Standard Schema validator or `{ serialize, deserialize }`. Default: JSON without validation.
  * @throws INVALID_TOPIC_NAME
  */
 export function topic<T = unknown>(
   name: string,
   codec?: TopicCodec<T> | StandardSchema<T>,
-): Topic<T> {
+): Topic<T>
+export function topic<T>(name: string, codec?: TopicCodec<T> | StandardSchema<T>): Topic<T> {
   checkTopicName(topicName(name))
   if (codec === undefined) return { name, ...json(value => value as T) }
   if ('~standard' in codec) {

@@ -106,8 +106,8 @@ export const sendOptions: KnownOptions<SendOptions> = {
 }
 
 /** A record and its destination, for {@link Producer.sendBatch}. */
-export type BatchEntry<T> =
-  | (OutgoingRecord<T> & { readonly topic: Topic<T>; readonly partition?: number })
+export type BatchEntry<T, Output = T> =
+  | (OutgoingRecord<T> & { readonly topic: Topic<Output, T>; readonly partition?: number })
   | (OutgoingRecord<PlainValue> & { readonly topic: string; readonly partition?: number })
 
 export interface SendBatchOptions {

@@ -151,7 +151,7 @@ export class Producer {
    * `'unknown'`, the record may have been written.
    */
   send<T = PlainValue>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<NoInfer<T>>,
     options: SendOptions = {},
   ): Promise<Ack> {
@@ -176,7 +176,7 @@ export class Producer {
   }
 
   async #sendUntil<T>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<T>,
     options: SendOptions,
     signal: AbortSignal,
@@ -189,7 +189,7 @@ export class Producer {
 
   /** Copies the record, because the caller may modify it while it waits for buffer space. */
   #toWaitingRecord<T>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<T>,
     options: SendOptions,
     ticket: PendingTicket,
@@ -220,7 +220,7 @@ export class Producer {
    * @throws LIMIT_EXCEEDED if the buffer is full (await {@link ready} first); CONNECTION_CLOSED after close
    */
   enqueue<T = PlainValue>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<NoInfer<T>>,
     options: SendOptions = {},
   ): Ticket {
@@ -241,7 +241,7 @@ export class Producer {
    * `overhead` is counted in addition to the record's size.
    */
   #enqueue<T>(
-    topic: string | Topic<T>,
+    topic: string | Topic<unknown, T>,
     record: OutgoingRecord<T>,
     options: SendOptions,
     ticket: PendingTicket,
@@ -271,7 +271,7 @@ export class Producer {
    * @returns one ack per record, in order
    */
   async sendBatch<const E extends readonly unknown[]>(
-    entries: { readonly [I in keyof E]: BatchEntry<E[I]> },
+    entries: { readonly [I in keyof E]: BatchEntry<E[I], unknown> },
     options: SendBatchOptions = {},
   ): Promise<readonly Ack[]> {
     const list = entries as unknown as readonly BatchEntry<unknown>[]

@@ -11,7 +11,10 @@ import { classTag, typeName } from '../base/values.ts'
 import { checkRecord } from './record-fields.ts'
 
 /** @throws INVALID_REQUEST naming the field, or whatever the topic's codec throws */
-export function recordInput<T>(topic: string | Topic<T>, record: OutgoingRecord<T>): RecordInput {
+export function recordInput<T>(
+  topic: string | Topic<unknown, T>,
+  record: OutgoingRecord<T>,
+): RecordInput {
   checkRecord(record)
   const { headers, timestamp } = record
   const key = keyBytes(record.key ?? null)
@@ -55,7 +58,10 @@ function keyBytes(key: unknown): string | Uint8Array | null {
   throw invalid('key', 'a string, bytes or null', key, remedy)
 }
 
-function valueBytes<T>(topic: string | Topic<T>, value: T | null): string | Uint8Array | null {
+function valueBytes<T>(
+  topic: string | Topic<unknown, T>,
+  value: T | null,
+): string | Uint8Array | null {
   if (typeof topic === 'string') return serializePlain(value as PlainValue | null)
   if (value === null) return null
   const written: unknown = topic.serialize(value)

@@ -66,14 +66,14 @@ export class LockRequest<V, K, R> {
   readonly #key: Uint8Array
   readonly #value: Uint8Array
   readonly #work: (lock: Lock) => R | PromiseLike<R>
-  readonly #options: LockOptions<V>
+  readonly #options: LockOptions<unknown>
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
   constructor(
     context: TableContext<V, K>,
     key: K,
     work: (lock: Lock) => R | PromiseLike<R>,
-    options: LockOptions<V>,
+    options: LockOptions<unknown>,
     known: KnownOptions,
   ) {
     checkOptions(known, options)

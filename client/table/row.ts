@@ -81,8 +81,8 @@ export class RowCodec<V, K> {
   }
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, or whatever the table's codec throws */
-  encodeValue(value: V): Uint8Array {
-    const serialized = value === undefined ? undefined : this.#serialize(value)
+  encodeValue(value: unknown): Uint8Array {
+    const serialized = value === undefined ? undefined : this.#serialize(value as V)
     if (serialized === undefined || serialized === null)
       throw invalidRequest(`a row of ${this.#table} needs a value, but got ${typeName(value)}`, {
         field: 'value',

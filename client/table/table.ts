@@ -36,11 +36,11 @@ import {
 } from './table-options.ts'
 import { type TableState, type WatchOptions, watchTable } from './watch.ts'
 
-type Change<V> = (value: V | undefined) => V | undefined | PromiseLike<V | undefined>
+type Change<V, Input> = (value: V | undefined) => Input | undefined | PromiseLike<Input | undefined>
 type UpdatedRow<V, K> = Pick<Row<V, K>, 'key' | 'value' | 'revision'>
 
 /**
- * A table with values of type `V` and keys of type `K`. Get one from {@link Client.table}.
+ * A table with values of type `V` and keys of type `K`. Writes take `Input`. Get one from {@link Client.table}.
  *
  * A call sees every write that was acknowledged before it, to any client. Of calls that are not awaited, a client's
  * unconditional puts and deletes take effect in call order, and so do its updates of one key. Others have no order.
@@ -48,7 +48,7 @@ type UpdatedRow<V, K> = Pick<Row<V, K>, 'key' | 'value' | 'revision'>
  * All methods can throw UNKNOWN_TOPIC and NOT_A_TABLE. Writes take effect once, however often they are retried; after
  * OUTCOME_UNKNOWN, or TIMEOUT with `details.outcome` set to `'unknown'`, they may or may not have.
  */
-export class Table<V = string, K = string> {
+export class Table<V = string, K = string, in Input = V> {
   readonly #context: TableContext<V, K>
 
   /** Use {@link Client.table} instead. */
@@ -103,7 +103,11 @@ export class Table<V = string, K = string> {
    * Creates or replaces a row, including its TTL or lease.
    * @throws CONFLICT if `ifRevision` does not match; LEASE_EXPIRED, LIMIT_EXCEEDED
    */
-  async put(key: K, value: V, options: PutOptions = {}): Promise<{ readonly revision: number }> {
+  async put(
+    key: K,
+    value: Input,
+    options: PutOptions = {},
+  ): Promise<{ readonly revision: number }> {
     checkOptions(putOptions, options)
     const write = putOf(encodeKey(key), this.#context.codec.encodeValue(value), options)
     return this.#write(key, write, options)
@@ -128,7 +132,7 @@ export class Table<V = string, K = string> {
    */
   async update(
     key: K,
-    change: Change<V>,
+    change: Change<V, Input>,
     options: UpdateOptions = {},
   ): Promise<UpdatedRow<V, K> | undefined> {
     checkOptions(updateOptions, options)
@@ -145,7 +149,7 @@ export class Table<V = string, K = string> {
 
   #update(
     key: Uint8Array,
-    change: Change<V>,
+    change: Change<V, Input>,
     options: UpdateOptions,
   ): Promise<UpdatedRow<V, K> | undefined> {
     const { name, codec, committer } = this.#context
@@ -165,7 +169,7 @@ export class Table<V = string, K = string> {
           return row as Row<V, K> | undefined
         }
         const revision = this.#revisionOf(await committer.commit(request, { signal }))
-        return { key: codec.decodeKey(key), value, revision }
+        return { key: codec.decodeKey(key), value: value as V, revision }
       },
     }))
   }
@@ -179,7 +183,7 @@ export class Table<V = string, K = string> {
   async lock<R>(
     key: K,
     work: (lock: Lock) => R | PromiseLike<R>,
-    options: LockOptions<V> = {},
+    options: LockOptions<Input> = {},
   ): Promise<R> {
     return new LockRequest(this.#context, key, work, options, lockOptions).run()
   }
@@ -188,7 +192,7 @@ export class Table<V = string, K = string> {
   async tryLock<R>(
     key: K,
     work: (lock: Lock) => R | PromiseLike<R>,
-    options: TryLockOptions<V> = {},
+    options: TryLockOptions<Input> = {},
   ): Promise<TryLockResult<R>> {
     return new LockRequest(this.#context, key, work, options, tryLockOptions).tryRun(options.signal)
   }
