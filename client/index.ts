@@ -93,9 +93,9 @@ export type { Ack, OutgoingRecord, SealMet, Ticket } from './base/records.ts'
 export type { OffsetSpec } from './base/start-position.ts'
 export {
   type PlainValue,
-  type StandardSchema,
   type Topic,
   type TopicCodec,
+  type TopicOrName,
   topic,
 } from './base/topic.ts'
 export { type Client, connect } from './client.ts'
@@ -132,6 +132,7 @@ export type {
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts'
 export type { ReadTopics } from './reader/read-topics.ts'
 export type { Reader } from './reader/reader.ts'
+export type { SchemaIssue, StandardSchema } from './schema/standard-schema.ts'
 export type { SqlProgress } from './sql/cursor.ts'
 export type { SqlBatch, SqlOptions, SqlQuery, SqlResult, SqlRow } from './sql/query.ts'
 export type { SqlValue } from './sql/values.ts'

@@ -1,10 +1,11 @@
 // Typed topics, and the conversion of values to and from bytes.
 //
 // An untyped topic stores strings and bytes as is and everything else as JSON. A codec is either a pair of functions or
-// a Standard Schema validator (zod, valibot, arktype), whose values are stored as JSON and validated on both write and
-// read.
+// a Standard Schema validator (zod, valibot, arktype), for which see schema/schema-codec.ts.
 
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
+import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
+import type { StandardSchema } from '../schema/standard-schema.ts'
 import { invalidRequest } from './failures.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
@@ -17,39 +18,47 @@ export interface TopicCodec<T> {
   readonly deserialize: (bytes: Uint8Array) => T
 }
 
-/** The subset of Standard Schema v1 that the SDK uses. Validators must be synchronous. */
-export interface StandardSchema<T> {
-  readonly '~standard': {
-    readonly version: 1
-    readonly vendor: string
-    readonly validate: (value: unknown) => unknown
-    readonly types?: { readonly input: unknown; readonly output: T } | undefined
-  }
-}
-
-/** A topic name together with the codec for its values. Create one with {@link topic}. */
-export interface Topic<T> extends TopicCodec<T> {
+/**
+ * A topic name together with the codec for its values. Reads return `T`, and writes take `Input`. Create one with
+ * {@link topic}.
+ */
+export interface Topic<T, Input = T>
+  extends Pick<TopicCodec<Input>, 'serialize'>,
+    Pick<TopicCodec<T>, 'deserialize'> {
   readonly name: string
 }
+
+/** A topic name, or a typed topic of which only the name is used. */
+export type TopicOrName = string | Topic<unknown, never>
 
 /** A value for an untyped topic. Strings and bytes (any buffer or view) are stored as is, anything else as JSON. */
 export type PlainValue = string | Uint8Array | object | number | boolean
 
 /**
- * Defines a typed topic, which producers, readers, consumers and queues accept in place of a name. It does not create
- * the topic on the broker.
+ * Defines a typed topic with a schema. Reads return the schema's output type. Writes take that too, and also the input
+ * type unless it is `unknown`, which would turn type checking off.
+ * @throws INVALID_TOPIC_NAME
+ */
+export function topic<T, Input>(
+  name: string,
+  schema: StandardSchema<T, Input>,
+): Topic<T, T | (unknown extends Input ? never : Input)>
+/**
+ * Defines a typed topic, which the SDK accepts in place of a name. It does not create the topic on the broker.
  * @param codec a Standard Schema validator or `{ serialize, deserialize }`. Default: JSON without validation.
  * @throws INVALID_TOPIC_NAME
  */
 export function topic<T = unknown>(
   name: string,
   codec?: TopicCodec<T> | StandardSchema<T>,
-): Topic<T> {
+): Topic<T>
+export function topic<T>(name: string, codec?: TopicCodec<T> | StandardSchema<T>): Topic<T> {
   checkTopicName(topicName(name))
-  if (codec === undefined) return { name, ...json(value => value as T) }
+  if (codec === undefined) return { name, serialize: stringifyStrict, deserialize: parseJson }
   if ('~standard' in codec) {
-    const { validate } = codec['~standard']
-    return { name, ...json(value => validated(name, validate(value)) as T) }
+    const deserialize = (bytes: Uint8Array): T => applySchema(name, codec, parseJson(bytes))
+    schemaDeserializers.add(deserialize)
+    return { name, serialize: value => serializeWithSchema(name, codec, value), deserialize }
   }
   const { serialize, deserialize } = codec
   if (typeof serialize !== 'function' || typeof deserialize !== 'function')
@@ -77,24 +86,14 @@ export function serializePlain(value: PlainValue | null | undefined): Uint8Array
   return bytesOf(value) ?? stringifyStrict(value)
 }
 
-function json<T>(check: (value: unknown) => T): TopicCodec<T> {
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  return {
-    serialize: value => stringifyStrict(check(value)),
-    deserialize: bytes => check(JSON.parse(decoder.decode(bytes))),
-  }
+/** True if reads of the topic return the output of a schema, which may differ from the value that was written. */
+export function hasSchema({ deserialize }: Topic<unknown, never>): boolean {
+  return schemaDeserializers.has(deserialize)
 }
 
-function validated(name: string, result: unknown): unknown {
-  if (result instanceof Promise) {
-    throw invalidRequest(`the schema of ${name} is asynchronous; use a synchronous one`)
-  }
-  const { issues, value } = result as { issues?: readonly { message: string }[]; value: unknown }
-  if (issues === undefined) return value
-  const what = issues.map(issue => issue.message).join('; ')
-  throw invalidRequest(`a value does not match the schema of ${name}: ${what}`, {
-    hint:
-      'values are validated on both write and read; if the schema transforms them, ' +
-      'pass { serialize, deserialize }',
-  })
+const schemaDeserializers = new WeakSet<object>()
+const decoder = new TextDecoder('utf-8', { fatal: true })
+
+function parseJson<T>(bytes: Uint8Array): T {
+  return JSON.parse(decoder.decode(bytes)) as T
 }
