@@ -93,7 +93,6 @@ export type { Ack, OutgoingRecord, SealMet, Ticket } from './base/records.ts'
 export type { OffsetSpec } from './base/start-position.ts'
 export {
   type PlainValue,
-  type StandardSchema,
   type Topic,
   type TopicCodec,
   type TopicOrName,
@@ -133,6 +132,7 @@ export type {
 export type { ReadBatch, ReadRecord } from './reader/read-record.ts'
 export type { ReadTopics } from './reader/read-topics.ts'
 export type { Reader } from './reader/reader.ts'
+export type { SchemaIssue, StandardSchema } from './schema/standard-schema.ts'
 export type { SqlProgress } from './sql/cursor.ts'
 export type { SqlBatch, SqlOptions, SqlQuery, SqlResult, SqlRow } from './sql/query.ts'
 export type { SqlValue } from './sql/values.ts'

@@ -1,10 +1,11 @@
 // Typed topics, and the conversion of values to and from bytes.
 //
 // An untyped topic stores strings and bytes as is and everything else as JSON. A codec is either a pair of functions or
-// a Standard Schema validator (zod, valibot, arktype), whose values are stored as JSON and validated on both write and
-// read.
+// a Standard Schema validator (zod, valibot, arktype), for which see schema/schema-codec.ts.
 
 import { checkTopicName, LogloomError } from '../../wire/index.ts'
+import { applySchema, serializeWithSchema } from '../schema/schema-codec.ts'
+import type { StandardSchema } from '../schema/standard-schema.ts'
 import { invalidRequest } from './failures.ts'
 import { bytesOf } from './plain-bytes.ts'
 import { stringifyStrict } from './stringify.ts'
@@ -15,16 +16,6 @@ export interface TopicCodec<T> {
   readonly serialize: (value: T) => Uint8Array | string
   /** `bytes` may be a view into a larger buffer, so copy it if you retain it. */
   readonly deserialize: (bytes: Uint8Array) => T
-}
-
-/** The subset of Standard Schema v1 that the SDK uses. Validators must be synchronous. */
-export interface StandardSchema<T, Input = unknown> {
-  readonly '~standard': {
-    readonly version: 1
-    readonly vendor: string
-    readonly validate: (value: unknown) => unknown
-    readonly types?: { readonly input: Input; readonly output: T } | undefined
-  }
 }
 
 /**
@@ -63,10 +54,11 @@ export function topic<T = unknown>(
 ): Topic<T>
 export function topic<T>(name: string, codec?: TopicCodec<T> | StandardSchema<T>): Topic<T> {
   checkTopicName(topicName(name))
-  if (codec === undefined) return { name, ...json(value => value as T) }
+  if (codec === undefined) return { name, serialize: stringifyStrict, deserialize: parseJson }
   if ('~standard' in codec) {
-    const { validate } = codec['~standard']
-    return { name, ...json(value => validated(name, validate(value)) as T) }
+    const deserialize = (bytes: Uint8Array): T => applySchema(name, codec, parseJson(bytes))
+    schemaDeserializers.add(deserialize)
+    return { name, serialize: value => serializeWithSchema(name, codec, value), deserialize }
   }
   const { serialize, deserialize } = codec
   if (typeof serialize !== 'function' || typeof deserialize !== 'function')
@@ -94,24 +86,14 @@ export function serializePlain(value: PlainValue | null | undefined): Uint8Array
   return bytesOf(value) ?? stringifyStrict(value)
 }
 
-function json<T>(check: (value: unknown) => T): TopicCodec<T> {
-  const decoder = new TextDecoder('utf-8', { fatal: true })
-  return {
-    serialize: value => stringifyStrict(check(value)),
-    deserialize: bytes => check(JSON.parse(decoder.decode(bytes))),
-  }
+/** True if reads of the topic return the output of a schema, which may differ from the value that was written. */
+export function hasSchema({ deserialize }: Topic<unknown, never>): boolean {
+  return schemaDeserializers.has(deserialize)
 }
 
-function validated(name: string, result: unknown): unknown {
-  if (result instanceof Promise) {
-    throw invalidRequest(`the schema of ${name} is asynchronous; use a synchronous one`)
-  }
-  const { issues, value } = result as { issues?: readonly { message: string }[]; value: unknown }
-  if (issues === undefined) return value
-  const what = issues.map(issue => issue.message).join('; ')
-  throw invalidRequest(`a value does not match the schema of ${name}: ${what}`, {
-    hint:
-      'values are validated on both write and read; if the schema transforms them, ' +
-      'pass { serialize, deserialize }',
-  })
+const schemaDeserializers = new WeakSet<object>()
+const decoder = new TextDecoder('utf-8', { fatal: true })
+
+function parseJson<T>(bytes: Uint8Array): T {
+  return JSON.parse(decoder.decode(bytes)) as T
 }

@@ -74,8 +74,24 @@ export function decodeUtf8(bytes: Uint8Array): string | undefined {
 
 export function undecodable(at: PartitionOffset, cause: unknown, hint: string): LogloomError {
   const { topic, partition, offset } = at
-  const message = `the value of ${topic}-${partition}@${offset} cannot be decoded`
-  return new LogloomError('INVALID_REQUEST', message, { topic, partition, offset }, { cause, hint })
+  return decodingError(`${topic}-${partition}@${offset}`, { topic, partition, offset }, cause, hint)
+}
+
+/** The error for the value of a record or row. It includes the fields that a schema has rejected. */
+export function decodingError(
+  source: string,
+  details: object,
+  cause: unknown,
+  hint: string,
+): LogloomError {
+  const rejection = cause instanceof LogloomError && 'issues' in cause.details ? cause : undefined
+  const message = `the value of ${source} cannot be decoded${rejection ? `: ${rejection.message}` : ''}`
+  return new LogloomError(
+    'INVALID_REQUEST',
+    message,
+    { ...rejection?.details, ...details },
+    { cause, hint },
+  )
 }
 
 const unchanged = (bytes: Uint8Array): Uint8Array => bytes

@@ -8,9 +8,9 @@ import { tableLimits } from '../../wire/tables.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { bytesOf } from '../base/plain-bytes.ts'
 import { stringifyStrict } from '../base/stringify.ts'
-import { type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
+import { hasSchema, type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
-import { type DecodeOptions, type Decoder, decoderOf } from '../reader/decoder.ts'
+import { type DecodeOptions, type Decoder, decoderOf, decodingError } from '../reader/decoder.ts'
 
 /** A row of a table. */
 export interface Row<V, K = string> {
@@ -70,10 +70,12 @@ export class RowCodec<V, K> {
   readonly #table: string
   readonly #decoder: Decoder
   readonly #serialize: (value: V) => unknown
+  readonly #hasSchema: boolean
 
   constructor(table: string | Topic<V>, options: DecodeOptions) {
     this.#table = topicName(table)
     this.#decoder = decoderOf(table, options)
+    this.#hasSchema = options.as === undefined && typeof table !== 'string' && hasSchema(table)
     if (options.as === 'json') this.#serialize = stringifyStrict
     else if (options.as === undefined && typeof table !== 'string')
       this.#serialize = value => table.serialize(value)
@@ -93,6 +95,11 @@ export class RowCodec<V, K> {
     return bytes
   }
 
+  /** The value of a row that was written as `value` and encoded as `bytes`. A schema may have transformed it. */
+  writtenValue(value: unknown, bytes: Uint8Array): V {
+    return (this.#hasSchema ? this.#decoder.value(bytes) : value) as V
+  }
+
   decodeKey(key: Uint8Array): K {
     return this.#decoder.key(new Uint8Array(key)) as K
   }
@@ -106,10 +113,8 @@ export class RowCodec<V, K> {
       return { ...row, key, value: this.#decoder.value(new Uint8Array(row.value)) as V }
     } catch (cause) {
       const shown = quoteKey(row.key)
-      throw invalidRequest(`the value of key ${shown} in table ${this.#table} cannot be decoded`, {
-        cause,
-        hint: "overwrite or delete the row, or read it with as: 'bytes'",
-      })
+      const hint = "overwrite or delete the row, or read it with as: 'bytes'"
+      throw decodingError(`key ${shown} in table ${this.#table}`, {}, cause, hint)
     }
   }
 }

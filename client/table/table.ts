@@ -158,18 +158,19 @@ export class Table<V = string, K = string, in Input = V> {
       work: async () => {
         const row = await attempt.get(this.#context, key)
         const value = await change(row?.value)
-        if (value !== undefined)
-          attempt.view(name).write(putOf(key, codec.encodeValue(value), options))
-        return { row, value }
+        if (value === undefined) return { row, written: undefined }
+        const bytes = codec.encodeValue(value)
+        attempt.view(name).write(putOf(key, bytes, options))
+        return { row, written: { value: codec.writtenValue(value, bytes) } }
       },
-      commit: async ({ row, value }) => {
+      commit: async ({ row, written }) => {
         const request = attempt.end() as CommitRequest
-        if (value === undefined) {
+        if (written === undefined) {
           await committer.validate(request, signal)
           return row as Row<V, K> | undefined
         }
         const revision = this.#revisionOf(await committer.commit(request, { signal }))
-        return { key: codec.decodeKey(key), value: value as V, revision }
+        return { key: codec.decodeKey(key), value: written.value, revision }
       },
     }))
   }

@@ -3,7 +3,13 @@
 import * as v from 'valibot'
 import { expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { type Client, type Table, type Topic, type TopicCodec, topic } from '../../client/index.ts'
+import {
+  type Client,
+  type Table,
+  type Topic,
+  type TopicCodec,
+  topic,
+} from '../../../client/index.ts'
 
 const schema = z.object({ id: z.string().default('a'), size: z.string().transform(Number) })
 type Order = z.output<typeof schema>

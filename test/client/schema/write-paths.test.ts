@@ -1,0 +1,68 @@
+// Each way to write to a topic with a schema, against a broker.
+
+import { expect, it } from 'vitest'
+import { z } from 'zod'
+import { type Client, type Topic, topic } from '../../../client/index.ts'
+import { useMemoryBroker } from '../memory-broker.ts'
+
+const { client: connect } = useMemoryBroker()
+
+const schema = z.object({ cents: z.number().transform(x => x * 100), note: z.any().optional() })
+type Write = (
+  client: Client,
+  to: Topic<unknown, z.input<typeof schema>>,
+  value: z.input<typeof schema>,
+) => Promise<unknown>
+const orders = topic('orders', schema)
+
+const recordWrites: Readonly<Record<string, Write>> = {
+  send: (client, to, value) => client.producer().send(to, { value }),
+  enqueue: (client, to, value) =>
+    client.producer({ onRejected: () => {} }).enqueue(to, { value }).acked,
+  sendBatch: (client, to, value) => client.producer().sendBatch([{ topic: to, value }]),
+  'atomic sendBatch': (client, to, value) =>
+    client.producer().sendBatch([{ topic: to, value }], { atomic: true }),
+  'tx.send': (client, to, value) => client.transaction(tx => tx.send(to, { value })),
+}
+const rowWrites: Readonly<Record<string, Write>> = {
+  'table.put': (client, to, value) => client.table(to).put('k', value),
+  'table.update': (client, to, value) => client.table(to).update('k', () => value),
+  'tx.put': (client, to, value) => client.transaction(tx => tx.put(client.table(to), 'k', value)),
+}
+
+it.each(Object.entries({ ...recordWrites, ...rowWrites }))(
+  '%s transforms once, or names the field',
+  async (name, write) => {
+    const client = await connect()
+    if (name in rowWrites) await client.admin().createTable('orders')
+    await write(client, orders, { cents: 5 })
+    await expect(write(client, orders, { cents: 5, note: new Date() })).rejects.toMatchObject({
+      code: 'INVALID_REQUEST',
+      details: { field: 'value.note' },
+    })
+    const values: unknown[] = []
+    for await (const { value } of client.read(orders, { from: 'beginning', until: 'end' }))
+      values.push(value)
+    expect(values).toEqual([{ cents: 500 }])
+  },
+)
+
+it('table.update returns the validated value', async () => {
+  const client = await connect()
+  await client.admin().createTable('orders')
+  expect((await client.table(orders).update('k', () => ({ cents: 5 })))?.value).toEqual({
+    cents: 500,
+  })
+})
+
+it('a read names the field that the schema rejects', async () => {
+  const client = await connect()
+  await client.admin().createTable('orders')
+  await client.table('orders').put('k', '{}')
+  const error = {
+    message: expect.stringContaining('value.cents'),
+    details: { issues: [{ path: ['cents'] }] },
+  }
+  await expect(client.table(orders).get('k')).rejects.toMatchObject(error)
+  await expect(client.read(orders, { from: 0 }).batches().next()).rejects.toMatchObject(error)
+})
