@@ -1,7 +1,8 @@
 // Caches each topic's partition count and maximum batch size.
 //
 // Concurrent lookups of a topic share one request. For producers, a missing topic is auto-created if the broker allows
-// it; otherwise they get UNKNOWN_TOPIC. An entry is dropped when an error shows that it is stale.
+// it; otherwise they get UNKNOWN_TOPIC. An entry is dropped when an error shows that it is stale. Only the
+// latest entries that no producer retains are kept.
 
 import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
@@ -9,15 +10,34 @@ import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
 import { epochsOf, isPartitionCount, partitionCount } from './validate-response.ts'
 
+const unretainedTopicsMax = 256
+
 export class MetadataCache {
   readonly #connection: Connection
   readonly #counts = new Map<string, number>()
   /** The largest batch that each topic accepts, if the broker reported it. */
   readonly #bytesMax = new Map<string, number>()
   readonly #pending = new Map<string, Promise<number>>()
+  /** The number of producers that have a route for each topic. */
+  readonly #retained = new Map<string, number>()
+  /** The other topics that may have an entry, oldest first. */
+  readonly #unretained = new Set<string>()
 
   constructor(connection: Connection) {
     this.#connection = connection
+  }
+
+  /** Keeps the topic's entry from being evicted until a matching {@link release}. */
+  retain(topic: string): void {
+    this.#retained.set(topic, (this.#retained.get(topic) ?? 0) + 1)
+    this.#unretained.delete(topic)
+  }
+
+  release(topic: string): void {
+    const count = (this.#retained.get(topic) ?? 0) - 1
+    if (count > 0) this.#retained.set(topic, count)
+    else this.#retained.delete(topic)
+    this.#trackForEviction(topic)
   }
 
   /** The number of partitions, if known. */
@@ -92,7 +112,7 @@ export class MetadataCache {
     const response = await this.#connection.call('describeTopic', fields, o)
     const partitions = partitionCount(response)
     // The response may be stale, and a partition count never decreases.
-    if (partitions > (this.#counts.get(topic) ?? 0)) this.#counts.set(topic, partitions)
+    if (partitions > (this.#counts.get(topic) ?? 0)) this.#setCount(topic, partitions)
     return epochsOf(response) ?? [{ partitions, lsn: 0, ends: [] }]
   }
 
@@ -100,7 +120,7 @@ export class MetadataCache {
   updateFromError(topic: string, error: LogloomError): void {
     const { partitions } = error.details
     if (error.code === 'STALE_PARTITIONS' && isPartitionCount(partitions))
-      this.#counts.set(topic, partitions)
+      this.#setCount(topic, partitions)
     if (error.code === 'UNKNOWN_TOPIC' || error.code === 'UNKNOWN_PARTITION') {
       this.#counts.delete(topic)
       this.#bytesMax.delete(topic)
@@ -112,7 +132,7 @@ export class MetadataCache {
 
   #store(topic: string, response: Frame): number {
     const partitions = partitionCount(response)
-    this.#counts.set(topic, partitions)
+    this.#setCount(topic, partitions)
     this.#setBytesMax(topic, messageBytesOf(response))
     return partitions
   }
@@ -120,6 +140,22 @@ export class MetadataCache {
   #setBytesMax(topic: string, bytes: unknown): void {
     const bytesMax = Number(bytes ?? Number.NaN)
     if (bytesMax > 0) this.#bytesMax.set(topic, bytesMax)
+    this.#trackForEviction(topic)
+  }
+
+  #setCount(topic: string, partitions: number): void {
+    this.#counts.set(topic, partitions)
+    this.#trackForEviction(topic)
+  }
+
+  #trackForEviction(topic: string): void {
+    if (!this.#retained.has(topic)) this.#unretained.add(topic)
+    for (const oldest of this.#unretained) {
+      if (this.#unretained.size <= unretainedTopicsMax) return
+      this.#unretained.delete(oldest)
+      this.#counts.delete(oldest)
+      this.#bytesMax.delete(oldest)
+    }
   }
 
   async #describeOrCreate(topic: string, o: CallOptions): Promise<Frame> {

@@ -35,6 +35,11 @@ export class ProducerIdSource {
     return this.#shared
   }
 
+  /** Makes {@link shared} request a new ID. Lanes that already have the old one keep it. */
+  rotate(): void {
+    this.#shared = undefined
+  }
+
   /** A new ID for one lane. */
   async fresh(): Promise<ProducerId> {
     const fields = withoutUndefined({ transactionalId: this.#transactionalId })

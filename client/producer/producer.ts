@@ -57,6 +57,7 @@ import {
 import { type Publisher, PublishMerger } from './publish-merger.ts'
 import { copyInput, recordInput } from './record-input.ts'
 import { decodeRecalled, recallStaleBatches, repartition } from './repartition.ts'
+import { RouteCache, type RouteCacheOwner } from './route-cache.ts'
 import { SendWindow } from './send-window.ts'
 import { TopicRoute } from './topic-route.ts'
 import { WaitingRecord } from './waiting-record.ts'
@@ -77,7 +78,7 @@ export class Producer {
   readonly #window: SendWindow
   readonly #linger: Linger
   readonly #sender: ProduceSender
-  readonly #routes = new Map<string, TopicRoute>()
+  readonly #routes: RouteCache
   readonly #unsettled = new BatchSet()
   readonly #owner: PartitionLaneOwner
   readonly #stopListening: () => void
@@ -114,6 +115,7 @@ export class Producer {
     this.#ids = this.#settings.idempotent
       ? new ProducerIdSource(connection, options.transactionalId)
       : undefined
+    this.#routes = new RouteCache(clock, this.#routeOwner(options.transactionalId !== undefined))
     this.#window = new SendWindow(maxInflightBytes, maxBlockMs, clock, () =>
       this.#releaseIfStalled(),
     )
@@ -352,7 +354,7 @@ export class Producer {
     // Copy, because the bytes will be stamped and the caller could modify them before they are sent.
     const bytes = new Uint8Array(batch)
     const outcome = await this.#window.admit(() => {
-      return this.#lane(this.#route(topic), partition).addEncoded(bytes, count).outcome
+      return this.#lane(this.#routes.use(topic), partition).addEncoded(bytes, count).outcome
     }, options.signal)
     const ticket = new PendingTicket()
     ticket.bind(outcome, 0)
@@ -430,30 +432,38 @@ export class Producer {
       'publish',
     )
     this.#merger ??= new PublishMerger(this.#commands, this.#connection)
-    return publishAtomically(
-      {
-        connection: this.#connection,
-        metadata: this.#metadata,
-        merger: wrap(this.#merger),
-        window: this.#window,
-        acks: acks === 0 ? 1 : acks,
-        codec,
-        deliveryTimeoutMs,
-        waits: this.#waits,
-        route: name => this.#route(name),
-      },
-      list.map(entry => {
-        const { topic, partition } = entry
-        const input = recordInput(topic as Topic<unknown>, recordOf(entry))
-        const headers = headersOf(input.headers)
-        return {
-          topic: topicName(topic),
-          partition,
-          record: { ...input, ...(headers && { headers }) },
-        }
-      }),
-      o,
-    )
+    const entries = list.map(entry => {
+      const { topic, partition } = entry
+      const input = recordInput(topic as Topic<unknown>, recordOf(entry))
+      const headers = headersOf(input.headers)
+      return {
+        topic: topicName(topic),
+        partition,
+        record: { ...input, ...(headers && { headers }) },
+      }
+    })
+    // The routes keep the partition counts in the cache, from which a retry partitions the records again.
+    const routes = entries.map(({ topic }) => this.#routes.use(topic))
+    for (const route of routes) route.atomicRecords++
+    try {
+      return await publishAtomically(
+        {
+          connection: this.#connection,
+          metadata: this.#metadata,
+          merger: wrap(this.#merger),
+          window: this.#window,
+          acks: acks === 0 ? 1 : acks,
+          codec,
+          deliveryTimeoutMs,
+          waits: this.#waits,
+          route: name => this.#routes.use(name),
+        },
+        entries,
+        o,
+      )
+    } finally {
+      for (const route of routes) route.atomicRecords--
+    }
   }
 
   async #drain(): Promise<void> {
@@ -469,10 +479,12 @@ export class Producer {
     for (const lane of this.#lanes()) lane.closeOpen()
     this.#linger.stop()
     this.#cancelSweep?.()
+    this.#routes.close()
     this.#window.close(error)
     for (const route of this.#routes.values()) {
       this.#rejectPending(route, error)
       route.progress.notify()
+      this.#metadata.release(route.name)
     }
     for (const lane of this.#lanes()) lane.lane.close(error)
     this.#commands?.close(error)
@@ -486,7 +498,7 @@ export class Producer {
     ticket: PendingTicket,
     overhead: number,
   ): void {
-    const route = this.#route(topic)
+    const route = this.#routes.use(topic)
     const { partition } = o
     const expectOffset = o.expect?.offset
     const waits = route.pending.length > 0 || route.loading !== undefined
@@ -631,14 +643,21 @@ export class Producer {
     route.dequeued(pending)
   }
 
-  #route(name: string): TopicRoute {
-    let route = this.#routes.get(name)
-    if (!route) {
-      checkTopicName(name)
-      route = new TopicRoute(name, this.#settings.partitioner, this.#connection.clock.random())
-      this.#routes.set(name, route)
+  #routeOwner(isTransactional: boolean): RouteCacheOwner {
+    return {
+      create: name => {
+        checkTopicName(name)
+        if (!this.#closedBy) this.#metadata.retain(name)
+        return new TopicRoute(name, this.#settings.partitioner, this.#connection.clock.random())
+      },
+      // With a transactional ID, a new producer ID would fence this producer's other lanes, or its successor.
+      canEvict: route => !isTransactional || route.lanes.length === 0,
+      onEvicted: route => {
+        // A new lane starts at sequence 0. With the old ID, the broker would take its first batch for a duplicate.
+        if (route.lanes.length > 0) this.#ids?.rotate()
+        this.#metadata.release(route.name)
+      },
     }
-    return route
   }
 
   #lane(route: TopicRoute, partition: number): PartitionLane {
@@ -708,7 +727,7 @@ export class Producer {
       tooLarge: ({ route: { topic } }, error) => this.#metadata.updateFromError(topic, error),
       recalled: ({ route: { topic } }, error) => {
         this.#metadata.updateFromError(topic, error)
-        const route = this.#route(topic)
+        const route = this.#routes.use(topic)
         const partitions = this.#metadata.partitions(topic)
         // Recall immediately, so that later records cannot overtake these.
         if (partitions !== undefined) recallStaleBatches(route.lanes, partitions)

@@ -38,6 +38,8 @@ export class TopicRoute {
   partitionCount: number | undefined
   /** True once a batch has been acknowledged. */
   hasAck = false
+  /** The number of records in atomic batches that have not settled. */
+  atomicRecords = 0
   /** Notified when a batch settles or is recalled, and on close. */
   readonly progress = new Notifier()
   readonly #partitioner: Partitioner | undefined
@@ -53,6 +55,14 @@ export class TopicRoute {
   /** True if records are waiting for the partition count or for repartitioning. */
   get hasWaiting(): boolean {
     return this.pending.length > 0 || this.lanes.some(lane => (lane?.recalled.length ?? 0) > 0)
+  }
+
+  /** True if every record for the topic has settled. */
+  get isIdle(): boolean {
+    if (this.loading !== undefined || this.atomicRecords > 0 || this.hasWaiting) return false
+    return this.lanes.every(
+      lane => lane === undefined || (lane.open === undefined && lane.lane.idle),
+    )
   }
 
   /** Resolves once the currently pending records have been batched or rejected. */
