@@ -39,6 +39,7 @@ import type {
   ClientQuotaListing,
   Quota,
   QuotaEntity,
+  ScopeGrant,
   ScramCredential,
   TokenListing,
 } from '../../wire/responses/security.ts'
@@ -56,6 +57,13 @@ import { checkOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Lsn, Offset } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
+import {
+  isTypedTopic,
+  type TopicOrName,
+  unwrapTopic,
+  unwrapTopicField,
+  type WithTypedTopic,
+} from '../base/topic.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { CommandLane } from '../producer/command-lane.ts'
@@ -103,20 +111,25 @@ export class Admin {
    * @throws TOPIC_EXISTS unless `ifNotExists` is set; INVALID_TOPIC_NAME, INVALID_PARTITIONS, INVALID_CONFIG
    */
   async createTopic(
-    topic: string | NewTopic,
+    topic: TopicOrName | WithTypedTopic<NewTopic, 'topic'>,
     options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean } = {},
   ): Promise<CreatedTopic> {
-    if (typeof topic !== 'string') checkOptions(newTopicFields, topic)
-    const spec: NewTopic = typeof topic === 'string' ? { topic } : topic
+    const spec: WithTypedTopic<NewTopic, 'topic'> =
+      typeof topic === 'string' || isTypedTopic(topic) ? { topic } : topic
+    checkOptions(newTopicFields, spec)
     const { partitions = options.partitions, config = options.config } = spec
     const ifNotExists = options.ifNotExists ?? false
-    const fields = { topic: spec.topic, ifNotExists, ...withoutUndefined({ partitions, config }) }
+    const fields = {
+      topic: unwrapTopic(spec.topic),
+      ifNotExists,
+      ...withoutUndefined({ partitions, config }),
+    }
     return this.#mutate('createTopic', fields, options)
   }
 
   /** Creates topics in order and stops at the first error. Topics created before the error remain. */
   async createTopics(
-    topics: readonly (string | NewTopic)[],
+    topics: readonly (TopicOrName | WithTypedTopic<NewTopic, 'topic'>)[],
     options: AdminOptions & TopicSettings & { readonly ifNotExists?: boolean } = {},
   ): Promise<readonly CreatedTopic[]> {
     if (!Array.isArray(topics))
@@ -131,11 +144,11 @@ export class Admin {
    * @throws TOPIC_EXISTS unless `ifNotExists` is set; NOT_A_TABLE if a plain topic has the name; INVALID_CONFIG
    */
   createTable(
-    table: string,
+    table: TopicOrName,
     options: AdminOptions & Pick<TopicSettings, 'config'> & { readonly ifNotExists?: boolean } = {},
   ): Promise<CreatedTable> {
     const { config, ifNotExists = false } = options
-    const fields = { table, ifNotExists, ...withoutUndefined({ config }) }
+    const fields = { table: unwrapTopic(table), ifNotExists, ...withoutUndefined({ config }) }
     return this.#mutate('createTable', fields, options).catch(explainUnknownOp)
   }
 
@@ -146,10 +159,10 @@ export class Admin {
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */
   deleteTopic(
-    topic: string,
+    topic: TopicOrName,
     options: AdminOptions = {},
   ): Promise<{ readonly topic: string; readonly topicId: number }> {
-    return this.#mutate('deleteTopic', { topic }, options)
+    return this.#mutate('deleteTopic', { topic: unwrapTopic(topic) }, options)
   }
 
   /**
@@ -158,12 +171,16 @@ export class Admin {
    * @throws UNKNOWN_TOPIC, INVALID_CONFIG
    */
   alterTopic(
-    topic: string,
+    topic: TopicOrName,
     config: Readonly<Record<string, string>>,
     options: AdminOptions & { readonly unset?: readonly string[] } = {},
   ): Promise<AlteredTopic> {
     const { unset } = options
-    return this.#mutate('alterTopic', { topic, config, ...(unset && { unset }) }, options)
+    return this.#mutate(
+      'alterTopic',
+      { topic: unwrapTopic(topic), config, ...(unset && { unset }) },
+      options,
+    )
   }
 
   /**
@@ -172,12 +189,12 @@ export class Admin {
    * @throws UNKNOWN_TOPIC, LIMIT_EXCEEDED, INVALID_CONFIG; INVALID_PARTITIONS unless the count increases
    */
   createPartitions(
-    topic: string,
+    topic: TopicOrName,
     partitions: number,
     options: AdminOptions & { readonly config?: Readonly<Record<string, string>> } = {},
   ): Promise<AlteredTopic & { readonly partitions: number }> {
     const { config } = options
-    const fields = { topic, partitions, ...(config && { config }) }
+    const fields = { topic: unwrapTopic(topic), partitions, ...(config && { config }) }
     return this.#mutate('alterTopic', fields, options).then(altered => ({ partitions, ...altered }))
   }
 
@@ -187,8 +204,8 @@ export class Admin {
   }
 
   /** Returns a topic's configuration and each partition's offsets. @throws UNKNOWN_TOPIC */
-  describeTopic(topic: string, options: AdminOptions = {}): Promise<TopicDescription> {
-    return this.#query('describeTopic', { topic }, options)
+  describeTopic(topic: TopicOrName, options: AdminOptions = {}): Promise<TopicDescription> {
+    return this.#query('describeTopic', { topic: unwrapTopic(topic) }, options)
   }
 
   /**
@@ -196,12 +213,16 @@ export class Admin {
    * @throws UNKNOWN_TOPIC, OFFSET_OUT_OF_RANGE, OFFSET_TRIMMED
    */
   async listOffsets(
-    topic: string,
+    topic: TopicOrName,
     at: OffsetSpec,
     options: AdminOptions & { partition?: number; asOf?: number } = {},
   ): Promise<readonly { readonly partition: number; readonly offset: Offset }[]> {
     const { partition, asOf } = options
-    const fields = { topic, at: toWirePosition('at', at), ...withoutUndefined({ partition, asOf }) }
+    const fields = {
+      topic: unwrapTopic(topic),
+      at: toWirePosition('at', at),
+      ...withoutUndefined({ partition, asOf }),
+    }
     return this.#list('listOffsets', 'offsets', fields, options)
   }
 
@@ -210,8 +231,8 @@ export class Admin {
    * that were committed when it began, and continues across reconnects. To cancel it, stop iterating or abort it.
    * @throws UNKNOWN_TOPIC, UNKNOWN_PARTITION, INVALID_REQUEST
    */
-  searchRecords(topic: string, options: SearchOptions = {}): AsyncGenerator<SearchPage, void> {
-    return searchRecords(this.#calls, topic, options)
+  searchRecords(topic: TopicOrName, options: SearchOptions = {}): AsyncGenerator<SearchPage, void> {
+    return searchRecords(this.#calls, unwrapTopic(topic), options)
   }
 
   /** Returns the shared log's chain of segments, with its tail and trim point. */
@@ -265,12 +286,12 @@ export class Admin {
    * @throws OFFSET_OUT_OF_RANGE if `before` is past the end; POLICY_VIOLATION if the cleanup policy is only `compact`
    */
   async deleteRecords(
-    topic: string,
+    topic: TopicOrName,
     partition: number,
     before: number,
     options: AdminOptions = {},
   ): Promise<{ readonly partition: number; readonly startOffset: number }> {
-    return this.#query('deleteRecords', { topic, partition, before }, options)
+    return this.#query('deleteRecords', { topic: unwrapTopic(topic), partition, before }, options)
   }
 
   /**
@@ -279,9 +300,14 @@ export class Admin {
    * @throws UNKNOWN_TOPIC
    */
   listGroups(
-    options: AdminOptions & { readonly topic?: string } = {},
+    options: AdminOptions & { readonly topic?: TopicOrName } = {},
   ): Promise<readonly GroupListing[]> {
-    return this.#list('listGroups', 'groups', withoutUndefined({ topic: options.topic }), options)
+    return this.#list(
+      'listGroups',
+      'groups',
+      withoutUndefined({ topic: unwrapTopic(options.topic) }),
+      options,
+    )
   }
 
   /** Describes a consumer group. @throws UNKNOWN_GROUP, INCONSISTENT_GROUP_PROTOCOL */
@@ -321,10 +347,12 @@ export class Admin {
    */
   async resetOffsets(
     group: string,
-    options: ResetOffsetsOptions & AdminOptions,
+    options: Omit<ResetOffsetsOptions, 'topics'> &
+      AdminOptions & { readonly topics?: readonly TopicOrName[] },
   ): Promise<{ readonly offsets: readonly OffsetReset[] }> {
     checkOptions(resetFields, options)
-    const { to, topics, partitions, dryRun, ...o } = options
+    const { to, topics: given, partitions, dryRun, ...o } = options
+    const topics = given && unwrapEach(given, unwrapTopic<string>)
     if (partitions !== undefined && topics === undefined)
       throw invalidRequest('resetOffsets requires topics when partitions is given', {
         field: 'topics',
@@ -471,11 +499,16 @@ export class Admin {
    * @throws LIMIT_EXCEEDED; AUTHORIZATION_FAILED if `grants` exceed the scope of this client's own token
    */
   async mintToken(
-    token: NewScopedToken,
+    token: Omit<NewScopedToken, 'grants'> & {
+      readonly grants: readonly WithTypedTopic<ScopeGrant, 'name'>[]
+    },
     options: AdminOptions = {},
   ): Promise<{ readonly token: string; readonly expiresAt: number }> {
     checkOptions(newScopedTokenFields, token)
-    const { grants, ttlMs } = token
+    const { ttlMs } = token
+    const grants = unwrapEach(token.grants, grant =>
+      unwrapTopicField<ScopeGrant, 'name'>(grant, 'name'),
+    )
     return this.#query('mintToken', ttlMs === undefined ? { grants } : { grants, ttlMs }, options)
   }
 
@@ -485,25 +518,29 @@ export class Admin {
    * @throws LIMIT_EXCEEDED
    */
   createAcls(
-    bindings: readonly NewAclBinding[],
+    bindings: readonly WithTypedTopic<NewAclBinding, 'name'>[],
     options: AdminOptions = {},
   ): Promise<{ readonly created: number }> {
-    return createAcls(this.#calls, bindings, options)
+    const named = unwrapEach(bindings, binding =>
+      unwrapTopicField<NewAclBinding, 'name'>(binding, 'name'),
+    )
+    return createAcls(this.#calls, named, options)
   }
 
   /** Deletes and returns the bindings that match the filter. With `dryRun`, it only returns them. */
   deleteAcls(
-    filter: AclFilter,
+    filter: WithTypedTopic<AclFilter, 'name'>,
     options: AdminOptions & { readonly dryRun?: boolean } = {},
   ): Promise<readonly AclBinding[]> {
-    return deleteAcls(this.#calls, filter, options)
+    return deleteAcls(this.#calls, unwrapTopicField<AclFilter, 'name'>(filter, 'name'), options)
   }
 
   /** Lists the ACL bindings that match `filter`, or all of them. */
   async listAcls(
-    options: AdminOptions & { readonly filter?: AclFilter } = {},
+    options: AdminOptions & { readonly filter?: WithTypedTopic<AclFilter, 'name'> } = {},
   ): Promise<readonly AclBinding[]> {
-    const { filter, ...rest } = options
+    const { filter: given, ...rest } = options
+    const filter = given && unwrapTopicField<AclFilter, 'name'>(given, 'name')
     return this.#list('listAcls', 'bindings', withoutUndefined({ filter }), rest)
   }
 
@@ -614,12 +651,12 @@ export class Admin {
    * @throws INVALID_CONFIG if the broker has no registry, also for an empty list
    */
   decodeRecords(
-    topic: string,
+    topic: TopicOrName,
     records: readonly EncodedRecord[],
     options: AdminOptions = {},
   ): Promise<readonly DecodedFields[]> {
     return decodeRecords(records, this.#connection.link?.limits.writeFrameBytesMax, rows =>
-      this.#list('decodeRecords', 'results', { topic, records: rows }, options),
+      this.#list('decodeRecords', 'results', { topic: unwrapTopic(topic), records: rows }, options),
     )
   }
 
@@ -686,6 +723,11 @@ export class Admin {
       throw new LogloomError('OUTCOME_UNKNOWN', message, {}, { cause, hint })
     }
   }
+}
+
+/** Maps a list. Anything else is left for the broker to reject. */
+function unwrapEach<T, R>(list: readonly T[], unwrap: (item: T) => R): readonly R[] {
+  return Array.isArray(list) ? list.map(unwrap) : (list as unknown as readonly R[])
 }
 
 function withoutId(response: Frame): unknown {

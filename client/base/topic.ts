@@ -31,6 +31,11 @@ export interface Topic<T, Input = T>
 /** A topic name, or a typed topic of which only the name is used. */
 export type TopicOrName = string | Topic<unknown, never>
 
+/** `T`, whose field `K` may be a typed topic instead of a name. */
+export type WithTypedTopic<T, K extends keyof T> = {
+  readonly [P in keyof T]: P extends K ? T[P] | Topic<unknown, never> : T[P]
+}
+
 /** A value for an untyped topic. Strings and bytes (any buffer or view) are stored as is, anything else as JSON. */
 export type PlainValue = string | Uint8Array | object | number | boolean
 
@@ -77,6 +82,21 @@ export function topicName(topic: string | { readonly name: string }): string {
     { field: 'topic' },
     { hint: "pass the topic first: send('orders', { value }), read('orders')" },
   )
+}
+
+export function isTypedTopic(given: unknown): given is Topic<unknown, never> {
+  return typeof (given as Partial<Topic<unknown>> | null | undefined)?.deserialize === 'function'
+}
+
+/** Replaces a typed topic with its name. Anything else is left for the caller or the broker to validate. */
+export function unwrapTopic<T>(given: T | Topic<unknown, never>): T | string {
+  return isTypedTopic(given) ? given.name : given
+}
+
+/** A copy of `fields` in which a typed topic at `key` is replaced with its name. */
+export function unwrapTopicField<T, K extends keyof T>(fields: WithTypedTopic<T, K>, key: K): T {
+  const given: unknown = (fields as T | undefined)?.[key]
+  return (isTypedTopic(given) ? { ...fields, [key]: given.name } : fields) as T
 }
 
 /** Serializes a value for an untyped topic. `null` and `undefined` mark a tombstone. */

@@ -3,7 +3,7 @@
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
-import { topicName } from '../base/topic.ts'
+import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
@@ -53,7 +53,7 @@ export interface ConsumerOptions extends DecodeOptions {
    * What to do with a value that cannot be decoded. With `{ deadLetter }`, the record is copied unchanged to that topic
    * and counts as processed. Default: the `deadLetter` option of {@link Consumer.run} if set, otherwise `error`.
    */
-  readonly onInvalid?: OnInvalid | { readonly deadLetter: string }
+  readonly onInvalid?: OnInvalid | { readonly deadLetter: TopicOrName }
   /** What to do with a corrupt batch. Default: `error`. */
   readonly onCorrupt?: 'error' | 'skip'
   /** What to do if the log has lost records. Default: as for `read`, continue only if the cause was a power failure. */
@@ -103,7 +103,7 @@ export interface ConsumerSettings {
   readonly autoCommitIntervalMs: number
   readonly maxBytes: number
   readonly stalledAfterMs: number
-  readonly onInvalid: ConsumerOptions['onInvalid']
+  readonly onInvalid: OnInvalid | { readonly deadLetter: string } | undefined
   readonly read: Pick<
     ConsumerOptions,
     'as' | 'keyAs' | 'onLost' | 'onTrimmed' | 'onCorrupt' | 'onGap'
@@ -119,8 +119,12 @@ export function consumerSettings(o: ConsumerOptions): ConsumerSettings {
   if (topics.length === 0 && o.pattern === undefined)
     throw invalidRequest('a consumer needs topics or a pattern')
   const names = (topics as readonly ReadableTopic[]).map(topic => topicName(topic))
-  if (typeof o.onInvalid === 'object') checkDeadLetterTopic(o.onInvalid.deadLetter, names)
-  const { as, keyAs, onLost, onTrimmed, onInvalid, onCorrupt, onGap } = o
+  const onInvalid =
+    typeof o.onInvalid === 'object'
+      ? { deadLetter: unwrapTopic(o.onInvalid.deadLetter) }
+      : o.onInvalid
+  if (typeof onInvalid === 'object') checkDeadLetterTopic(onInvalid.deadLetter, names)
+  const { as, keyAs, onLost, onTrimmed, onCorrupt, onGap } = o
   return {
     groupId: o.groupId,
     topics: topics as readonly ReadableTopic[],

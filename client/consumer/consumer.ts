@@ -11,7 +11,13 @@ import { closedError, invalidRequest, isMissingTopic } from '../base/failures.ts
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
-import { topicName } from '../base/topic.ts'
+import {
+  type TopicOrName,
+  topicName,
+  unwrapTopic,
+  unwrapTopicField,
+  type WithTypedTopic,
+} from '../base/topic.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -117,7 +123,7 @@ export class Consumer<V = string, K = string> {
   }
 
   /** The next offset to be delivered, or undefined if the partition is unassigned or has not started yet. */
-  position(topic: string, partition: number): number | undefined {
+  position(topic: TopicOrName, partition: number): number | undefined {
     return this.#matching(topic, partition)[0]?.position
   }
 
@@ -280,12 +286,17 @@ export class Consumer<V = string, K = string> {
    * @throws STALE_GENERATION or UNKNOWN_MEMBER, in which case nothing was committed; INVALID_REQUEST
    */
   async commit(
-    target?: OffsetToCommit | GroupBatch<unknown, unknown> | readonly OffsetToCommit[],
+    target?:
+      | WithTypedTopic<OffsetToCommit, 'topic'>
+      | GroupBatch<unknown, unknown>
+      | readonly WithTypedTopic<OffsetToCommit, 'topic'>[],
   ): Promise<void> {
     if (target === undefined) return this.#committer.commitProcessed(this.#uncommitted())
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
     const commits = offsets.map((each): OffsetCommit => {
-      const { topic, partition, offset, metadata } = checkedOffset(each)
+      const { topic, partition, offset, metadata } = checkedOffset(
+        unwrapTopicField<OffsetToCommit, 'topic'>(each, 'topic'),
+      )
       const origin = originOf(each)
       if (origin !== undefined) {
         origin.check()
@@ -301,12 +312,12 @@ export class Consumer<V = string, K = string> {
    * Pauses delivery from a topic or one of its partitions until {@link resume} is called. The partitions stay assigned,
    * in-flight work finishes, and a batch that {@link batches} has already yielded is not cut short.
    */
-  pause(topic: string, partition?: number): void {
+  pause(topic: TopicOrName, partition?: number): void {
     for (const held of this.#matching(topic, partition)) held.paused = true
   }
 
   /** Resumes delivery after {@link pause}, starting with the next undelivered record. */
-  resume(topic: string, partition?: number): void {
+  resume(topic: TopicOrName, partition?: number): void {
     for (const held of this.#matching(topic, partition)) {
       held.paused = false
       this.#ready.add(held)
@@ -319,7 +330,7 @@ export class Consumer<V = string, K = string> {
    * still be committed with their own `commit`.
    * @throws STALE_GENERATION if the partition is not assigned to this member; INVALID_REQUEST
    */
-  seek(topic: string, partition: number, offset: number): void {
+  seek(topic: TopicOrName, partition: number, offset: number): void {
     nonNegativeInteger('offset', offset)
     const held = this.#find(topic, partition)
     held.seek(offset)
@@ -677,7 +688,8 @@ export class Consumer<V = string, K = string> {
     })
   }
 
-  #find(topic: string, partition: number): HeldPartition {
+  #find(given: TopicOrName, partition: number): HeldPartition {
+    const topic = unwrapTopic(given)
     const [held] = this.#matching(topic, partition)
     if (held !== undefined) return held
     throw new LogloomError(
@@ -688,7 +700,8 @@ export class Consumer<V = string, K = string> {
   }
 
   /** @throws INVALID_REQUEST for an invalid partition number, which would silently match nothing */
-  #matching(topic: string, partition: number | undefined): readonly HeldPartition[] {
+  #matching(given: TopicOrName, partition: number | undefined): readonly HeldPartition[] {
+    const topic = unwrapTopic(given)
     if (partition === undefined)
       return [...this.#held.values()].filter(held => held.topic === topic)
     nonNegativeInteger('partition', partition)

@@ -4,6 +4,7 @@
 // A consumer never reads its own dead-letter topics, even if its pattern matches them.
 
 import type { LogloomError } from '../../wire/index.ts'
+import { unwrapTopic } from '../base/topic.ts'
 import type { OnInvalid } from '../reader/read-options.ts'
 import type { ConsumerSettings } from './consumer-options.ts'
 import { checkDeadLetterTopic, type DeadLetters } from './dead-letter.ts'
@@ -31,7 +32,8 @@ export class DeadLetterPolicy {
   }
 
   /** The dead-letter handler for records whose handler failed. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
-  forHandler(deadLetter: RunOptions['deadLetter'], topics: readonly string[]): GiveUp | undefined {
+  forHandler(given: RunOptions['deadLetter'], topics: readonly string[]): GiveUp | undefined {
+    const deadLetter = unwrapTopic(given)
     if (deadLetter === undefined || typeof deadLetter === 'function') return deadLetter
     checkDeadLetterTopic(deadLetter, topics)
     this.#topics.add(deadLetter)

@@ -9,6 +9,7 @@ import { callHandler, LogloomError } from '../../wire/index.ts'
 import type { KnownOptions, RetryOptions } from '../base/check-options.ts'
 import { type ClientClock, sleep } from '../base/clock.ts'
 import { Notifier } from '../base/notifier.ts'
+import type { TopicOrName } from '../base/topic.ts'
 import { clampedOption } from '../base/validate-number.ts'
 import type { GroupRecord, TakenBatch } from './group-record.ts'
 import type { HeldPartition } from './held-partition.ts'
@@ -36,7 +37,7 @@ export interface RunOptions {
    * A topic receives the original bytes, plus headers that give the record's origin and the error. Undecodable records
    * are treated the same way unless the consumer sets `onInvalid`; a function receives those as bytes.
    */
-  readonly deadLetter?: string | GiveUp
+  readonly deadLetter?: TopicOrName | GiveUp
 }
 
 export const runOptions: KnownOptions<RunOptions> = {

@@ -7,7 +7,7 @@ import type { KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
 import type { OutgoingRecord } from '../base/records.ts'
-import type { PlainValue, Topic } from '../base/topic.ts'
+import type { PlainValue, Topic, WithTypedTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 
 /** Chooses a partition in `[0, partitions)`; `key` is null for records without a key. */
@@ -117,7 +117,7 @@ export interface SendBatchOptions {
    * With `atomic`, the expected next offset of each listed partition. If any differs, nothing is written and the call
    * fails with OFFSET_CONFLICT.
    */
-  readonly expect?: readonly PartitionOffset[]
+  readonly expect?: readonly WithTypedTopic<PartitionOffset, 'topic'>[]
   /** With `atomic`, consumer offsets to commit together with the records. Prefer {@link Client.transaction}. */
   readonly commit?: Readonly<Record<string, unknown>>
   /** With `atomic`, queue acknowledgments to apply with the records. Prefer {@link Client.transaction}. */

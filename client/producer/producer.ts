@@ -29,7 +29,7 @@ import {
   PendingTicket,
   type Ticket,
 } from '../base/records.ts'
-import { type PlainValue, type Topic, topicName } from '../base/topic.ts'
+import { type PlainValue, type Topic, type TopicOrName, topicName } from '../base/topic.ts'
 import { clampedOption } from '../base/validate-number.ts'
 import type { Connection } from '../connection/connection.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
@@ -288,7 +288,8 @@ export class Producer {
     }
     this.#throwIfClosing()
     if (list.length === 0 && options.commit === undefined && options.ack === undefined) return []
-    return this.sendAtomic(list, options)
+    const expect = options.expect?.map(each => ({ ...each, topic: topicName(each.topic) }))
+    return this.sendAtomic(list, expect ? { ...options, expect } : options)
   }
 
   /** Like `Promise.all` over {@link send}, but usually without a promise per record. */
@@ -344,7 +345,7 @@ export class Producer {
 
   /** Sends a copy of a batch that was encoded with `encodeBatch`, overwriting its producer fields. */
   async sendEncoded(
-    topic: string,
+    topic: TopicOrName,
     partition: number,
     batch: Uint8Array,
     options: { signal?: AbortSignal } = {},
@@ -354,7 +355,8 @@ export class Producer {
     // Copy, because the bytes will be stamped and the caller could modify them before they are sent.
     const bytes = new Uint8Array(batch)
     const outcome = await this.#window.admit(() => {
-      return this.#lane(this.#routes.use(topic), partition).addEncoded(bytes, count).outcome
+      return this.#lane(this.#routes.use(topicName(topic)), partition).addEncoded(bytes, count)
+        .outcome
     }, options.signal)
     const ticket = new PendingTicket()
     ticket.bind(outcome, 0)

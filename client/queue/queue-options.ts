@@ -4,7 +4,7 @@ import { checkTopicName } from '../../wire/index.ts'
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
-import { topicName } from '../base/topic.ts'
+import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { checkDeadLetterTopic } from '../consumer/dead-letter.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
@@ -41,7 +41,7 @@ export interface QueueOptions extends DecodeOptions {
    * The topic for records that are rejected or reach the delivery limit. They are copied unchanged, atomically with
    * their acknowledgment. Default: none, so they are archived and never delivered again.
    */
-  readonly deadLetter?: string
+  readonly deadLetter?: TopicOrName
   /**
    * The maximum number of records to hold at a time. Default: 100, growing to 2000 while network latency is the
    * bottleneck.
@@ -126,7 +126,7 @@ export function queueSettings(o: QueueOptions): QueueSettings {
   if (topics.length === 0) throw invalidRequest('a queue needs topics')
   const names = topics.map(topic => topicName(topic))
   for (const name of names) checkTopicName(name)
-  if (o.deadLetter !== undefined) checkDeadLetterTopic(o.deadLetter, names)
+  if (o.deadLetter !== undefined) checkDeadLetterTopic(unwrapTopic(o.deadLetter), names)
   const maxRecords = numberOption('maxRecords', o.maxRecords, 100, 1, Number.MAX_SAFE_INTEGER)
   return {
     group: o.group,
@@ -147,7 +147,7 @@ export function queueSettings(o: QueueOptions): QueueSettings {
       1,
       deliveryCountLimitMax,
     ),
-    deadLetter: o.deadLetter,
+    deadLetter: unwrapTopic(o.deadLetter),
     maxRecords,
     fastMaxRecords: o.maxRecords === undefined ? recordsPerFetchMax : maxRecords,
     maxBytes: numberOption('maxBytes', o.maxBytes, 1 << 20, 1, Number.MAX_SAFE_INTEGER),
