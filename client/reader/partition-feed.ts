@@ -41,6 +41,8 @@ interface QueuedDelivery extends Delivery {
 export interface FeedOptions extends TopicPartition {
   /** The start position (protocol.md 6.1). */
   readonly from: unknown
+  /** The ID of the topic that `from` refers to, if it is known. */
+  readonly topicId?: number | undefined
   /** Bounds on the bytes queued and in flight, unless it uses the window of its set. */
   readonly window: WindowBounds
   readonly set?: SubscriptionSet | undefined
@@ -71,6 +73,8 @@ export class PartitionFeed implements SetMember {
   cursor: number | undefined
   /** The partition's end offset when the feed started. */
   firstEnd: number | undefined
+  /** Detects a topic that was deleted and recreated, which has the same name but different offsets. */
+  topicId: number | undefined
   /** Set if the feed has failed permanently. */
   error: LogloomError | undefined
   readonly #connection: Connection
@@ -78,8 +82,6 @@ export class PartitionFeed implements SetMember {
   readonly #queue: QueuedDelivery[] = []
   readonly #stopListening: () => void
   #from: unknown
-  /** Detects a topic that was deleted and recreated, which has the same name but different offsets. */
-  #topicId: unknown
   #link: Link | undefined
   /** Its own subscription, or its slot in the set. */
   #sub: number | undefined
@@ -102,6 +104,7 @@ export class PartitionFeed implements SetMember {
     this.topic = options.topic
     this.partition = options.partition
     this.#from = options.from
+    this.topicId = options.topicId
     this.label = `${this.topic}[${this.partition}]`
     this.#window = new ReceiveWindow(options.window, connection.clock)
     options.set?.add(this)
@@ -387,15 +390,15 @@ export class PartitionFeed implements SetMember {
   }
 
   #isRecreated(topicId: unknown): boolean {
-    this.#topicId ??= topicId
-    if (topicId === this.#topicId) return false
+    this.topicId ??= topicId as number
+    if (topicId === this.topicId) return false
     const message = `topic ${this.topic} was deleted and recreated`
     this.#fail(
       new LogloomError(
         'UNKNOWN_TOPIC',
         message,
         { topic: this.topic },
-        { hint: 'start a new read' },
+        { hint: "its offsets have started over: read it with from: 'beginning'" },
       ),
     )
     return true

@@ -113,8 +113,11 @@ export interface ReadRetry extends TopicPartition {
 
 /** A start position (protocol.md 6.1), or the positions from a resume token. */
 export type Start =
-  | { readonly from: unknown; readonly positions?: undefined }
-  | { readonly positions: ReadonlyMap<string, number> }
+  | { readonly from: unknown; readonly positions?: undefined; readonly topicIds?: undefined }
+  | {
+      readonly positions: ReadonlyMap<string, number>
+      readonly topicIds: ReadonlyMap<string, number>
+    }
 
 export interface ReadSettings {
   readonly topics: readonly string[]
@@ -166,10 +169,12 @@ function startOf(given: ReadFrom): Start {
     throw invalidRequest(`from must be ${known}, not ${JSON.stringify(from)}`)
   }
   const positions = new Map<string, number>()
-  for (const { topic, partition, next } of parseResumeToken(from)) {
+  const topicIds = new Map<string, number>()
+  for (const { topic, partition, next, topicId } of parseResumeToken(from)) {
     positions.set(`${topic}-${partition}`, next)
+    if (topicId !== undefined) topicIds.set(topic, topicId)
   }
-  return { positions }
+  return { positions, topicIds }
 }
 
 /** Where to start in a partition. One that is not in the token was added later, so it is read from the beginning. */

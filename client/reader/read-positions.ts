@@ -6,6 +6,9 @@
 
 import type { Position, TopicPartition } from '../base/positions.ts'
 
+/** `topicId` is set once the partition's subscription has started. */
+type PartitionOfTopic = TopicPartition & { readonly topicId?: number | undefined }
+
 interface Change {
   readonly at: number
   readonly next: number
@@ -15,12 +18,12 @@ interface Change {
 }
 
 export class ReadPositions {
-  readonly #partitions: readonly TopicPartition[]
+  readonly #partitions: readonly PartitionOfTopic[]
   readonly #base: readonly number[]
   readonly #latest: Change | undefined
 
   /** `base` has the next offset of each of the `partitions`. Neither may be modified afterwards. */
-  constructor(partitions: readonly TopicPartition[], base: readonly number[], latest?: Change) {
+  constructor(partitions: readonly PartitionOfTopic[], base: readonly number[], latest?: Change) {
     this.#partitions = partitions
     this.#base = base
     this.#latest = latest
@@ -37,10 +40,11 @@ export class ReadPositions {
 
   list(): Position[] {
     const nexts = this.#nexts()
-    return this.#partitions.map(({ topic, partition }, i) => ({
+    return this.#partitions.map(({ topic, partition, topicId }, i) => ({
       topic,
       partition,
       next: nexts[i] as number,
+      ...(topicId !== undefined && { topicId }),
     }))
   }
 

@@ -234,11 +234,12 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
 
   /** `feeds` is their number, this one included. */
   #feed(topic: string, partition: number, from: unknown, feeds: number): PartitionFeed {
-    const { asOf, onTrimmed, onRetry } = this.#settings
+    const { asOf, onTrimmed, onRetry, start } = this.#settings
     return new PartitionFeed(this.#connection, {
       topic,
       partition,
       from,
+      topicId: start.topicIds?.get(topic),
       window: this.#window(feeds),
       set: feeds > 1 ? this.#set : undefined,
       limit: () => this.#limit({ topic, partition }),
