@@ -121,6 +121,7 @@ export type { Queue } from './queue/queue.ts'
 export type { QueueOptions, QueueRunOptions } from './queue/queue-options.ts'
 export type { QueueHandler, QueueRecord } from './queue/queue-record.ts'
 export { connectReader, type ReadClient } from './read-client.ts'
+export type { BatchOptions } from './reader/batch-options.ts'
 export type { ReadAs } from './reader/decoder.ts'
 export type {
   OnInvalid,

@@ -5,7 +5,7 @@
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { LogloomError } from '../../wire/index.ts'
-import { checkRun } from '../base/check-options.ts'
+import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { interruptible } from '../base/interruptible.ts'
@@ -22,6 +22,7 @@ import { nonNegativeInteger } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
+import { type BatchOptions, batchOptions, resolveMaxRecords } from '../reader/batch-options.ts'
 import { decoderOf, type ReadableTopic } from '../reader/decoder.ts'
 import { reportMissingTopic } from '../reader/missing-topic.ts'
 import { readSettings } from '../reader/read-options.ts'
@@ -165,9 +166,14 @@ export class Consumer<V = string, K = string> {
    *
    * With `one`, each batch holds a single record. Use only one of iteration, `batches` and {@link run}, and only once.
    */
-  batches(options: { readonly one?: boolean } = {}): AsyncGenerator<GroupBatch<V, K>, void, void> {
+  batches(
+    options: BatchOptions & { readonly one?: boolean } = {},
+  ): AsyncGenerator<GroupBatch<V, K>, void, void> {
+    checkOptions({ ...batchOptions, names: { ...batchOptions.names, one: true } }, options)
     const isSingle = options.one === true
-    const deliver = (taken: TakenBatch) => this.#deliverBatches(taken, isSingle)
+    const maxRecords = resolveMaxRecords(options)
+    const deliver = (taken: TakenBatch) =>
+      isSingle ? this.#deliverSingleBatches(taken) : this.#deliverBatches(taken, maxRecords)
     return interruptible(this.#iterate(deliver, isSingle), () => this.#onLoopExit())
   }
 
@@ -211,16 +217,34 @@ export class Consumer<V = string, K = string> {
     }
   }
 
-  *#deliverBatches(taken: TakenBatch, isSingle: boolean): Generator<GroupBatch<V, K>> {
-    const records = taken.records as readonly GroupRecord<V, K>[]
-    const { next } = taken.source
-    if (isSingle) {
-      for (const record of this.#deliverSingly(taken))
-        yield batchOf(taken, [record], record === records.at(-1) ? next : record.offset + 1, false)
-    } else {
-      this.#deliverWhole(taken)
-      yield batchOf(taken, records, next, true)
+  *#deliverSingleBatches(taken: TakenBatch): Generator<GroupBatch<V, K>> {
+    const { records, source } = taken
+    for (const record of this.#deliverSingly(taken)) {
+      yield batchOf(
+        taken,
+        [record],
+        record === records.at(-1) ? source.next : record.offset + 1,
+        false,
+      )
     }
+  }
+
+  /** Like {@link #deliverSingly}, for batches of at most `maxRecords`. */
+  *#deliverBatches(taken: TakenBatch, maxRecords: number): Generator<GroupBatch<V, K>> {
+    const { held, records, source } = taken
+    for (let from = 0; from < records.length && this.#mayDeliver(taken, from); from += maxRecords) {
+      const part = records.slice(from, from + maxRecords) as GroupRecord<V, K>[]
+      const next = records[from + maxRecords]?.offset ?? source.next
+      for (const { offset } of part) held.deliver(offset, next)
+      yield batchOf(taken, part, next, true)
+    }
+  }
+
+  /** Whether delivery may continue at index `from`. If the partition is paused, the rest is put back. */
+  #mayDeliver({ held, seekEpoch, source }: TakenBatch, from: number): boolean {
+    const state = this.#closing === undefined ? held.stateOf(seekEpoch) : 'over'
+    if (state === 'paused') held.putBack(source, from)
+    return state === 'ready'
   }
 
   #deliverWhole({ held, records, source }: TakenBatch): void {
@@ -231,12 +255,10 @@ export class Consumer<V = string, K = string> {
    * Yields the records until the partition is paused or revoked. The rest is kept for later, or left to the partition's
    * next owner.
    */
-  *#deliverSingly({ held, seekEpoch, records, source }: TakenBatch): Generator<GroupRecord<V, K>> {
-    for (let i = 0; i < records.length; i++) {
+  *#deliverSingly(taken: TakenBatch): Generator<GroupRecord<V, K>> {
+    const { held, records, source } = taken
+    for (let i = 0; i < records.length && this.#mayDeliver(taken, i); i++) {
       const record = records[i] as GroupRecord<V, K>
-      const state = this.#closing === undefined ? held.stateOf(seekEpoch) : 'over'
-      if (state === 'paused') held.putBack(source, i)
-      if (state !== 'ready') return
       held.deliver(record.offset, i === records.length - 1 ? source.next : record.offset + 1)
       yield record
     }

@@ -107,4 +107,14 @@ export class DeliveredBatch<V, K> implements ReadBatch<V, K> {
   get resumeToken(): string {
     return resumeTokenAt(this.#snapshot, this.next)
   }
+
+  /** Splits it into batches of at most `maxRecords`, each with its own `next` and resume token. */
+  *split(maxRecords: number): Generator<ReadBatch<V, K>, undefined> {
+    const { topic, partition, records, end } = this
+    for (let from = 0; from < records.length; from += maxRecords) {
+      const next = records[from + maxRecords]?.offset ?? this.next
+      const part = records.length <= maxRecords ? records : records.slice(from, from + maxRecords)
+      yield new DeliveredBatch(topic, partition, part, next, end, this.#snapshot)
+    }
+  }
 }

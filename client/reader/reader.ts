@@ -8,6 +8,7 @@
 import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type LogloomError, onAbort } from '../../wire/index.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
+import { checkOptions } from '../base/check-options.ts'
 import { sleep, timerMsMax } from '../base/clock.ts'
 import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { Notifier } from '../base/notifier.ts'
@@ -17,6 +18,7 @@ import { epochOf, epochsAt, limitIn } from '../connection/epochs.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { type WindowBounds, windowShare } from './adaptive-window.ts'
+import { type BatchOptions, batchOptions, resolveMaxRecords } from './batch-options.ts'
 import type { Decoder } from './decoder.ts'
 import { type Decoded, decodeBytesMax, decodeDelivery } from './delivery-decoder.ts'
 import { reportMissingTopic } from './missing-topic.ts'
@@ -149,8 +151,16 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
    * Iterates over batches of consecutive records from one partition. Several small stored batches may be combined into
    * one. Use either this or record iteration, not both.
    */
-  batches(): AsyncIterableIterator<ReadBatch<V, K>> {
-    return this.#iterate(() => this.#deliver())
+  batches(options: BatchOptions = {}): AsyncIterableIterator<ReadBatch<V, K>> {
+    checkOptions(batchOptions, options)
+    const maxRecords = resolveMaxRecords(options)
+    let parts: Iterator<ReadBatch<V, K>, undefined> | undefined
+    return this.#iterate(async () => {
+      const part = this.#closed ? undefined : parts?.next().value
+      if (part !== undefined) return part
+      parts = (await this.#deliver())?.split(maxRecords)
+      return parts?.next().value
+    })
   }
 
   /** Stops reading and ends any iteration in progress. Idempotent. */
@@ -413,7 +423,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   /** The next batch, with spans for receiving and processing it. */
-  async #deliver(): Promise<ReadBatch<V, K> | undefined> {
+  async #deliver(): Promise<DeliveredBatch<V, K> | undefined> {
     const tracing = this.#tracing
     if (tracing === undefined) return this.#nextBatch()
     this.#endProcessSpan()
@@ -432,7 +442,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   }
 
   /** The next batch with at least one record, or undefined at the end. */
-  async #nextBatch(): Promise<ReadBatch<V, K> | undefined> {
+  async #nextBatch(): Promise<DeliveredBatch<V, K> | undefined> {
     if (this.#closeReason !== undefined) throw this.#closeReason
     this.#isAwaited = true
     try {
@@ -510,13 +520,16 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
     this.#throwIfFailed()
   }
 
-  #decode(feed: PartitionFeed, delivery: Delivery): ReadBatch<V, K> | Promise<ReadBatch<V, K>> {
+  #decode(
+    feed: PartitionFeed,
+    delivery: Delivery,
+  ): DeliveredBatch<V, K> | Promise<DeliveredBatch<V, K>> {
     const { topic, partition } = feed
     const settings = this.#settings
     const snapshot = this.#snapshot(feed)
     const decoder = this.#decoders.get(topic) as Decoder
     const context = { settings, decoder, source: { topic, partition, snapshot } }
-    const toBatch = ({ records, next, failure }: Decoded<V, K>): ReadBatch<V, K> => {
+    const toBatch = ({ records, next, failure }: Decoded<V, K>): DeliveredBatch<V, K> => {
       if (failure !== undefined && records.length === 0) throw failure.error
       // Deliver the records before the failure first.
       this.#deferredError = failure
