@@ -5,17 +5,24 @@
 // membership depends only on the connection. GroupMember and PartitionReader handle the protocol.
 
 import { LogloomError } from '../../wire/index.ts'
-import { checkRun } from '../base/check-options.ts'
+import { checkOptions, checkRun } from '../base/check-options.ts'
 import { CloseDeadline, type CloseOptions } from '../base/close-deadline.ts'
 import { closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { interruptible } from '../base/interruptible.ts'
 import { Notifier } from '../base/notifier.ts'
 import { partitionKey } from '../base/positions.ts'
-import { topicName } from '../base/topic.ts'
+import {
+  type TopicOrName,
+  topicName,
+  unwrapTopic,
+  unwrapTopicField,
+  type WithTypedTopic,
+} from '../base/topic.ts'
 import { nonNegativeInteger } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { type WindowBounds, windowShare } from '../reader/adaptive-window.ts'
+import { type BatchOptions, batchOptions, resolveMaxRecords } from '../reader/batch-options.ts'
 import { decoderOf, type ReadableTopic } from '../reader/decoder.ts'
 import { reportMissingTopic } from '../reader/missing-topic.ts'
 import { readSettings } from '../reader/read-options.ts'
@@ -117,7 +124,7 @@ export class Consumer<V = string, K = string> {
   }
 
   /** The next offset to be delivered, or undefined if the partition is unassigned or has not started yet. */
-  position(topic: string, partition: number): number | undefined {
+  position(topic: TopicOrName, partition: number): number | undefined {
     return this.#matching(topic, partition)[0]?.position
   }
 
@@ -159,9 +166,14 @@ export class Consumer<V = string, K = string> {
    *
    * With `one`, each batch holds a single record. Use only one of iteration, `batches` and {@link run}, and only once.
    */
-  batches(options: { readonly one?: boolean } = {}): AsyncGenerator<GroupBatch<V, K>, void, void> {
+  batches(
+    options: BatchOptions & { readonly one?: boolean } = {},
+  ): AsyncGenerator<GroupBatch<V, K>, void, void> {
+    checkOptions({ ...batchOptions, names: { ...batchOptions.names, one: true } }, options)
     const isSingle = options.one === true
-    const deliver = (taken: TakenBatch) => this.#deliverBatches(taken, isSingle)
+    const maxRecords = resolveMaxRecords(options)
+    const deliver = (taken: TakenBatch) =>
+      isSingle ? this.#deliverSingleBatches(taken) : this.#deliverBatches(taken, maxRecords)
     return interruptible(this.#iterate(deliver, isSingle), () => this.#onLoopExit())
   }
 
@@ -205,16 +217,34 @@ export class Consumer<V = string, K = string> {
     }
   }
 
-  *#deliverBatches(taken: TakenBatch, isSingle: boolean): Generator<GroupBatch<V, K>> {
-    const records = taken.records as readonly GroupRecord<V, K>[]
-    const { next } = taken.source
-    if (isSingle) {
-      for (const record of this.#deliverSingly(taken))
-        yield batchOf(taken, [record], record === records.at(-1) ? next : record.offset + 1, false)
-    } else {
-      this.#deliverWhole(taken)
-      yield batchOf(taken, records, next, true)
+  *#deliverSingleBatches(taken: TakenBatch): Generator<GroupBatch<V, K>> {
+    const { records, source } = taken
+    for (const record of this.#deliverSingly(taken)) {
+      yield batchOf(
+        taken,
+        [record],
+        record === records.at(-1) ? source.next : record.offset + 1,
+        false,
+      )
     }
+  }
+
+  /** Like {@link #deliverSingly}, for batches of at most `maxRecords`. */
+  *#deliverBatches(taken: TakenBatch, maxRecords: number): Generator<GroupBatch<V, K>> {
+    const { held, records, source } = taken
+    for (let from = 0; from < records.length && this.#mayDeliver(taken, from); from += maxRecords) {
+      const part = records.slice(from, from + maxRecords) as GroupRecord<V, K>[]
+      const next = records[from + maxRecords]?.offset ?? source.next
+      for (const { offset } of part) held.deliver(offset, next)
+      yield batchOf(taken, part, next, true)
+    }
+  }
+
+  /** Whether delivery may continue at index `from`. If the partition is paused, the rest is put back. */
+  #mayDeliver({ held, seekEpoch, source }: TakenBatch, from: number): boolean {
+    const state = this.#closing === undefined ? held.stateOf(seekEpoch) : 'over'
+    if (state === 'paused') held.putBack(source, from)
+    return state === 'ready'
   }
 
   #deliverWhole({ held, records, source }: TakenBatch): void {
@@ -225,12 +255,10 @@ export class Consumer<V = string, K = string> {
    * Yields the records until the partition is paused or revoked. The rest is kept for later, or left to the partition's
    * next owner.
    */
-  *#deliverSingly({ held, seekEpoch, records, source }: TakenBatch): Generator<GroupRecord<V, K>> {
-    for (let i = 0; i < records.length; i++) {
+  *#deliverSingly(taken: TakenBatch): Generator<GroupRecord<V, K>> {
+    const { held, records, source } = taken
+    for (let i = 0; i < records.length && this.#mayDeliver(taken, i); i++) {
       const record = records[i] as GroupRecord<V, K>
-      const state = this.#closing === undefined ? held.stateOf(seekEpoch) : 'over'
-      if (state === 'paused') held.putBack(source, i)
-      if (state !== 'ready') return
       held.deliver(record.offset, i === records.length - 1 ? source.next : record.offset + 1)
       yield record
     }
@@ -280,12 +308,17 @@ export class Consumer<V = string, K = string> {
    * @throws STALE_GENERATION or UNKNOWN_MEMBER, in which case nothing was committed; INVALID_REQUEST
    */
   async commit(
-    target?: OffsetToCommit | GroupBatch<unknown, unknown> | readonly OffsetToCommit[],
+    target?:
+      | WithTypedTopic<OffsetToCommit, 'topic'>
+      | GroupBatch<unknown, unknown>
+      | readonly WithTypedTopic<OffsetToCommit, 'topic'>[],
   ): Promise<void> {
     if (target === undefined) return this.#committer.commitProcessed(this.#uncommitted())
     const offsets = (Array.isArray(target) ? target : [target]) as readonly OffsetToCommit[]
     const commits = offsets.map((each): OffsetCommit => {
-      const { topic, partition, offset, metadata } = checkedOffset(each)
+      const { topic, partition, offset, metadata } = checkedOffset(
+        unwrapTopicField<OffsetToCommit, 'topic'>(each, 'topic'),
+      )
       const origin = originOf(each)
       if (origin !== undefined) {
         origin.check()
@@ -301,12 +334,12 @@ export class Consumer<V = string, K = string> {
    * Pauses delivery from a topic or one of its partitions until {@link resume} is called. The partitions stay assigned,
    * in-flight work finishes, and a batch that {@link batches} has already yielded is not cut short.
    */
-  pause(topic: string, partition?: number): void {
+  pause(topic: TopicOrName, partition?: number): void {
     for (const held of this.#matching(topic, partition)) held.paused = true
   }
 
   /** Resumes delivery after {@link pause}, starting with the next undelivered record. */
-  resume(topic: string, partition?: number): void {
+  resume(topic: TopicOrName, partition?: number): void {
     for (const held of this.#matching(topic, partition)) {
       held.paused = false
       this.#ready.add(held)
@@ -319,7 +352,7 @@ export class Consumer<V = string, K = string> {
    * still be committed with their own `commit`.
    * @throws STALE_GENERATION if the partition is not assigned to this member; INVALID_REQUEST
    */
-  seek(topic: string, partition: number, offset: number): void {
+  seek(topic: TopicOrName, partition: number, offset: number): void {
     nonNegativeInteger('offset', offset)
     const held = this.#find(topic, partition)
     held.seek(offset)
@@ -677,7 +710,8 @@ export class Consumer<V = string, K = string> {
     })
   }
 
-  #find(topic: string, partition: number): HeldPartition {
+  #find(given: TopicOrName, partition: number): HeldPartition {
+    const topic = unwrapTopic(given)
     const [held] = this.#matching(topic, partition)
     if (held !== undefined) return held
     throw new LogloomError(
@@ -688,7 +722,8 @@ export class Consumer<V = string, K = string> {
   }
 
   /** @throws INVALID_REQUEST for an invalid partition number, which would silently match nothing */
-  #matching(topic: string, partition: number | undefined): readonly HeldPartition[] {
+  #matching(given: TopicOrName, partition: number | undefined): readonly HeldPartition[] {
+    const topic = unwrapTopic(given)
     if (partition === undefined)
       return [...this.#held.values()].filter(held => held.topic === topic)
     nonNegativeInteger('partition', partition)

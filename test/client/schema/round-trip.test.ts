@@ -160,7 +160,7 @@ describe('a write fails and names the field', () => {
     ['an instance', z.instanceof(Money), new Money(1)],
     ['toJSON', z.any(), { toJSON: () => 1 }],
     ['undefined in an array', z.array(z.number().nullish()), [undefined], '[0]'],
-    ['a cycle', z.any(), cycle, '.self'],
+    ['a cycle', z.any(), cycle, '.self.self'],
     ['a union that takes another branch', z.union([z.date(), z.string()]), new Date(0)],
   ])('for %s', (_, field, value, rest = '') => {
     const typed = topic<unknown>('t', z.object({ cents, id, field }))
