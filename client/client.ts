@@ -1,4 +1,4 @@
-// The SDK's entry point: one connection shared by producers, readers, consumers, queues, tables and the admin client.
+// The SDK's entry point: one connection shared by producers, readers, consumers, queues, jobs, tables and the admin client.
 //
 // The client reconnects after every disconnect until it is closed. Closing flushes producers, ends readers and leaves
 // no timers or sockets open.
@@ -10,7 +10,7 @@ import { CloseDeadline, type CloseOptions } from './base/close-deadline.ts'
 import { closedError, notStarted } from './base/failures.ts'
 import type { Lsn } from './base/positions.ts'
 import type { Ack } from './base/records.ts'
-import { type Topic, topicName } from './base/topic.ts'
+import { topic as defineTopic, type Topic, topicName } from './base/topic.ts'
 import type { Connection } from './connection/connection.ts'
 import { MetadataCache } from './connection/metadata-cache.ts'
 import {
@@ -27,6 +27,8 @@ import {
   consumerSettings,
 } from './consumer/consumer-options.ts'
 import { DeadLetters, type SendMode } from './consumer/dead-letter.ts'
+import { JobClient } from './jobs/job-client.ts'
+import { Jobs } from './jobs/jobs.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, producerOptions } from './producer/producer-options.ts'
 import { Queue } from './queue/queue.ts'
@@ -71,6 +73,7 @@ export class Client {
   readonly #sql: SqlClient
   readonly #deadLetters: DeadLetters
   readonly #deadLetterProducers: Partial<Record<SendMode, Producer>> = {}
+  readonly #jobs: JobClient
   #admin: Admin | undefined
   #closing: Promise<void> | undefined
   readonly #closeDeadline: CloseDeadline
@@ -99,6 +102,13 @@ export class Client {
       )
       return this.#deadLetterProducers[mode]
     })
+    this.#jobs = new JobClient({
+      connection,
+      committer: this.#tables.committer,
+      deadLetters: this.#deadLetters,
+      newProducer: metadata => this.#newProducer({}, true, metadata),
+      newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters) as Queue<unknown, unknown>,
+    })
     this.read = this.#readers.read
   }
 
@@ -123,9 +133,9 @@ export class Client {
   }
 
   /** Also works during a close, for handlers that are still finishing while consumers and queues shut down. */
-  #newProducer(options: ProducerOptions, isTraced = true): Producer {
+  #newProducer(options: ProducerOptions, isTraced = true, metadata = this.#metadata): Producer {
     this.#assertUsable()
-    const producer = new Producer(this.#connection, this.#metadata, options, {
+    const producer = new Producer(this.#connection, metadata, options, {
       deliveryTimeoutMs: this.#deliveryTimeoutMs,
       isTraced,
       onClosed: closed => this.#producers.delete(closed),
@@ -189,11 +199,15 @@ export class Client {
   queue<T = unknown>(options: QueueOptions & { readonly as: 'json' }): Queue<T>
   queue(options: QueueOptions): Queue
   queue(options: QueueOptions): Queue<never, never> {
+    return this.#newQueue(options, this.#deadLetters)
+  }
+
+  #newQueue(options: QueueOptions, deadLetters: Pick<DeadLetters, 'send'>): Queue<never, never> {
     this.#assertOpen()
     checkOptions(queueOptions, options)
     const queue = new Queue<never, never>(
       this.#connection,
-      this.#deadLetters,
+      deadLetters,
       queueSettings(options),
       {
         deliveryTimeoutMs: this.#deliveryTimeoutMs,
@@ -202,6 +216,18 @@ export class Client {
     )
     this.#queues.add(queue)
     return queue
+  }
+
+  /**
+   * Returns a handle to a queue of background jobs, without contacting the broker. With a name instead of a typed
+   * topic, values are JSON, and `V` is not checked at run time.
+   * @throws INVALID_TOPIC_NAME
+   */
+  jobs<V = unknown, Input = V>(topic: string | Topic<V, Input>): Jobs<V, Input> {
+    this.#assertUsable()
+    checkTopicName(topicName(topic))
+    const typed = typeof topic === 'string' ? (defineTopic(topic) as Topic<V, unknown>) : topic
+    return new Jobs<V, Input>(this.#jobs, typed)
   }
 
   /**
@@ -254,8 +280,8 @@ export class Client {
 
   /**
    * Runs `work`, then atomically appends everything that it added to the transaction: records for any topics, writes to
-   * tables, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that are
-   * still running during {@link close} can still use transactions.
+   * tables, jobs, and the consumer offsets of the input records. If `work` throws, nothing is written. Handlers that
+   * are still running during {@link close} can still use transactions.
    *
    * If rows that `work` has read change before the commit, it runs again, so it should have no other side effects.
    * Retries end with CONFLICT after the delivery timeout. A function that reads no table runs only once.
@@ -278,7 +304,7 @@ export class Client {
     }
     const run = (): Promise<readonly Ack[]> =>
       retryOnConflict(this.#tables, signal, attempt => {
-        const tx = new Transaction(attempt)
+        const tx = new Transaction(attempt, this.#jobs)
         return { work: () => work(tx), commit: () => tx.complete(producer, options) }
       })
     const { tracing } = this.#connection

@@ -12,6 +12,10 @@ import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
 import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, originOf } from './consumer/group-record.ts'
+import { completion, Job, jobIdOf } from './jobs/job.ts'
+import { explainOldBroker, type JobAction, type JobClient } from './jobs/job-client.ts'
+import type { AddJobOptions } from './jobs/job-options.ts'
+import { type Jobs, jobAdders } from './jobs/jobs.ts'
 import type { Producer } from './producer/producer.ts'
 import { type BatchEntry, type SendBatchOptions, sendOptions } from './producer/producer-options.ts'
 import type { Publisher } from './producer/publish-merger.ts'
@@ -19,7 +23,7 @@ import { checkRecord } from './producer/record-fields.ts'
 import type { HeldRecord } from './queue/held-record.ts'
 import { type Queue, queueOrigins } from './queue/queue.ts'
 import type { Attempt } from './table/attempt.ts'
-import { isConditional, putOf, type Write } from './table/commit-request.ts'
+import { type CommitRequest, isConditional, putOf, type Write } from './table/commit-request.ts'
 import { requirements, type TableContext, tableContexts } from './table/context.ts'
 import type { Lock } from './table/lock.ts'
 import { type RowRange, rowRangeOptions, scanOf } from './table/lookup.ts'
@@ -46,18 +50,22 @@ export const transactionOptions: KnownOptions<TransactionOptions> = {
 }
 
 /**
- * Collects the records, table writes, offsets and acknowledgments of a {@link Client.transaction}. Nothing is written
- * until the function returns.
+ * Collects the records, table writes, jobs, offsets and acknowledgments of a {@link Client.transaction}. Nothing is
+ * written until the function returns.
  */
 export class Transaction {
   readonly #entries: BatchEntry<unknown>[] = []
   readonly #offsets = new Map<OffsetSource, Map<string, OffsetCommit>>()
   readonly #acked = new Map<Queue<never, never>, Set<HeldRecord>>()
+  readonly #added: JobAction[] = []
+  readonly #completed = new Map<HeldRecord, JobAction>()
   readonly #attempt: Attempt
+  readonly #jobs: JobClient
 
   /** Use {@link Client.transaction} instead. */
-  constructor(attempt: Attempt) {
+  constructor(attempt: Attempt, jobs: JobClient) {
     this.#attempt = attempt
+    this.#jobs = jobs
   }
 
   /**
@@ -153,30 +161,60 @@ export class Transaction {
     if (commit.offset > (offsets.get(key)?.offset ?? -1)) offsets.set(key, commit)
   }
 
-  /** Acknowledges a queue record as part of the transaction. @throws INVALID_REQUEST */
-  ack(record: object): void {
+  /**
+   * Adds a job as part of the transaction, like {@link Jobs.add}. If its id exists, the rest still takes effect.
+   * @throws INVALID_REQUEST
+   */
+  add<Input>(jobs: Jobs<unknown, Input>, value: NoInfer<Input>, options: AddJobOptions = {}): void {
     this.#attempt.assertOpen()
-    const origin = queueOrigins.get(record)
-    if (origin === undefined) throw invalidRequest('tx.ack expects a record from a queue')
+    const adder = jobAdders.get(jobs)
+    if (adder?.client !== this.#jobs)
+      throw invalidRequest('tx.add expects jobs from client.jobs() of the same client', { field: 'jobs' })
+    this.#added.push(adder.action(value as never, options))
+  }
+
+  /**
+   * Acknowledges a queue record or completes a job as part of the transaction. `result` is for a job with an id.
+   * @throws INVALID_REQUEST
+   */
+  ack(record: object, { result }: { readonly result?: unknown } = {}): void {
+    this.#attempt.assertOpen()
+    const jobRecord = Job.recordOf(record)
+    const origin = queueOrigins.get(jobRecord ?? record)
+    if (origin === undefined) throw invalidRequest('tx.ack expects a record from a queue, or a job')
     const { queue, held } = origin
+    const id = jobRecord && jobIdOf(jobRecord)
+    if (id !== undefined) this.#completed.set(held, completion(id, held.raw, result))
     const records = this.#acked.get(queue) ?? new Set<HeldRecord>()
     this.#acked.set(queue, records)
     records.add(held)
   }
 
   /** Used by {@link Client.transaction} to send everything in one append. */
-  async complete(
+  async complete(producer: Producer, options: TransactionOptions): Promise<readonly Ack[]> {
+    const request = this.#attempt.end()
+    const actions = [...this.#added, ...this.#completed.values()]
+    if (actions.length === 0) return this.#commit(request, producer, options)
+    const topics = new Set(this.#added.map(({ topic }) => topic))
+    return this.#jobs.traced(actions, jobs =>
+      this.#jobs.withOpen(topics, () =>
+        this.#commit({ tables: [], ...request, jobs }, producer, options).catch(explainOldBroker),
+      ),
+    )
+  }
+
+  async #commit(
+    request: CommitRequest | undefined,
     producer: Producer,
     { signal, transactionalId }: TransactionOptions,
   ): Promise<readonly Ack[]> {
-    const request = this.#attempt.end()
     const { committer } = this.#attempt.client
     const options = { atomic: true, ...(signal && { signal }) }
     const [committed, ...otherConsumers] = this.#offsets
     const [acked, ...otherQueues] = this.#acked
     if (otherConsumers.length > 0 || otherQueues.length > 0)
       throw invalidRequest('a transaction can involve at most one consumer and one queue')
-    const isReadOnly = this.#entries.length === 0 && !committed && !acked
+    const isReadOnly = this.#entries.length === 0 && !committed && !acked && !request?.jobs
     if (request && isReadOnly && request.tables.every(({ writes }) => writes === undefined)) {
       await committer.validate(request, signal)
       return []

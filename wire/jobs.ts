@@ -24,6 +24,7 @@ export const jobLimits = {
   jobResultBytesMax: 64 * kib,
   jobProgressBytesMax: kib,
   jobActionsMax: 1000,
+  jobIdsPerRequestMax: 100,
   /** A hundred years. */
   jobDelayMsMax: 3_155_760_000_000,
   repeatEveryMsMin: 10,
@@ -71,7 +72,7 @@ export type JobEntry = {
   readonly error?: JobFailure
 }
 
-/** The response of `getJob`. `progress` and `result` are JSON. */
+/** An element of the response of `getJobs`. `progress` and `result` are JSON. */
 export type JobDescription = {
   readonly state: JobState
   readonly dueAt?: number
@@ -80,4 +81,8 @@ export type JobDescription = {
   readonly result?: string
   /** Why the job has failed, or why its result is missing. */
   readonly error?: string
+}
+
+export function isFinished({ state }: JobDescription): boolean {
+  return state !== 'scheduled' && state !== 'waiting' && state !== 'running'
 }

@@ -5,6 +5,8 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
+import type { JobQueueListing } from '../../wire/jobs.ts'
+import { explainOldBroker } from '../jobs/job-client.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type {
   BrokerDescription,
@@ -155,6 +157,11 @@ export class Admin {
   /** Lists the tables that the caller may describe. */
   listTables(options: AdminOptions = {}): Promise<readonly TableListing[]> {
     return this.#list('listTables', 'tables', {}, options).catch(explainUnknownOp)
+  }
+
+  /** Lists the job queues with their counts. Use {@link Client.jobs} for the jobs themselves. */
+  listJobQueues(options: AdminOptions = {}): Promise<readonly JobQueueListing[]> {
+    return this.#list('describeJobs', 'queues', {}, options).catch(explainOldBroker)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */

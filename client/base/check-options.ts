@@ -16,6 +16,8 @@ export interface KnownOptions<T = Record<string, unknown>> {
   readonly critical?: readonly string[]
   /** The lowercase names that other libraries use for these options. */
   readonly aliases?: Aliases
+  /** Makes each unknown option an error. */
+  readonly isStrict?: true
 }
 
 export const errorOrSkip = ['error', 'skip']
@@ -53,9 +55,9 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
       suggestion !== undefined &&
       critical.includes(suggestion) &&
       !Object.hasOwn(options, suggestion)
-    if (isMissing)
-      throw invalidRequest(`${call} has no option ${name}: use ${suggestion}`, {
-        field: suggestion,
+    if (isMissing || known.isStrict)
+      throw invalidRequest(`${call} has no option ${name}: use ${suggestion ?? Object.keys(names).join(', ')}`, {
+        field: suggestion ?? name,
       })
     warnOnce(call, name, () => unknownOption(call, name, suggestion))
   }

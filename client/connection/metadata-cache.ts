@@ -14,6 +14,7 @@ const unretainedTopicsMax = 256
 
 export class MetadataCache {
   readonly #connection: Connection
+  readonly #create: ((topic: string) => Promise<void>) | undefined
   readonly #counts = new Map<string, number>()
   /** The largest batch that each topic accepts, if the broker reported it. */
   readonly #bytesMax = new Map<string, number>()
@@ -23,8 +24,10 @@ export class MetadataCache {
   /** The other topics that may have an entry, oldest first. */
   readonly #unretained = new Set<string>()
 
-  constructor(connection: Connection) {
+  /** `create` replaces the broker's auto-creation of missing topics. */
+  constructor(connection: Connection, create?: (topic: string) => Promise<void>) {
     this.#connection = connection
+    this.#create = create
   }
 
   /** Keeps the topic's entry from being evicted until a matching {@link release}. */
@@ -162,6 +165,10 @@ export class MetadataCache {
     try {
       return await this.#connection.call('describeTopic', { topic, brief: true }, o)
     } catch (error) {
+      if (isMissingTopic(error) && this.#create !== undefined) {
+        await this.#create(topic)
+        return this.#connection.call('describeTopic', { topic, brief: true }, o)
+      }
       if (!isMissingTopic(error) || error.details['autoCreate'] !== true) throw error
       return this.#connection.call('createTopic', { topic, ifNotExists: true }, o)
     }

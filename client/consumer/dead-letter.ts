@@ -11,6 +11,7 @@ import { invalidRequest, isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
+import type { Publisher } from '../producer/publish-merger.ts'
 import type { ReadRecord } from '../reader/read-record.ts'
 import type { Readers } from '../reader/read-topics.ts'
 
@@ -68,7 +69,7 @@ export class DeadLetters {
   }
 
   /** Sends a dead letter. With `ack` (a field of `publish`), the same append acknowledges the original record. */
-  async send(to: string, record: RawRecord, failure: FailureInfo, ack?: Frame): Promise<void> {
+  async send(to: string, record: RawRecord, failure: FailureInfo, ack?: Frame, wrap?: (own: Publisher) => Publisher): Promise<void> {
     const { key, value, headers } = record
     checkDeadLetterTopic(to, [record.topic])
     await this.#metadata.createLike(to, record.topic)
@@ -82,10 +83,7 @@ export class DeadLetters {
           if (ack === undefined && mode !== 'compressed')
             await producer.send<Uint8Array>(to, letter)
           else
-            await producer.sendBatch([{ topic: to, ...letter }], {
-              atomic: true,
-              ...(ack && { ack }),
-            })
+            await producer.sendAtomic([{ topic: to, ...letter }], { ...(ack && { ack }) }, wrap)
           return
         } catch (error) {
           if (!isTooLarge(error) || (mode === 'compressed' && origin.length === 0)) throw error

@@ -2,7 +2,7 @@
 //
 // A lane allows five requests in flight, which on a slow link would limit it to a few transactions per second. Queued
 // units (one per atomic batch) are therefore merged into one `publish`, which is still atomic for each of them. Units
-// that write to tables are merged into one `commit` in the same way.
+// that write to tables or change jobs are merged into one `commit` or `commitJobs` in the same way.
 //
 // Units take effect in order, and none fails because of another. If a merged request is rejected, its units are resent
 // in ever smaller groups, and nothing later is sent in the meantime. If an earlier attempt of that request may have
@@ -16,6 +16,8 @@ import type { Connection } from '../connection/connection.ts'
 import { rowsOf } from '../connection/validate-response.ts'
 import {
   type CommitRequest,
+  commitOp,
+  jobBytes,
   isCauseOf,
   isConditional,
   mergeWrites,
@@ -164,7 +166,7 @@ export class PublishMerger {
   }
 }
 
-const opOf = ({ tables }: PublishFields): string => (tables === undefined ? 'publish' : 'commit')
+const opOf = (fields: PublishFields): string => (fields.tables === undefined ? 'publish' : commitOp(fields))
 const ackRows = ({ ack }: PublishFields): readonly Frame[] => (ack?.['records'] ?? []) as Frame[]
 
 /** How many units from the front of the queue go into the next request. */
@@ -173,8 +175,9 @@ function mergeableCount(units: readonly Unit[]): number {
   let memberId: unknown
   const tableNames = new Set<string>()
   for (const { fields, part, options } of units) {
-    const { batches = [], tables = [], ack } = fields
-    rows += batches.length + ackRows(fields).length
+    const { batches = [], tables = [], jobs = [], ack } = fields
+    rows += batches.length + ackRows(fields).length + jobs.length
+    bytes += jobBytes(jobs)
     for (const { topic, batch } of batches) bytes += topic.length + batch.byteLength
     for (const { table, writes = [] } of tables) {
       tableNames.add(table)
@@ -201,8 +204,10 @@ function merged(units: readonly Unit[]): PublishFields {
   const ack = all.find(fields => fields.ack !== undefined)?.ack
   const batches = all.flatMap(fields => fields.batches ?? [])
   const tables = all.flatMap(fields => fields.tables ?? [])
+  const jobs = all.flatMap(fields => fields.jobs ?? [])
   return {
     ...all[0],
+    ...(jobs.length > 0 && { jobs }),
     ...(batches.length > 0 && { batches }),
     ...(tables.length > 0 && { tables: mergeWrites(tables) }),
     ...(ack && { ack: { ...ack, records: all.flatMap(ackRows) } }),
@@ -213,12 +218,14 @@ function merged(units: readonly Unit[]): PublishFields {
 function split(request: PublishFields, response: Frame, units: readonly Unit[]): void {
   const offsets = rowsOf(response, 'offsets')
   const revisionsOf = responseSplitter(request.tables ?? [], response)
-  let at = 0
+  let [at, jobAt] = [0, 0]
   for (const { fields, resolve } of units) {
-    const { batches = [], tables } = fields
+    const { batches = [], tables, jobs } = fields
     const own = offsets.slice(at, at + batches.length)
-    resolve({ ...response, offsets: own, ...(tables && revisionsOf(tables)) })
+    const results = jobs && { jobs: (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length) }
+    resolve({ ...response, offsets: own, ...(tables && revisionsOf(tables)), ...results })
     at += batches.length
+    jobAt += jobs?.length ?? 0
   }
 }
 

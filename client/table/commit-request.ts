@@ -37,6 +37,24 @@ export interface TableCommit {
 export type CommitRequest = Frame & {
   readonly tables: readonly TableCommit[]
   readonly leases?: readonly string[]
+  /** The actions of a `commitJobs` (protocol.md 17.2). */
+  readonly jobs?: readonly Frame[]
+}
+
+/** An older broker would ignore the field `jobs`, so it has an operation of its own. */
+export function commitOp({ jobs }: Partial<CommitRequest>): string {
+  return jobs === undefined ? 'commit' : 'commitJobs'
+}
+
+/** An upper bound on the encoded size of job actions. */
+export function jobBytes(jobs: readonly Frame[]): number {
+  let bytes = 0
+  for (const job of jobs) {
+    bytes += 256
+    for (const field of Object.values(job))
+      bytes += typeof field === 'string' ? 3 * field.length : field instanceof Uint8Array ? field.length : 0
+  }
+  return bytes
 }
 
 /** When a row is deleted automatically. A write without these options makes the row permanent. */

@@ -16,7 +16,9 @@ import { SendWindow } from '../producer/send-window.ts'
 import {
   type CommitRequest,
   checkCommitLimits,
+  commitOp,
   explainConflict,
+  jobBytes,
   isConditional,
   writtenBytes,
 } from './commit-request.ts'
@@ -78,7 +80,7 @@ export class Committer {
     const committed = new Promise<Frame>((resolve, reject) => {
       checkCommitLimits(request)
       if (this.closed.aborted) throw notStarted(this.closed.reason as LogloomError)
-      let heldBytes = commitOverheadBytes
+      let heldBytes = commitOverheadBytes + jobBytes(request.jobs ?? [])
       for (const { writes = [] } of request.tables) heldBytes += writtenBytes(writes)
       const run = (): void => resolve(this.#send(request, options, via, heldBytes))
       if (!this.#window.isBusy) run()
@@ -161,7 +163,7 @@ export class Committer {
       const pooled = this.#chooseLane()
       pooled.load++
       try {
-        return await pooled.lane.run('commit', request, options)
+        return await pooled.lane.run(commitOp(request), request, options)
       } finally {
         pooled.load--
       }

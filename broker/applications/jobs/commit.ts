@@ -140,18 +140,19 @@ class ActionBuilder {
     const schedule = id === undefined ? { value, headers } : { value, headers, id }
     const dueAt = at ?? this.now + (delayMs ?? 0)
     const batch = this.batchOf(schedule, topic)
-    if (id === undefined || dueAt > this.now) {
+    if (dueAt > this.now) {
       this.reserve(recordBytes(schedule), id)
       return {
         type: 'schedule',
         topicId: topic.id,
-        dueAt: Math.max(dueAt, this.now),
+        dueAt,
         keepMs,
         schedule,
       }
     }
-    this.reserve(0, id)
     this.batches.push(batch)
+    if (id === undefined) return { type: 'append', topicId: topic.id, keepMs }
+    this.reserve(0, id)
     return { type: 'append', topicId: topic.id, id, keepMs }
   }
 

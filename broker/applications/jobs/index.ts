@@ -7,7 +7,7 @@ import { rejectionError } from '../../service/propose.ts'
 import type { ServiceRules } from '../../service/topic-hooks.ts'
 import { jobsLevel } from '../../state/feature-level.ts'
 import { commitJobsOperation } from './commit.ts'
-import { getJobOperation } from './get-job.ts'
+import { getJobsOperation } from './get-jobs.ts'
 import { describeJobsOperation, listJobsOperation } from './list.ts'
 import { jobMetrics } from './metrics.ts'
 import { openJobsOperation } from './open.ts'
@@ -24,7 +24,7 @@ export const jobs: Application = {
       operations: {
         openJobs: openJobsOperation,
         commitJobs: commitJobsOperation,
-        getJob: getJobOperation(context),
+        getJobs: getJobsOperation(context),
         describeJobs: describeJobsOperation,
         listJobs: listJobsOperation,
         retryJobs: resolveOperation(true),

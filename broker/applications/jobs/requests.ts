@@ -54,8 +54,6 @@ export function parseAction(row: Frame): RequestedAction {
       const [delayMs, at] = [optDuration(row, 'delayMs'), optUint(row, 'at')]
       if (delayMs !== undefined && at !== undefined) throw invalid('at', 'use either at or delayMs')
       if (at !== undefined && at > timeMax) throw invalid('at', `${at} is not a Unix time in ms`)
-      if ((id ?? delayMs ?? at) === undefined)
-        throw invalid('id', 'add needs id, delayMs or at: write other jobs as records')
       return { type, id, delayMs, at, ...parseNewJob(row) }
     }
     case 'repeat':
@@ -113,7 +111,7 @@ export function parseRecord(frame: Frame): Pick<NewJob, 'value' | 'headers'> {
     throw invalid('headers', `use at most ${headersMax} pairs of a string and binary`)
   checkJobLimit(
     recordBytes({ value, headers: pairs }),
-    'bytes in a job that is scheduled or has an id',
+    'bytes in a job that is scheduled, has an id or is added in a transaction',
     'jobBytesMax',
   )
   return { value, headers: pairs }
@@ -137,9 +135,7 @@ export function checkJobLimit(actual: number, unit: string, name: keyof typeof j
   if (actual <= limit) return
   const message = `${actual} ${unit}, the limit is ${limit} (${name})`
   const hint =
-    name === 'jobActionsMax'
-      ? 'use several transactions'
-      : 'store large data elsewhere, and refer to it by a key'
+    name.endsWith('BytesMax') ? 'store large data elsewhere, and refer to it by a key' : 'split it into several requests or transactions'
   throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual }, { hint })
 }
 

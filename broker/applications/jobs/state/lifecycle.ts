@@ -153,9 +153,9 @@ export class Lifecycle {
     time: number,
   ): boolean {
     const { topicId, id, keepMs } = action
-    if (this.exists(topicId, id)) return false
+    if (id !== undefined && this.exists(topicId, id)) return false
     const { partition, offset } = publish.append(batch)
-    this.enqueue(topicId, id, keepMs, { partition, offset }, time)
+    if (id !== undefined) this.enqueue(topicId, id, keepMs, { partition, offset }, time)
     return true
   }
 

@@ -1,7 +1,8 @@
-// `getJob`: the state of a job with an id, optionally after a long poll for its end (protocol.md 17.3).
+// `getJobs`: the states of jobs with an id, optionally after a long poll for the end of one (protocol.md 17.3).
 
-import { optUint, str } from '../../../wire/frames/fields.ts'
-import type { JobDescription, JobState } from '../../../wire/jobs.ts'
+import { array, optUint, str } from '../../../wire/frames/fields.ts'
+import type { Frame } from '../../../wire/frames/frame.ts'
+import { isFinished, type JobDescription, type JobState } from '../../../wire/jobs.ts'
 import { latin1Of } from '../../batches/latin1.ts'
 import { GroupWatch } from '../../engine/group-watch.ts'
 import type { FrameOperation } from '../../gateway/operations.ts'
@@ -9,58 +10,76 @@ import type { Caller } from '../../service/caller.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { appendOrTimeout, existingTopic } from '../../service/fetch.ts'
 import { topic as topicRule } from '../../service/permissions.ts'
-import { parseId } from './requests.ts'
+import { checkJobLimit, parseId } from './requests.ts'
 import type { Lifecycle } from './state/lifecycle.ts'
 import { jobState } from './state/machine.ts'
 import { idKey, type JobRow, sections } from './state/rows.ts'
 
-interface GetJobRequest {
+interface GetJobsRequest {
   readonly topic: string
-  readonly id: string
+  readonly ids: readonly string[]
   readonly maxWaitMs: number
 }
 
-const unfinishedStates: readonly (JobState | undefined)[] = ['scheduled', 'waiting', 'running']
+/** The response ends after the job whose result passes this. */
+const responseBytes = 256 << 10
 
-export function getJobOperation({ broker }: GatewayContext): FrameOperation<GetJobRequest, Caller> {
+export function getJobsOperation({ broker }: GatewayContext): FrameOperation<GetJobsRequest, Caller> {
   const { store, lifecycle } = broker.machineOf(jobState)
   const changes = new GroupWatch()
-  let waiting = 0
+  let polls = 0
   const nameOf = (topicId: number, key: Buffer): string => `${topicId}/${latin1Of(key)}`
   store.listeners.add((topicId, key) => {
-    if (waiting > 0 && key?.[0] === sections.ids) changes.wake(new Set([nameOf(topicId, key)]))
+    if (polls > 0 && key?.[0] === sections.ids) changes.wake(new Set([nameOf(topicId, key)]))
   })
   return {
     api: 'fetch',
-    parse: frame => ({
-      topic: str(frame, 'topic'),
-      id: parseId(frame),
-      maxWaitMs: optUint(frame, 'maxWaitMs') ?? 0,
-    }),
+    parse: parseGetJobs,
     rule: topicRule('read'),
-    async handle(context, { topic: name, id, maxWaitMs }, caller, call) {
+    async handle(context, { topic: name, ids, maxWaitMs }, caller, call) {
       const { clock } = broker
       const deadline = clock.now() + Math.min(maxWaitMs, context.settings.fetchWaitMsMax)
       await broker.fresh()
       const { id: topicId } = await existingTopic(context, name)
       for (;;) {
         caller.access?.require('topic', name, 'read')
-        const row = lifecycle.row(topicId, id)
-        const job = row && describe(lifecycle, topicId, row)
+        const { jobs, bytes } = describeAll(lifecycle, topicId, ids)
         const now = clock.now()
-        if (!unfinishedStates.includes(job?.state) || now >= deadline || caller.isClosing) {
-          call.readBytes += job?.result?.length ?? 0
-          return job === undefined ? {} : { job }
+        if (jobs.some(job => job === null || isFinished(job)) || now >= deadline || caller.isClosing) {
+          call.readBytes += bytes
+          return { jobs }
         }
-        waiting++
-        await appendOrTimeout(context, caller, [], deadline - now, wake => [
-          changes.on(nameOf(topicId, idKey(id)), wake),
-        ])
-        waiting--
+        polls++
+        await appendOrTimeout(context, caller, [], deadline - now, wake =>
+          ids.map(id => changes.on(nameOf(topicId, idKey(id)), wake)),
+        )
+        polls--
         call.parkedMs += clock.now() - now
       }
     },
   }
+}
+
+function parseGetJobs(frame: Frame): GetJobsRequest {
+  const ids = array(frame, 'ids')
+  checkJobLimit(ids.length, 'ids in one request', 'jobIdsPerRequestMax')
+  return {
+    topic: str(frame, 'topic'),
+    ids: ids.map(id => parseId({ op: 'getJobs', id })),
+    maxWaitMs: optUint(frame, 'maxWaitMs') ?? 0,
+  }
+}
+
+function describeAll(lifecycle: Lifecycle, topicId: number, ids: readonly string[]) {
+  const jobs: (JobDescription | null)[] = []
+  let bytes = 0
+  for (const id of ids) {
+    if (bytes > responseBytes) break
+    const row = lifecycle.row(topicId, id)
+    jobs.push(row === undefined ? null : describe(lifecycle, topicId, row))
+    bytes += row?.result?.length ?? 0
+  }
+  return { jobs, bytes }
 }
 
 function describe(lifecycle: Lifecycle, topicId: number, row: JobRow): JobDescription {

@@ -1,0 +1,124 @@
+// What all job queues of one client share: their requests, their producer, and the topics that are known to exist.
+
+import { type Frame, LogloomError } from '../../wire/index.ts'
+import { warnOnce } from '../../wire/text/did-you-mean.ts'
+import { isMissingTopic } from '../base/failures.ts'
+import type { CallOptions, Connection } from '../connection/connection.ts'
+import { MetadataCache } from '../connection/metadata-cache.ts'
+import type { DeadLetters } from '../consumer/dead-letter.ts'
+import type { Producer } from '../producer/producer.ts'
+import type { Queue } from '../queue/queue.ts'
+import type { QueueOptions } from '../queue/queue-options.ts'
+import type { Committer } from '../table/committer.ts'
+import { JobResults } from './job-results.ts'
+
+/** An element of the `jobs` field of `commitJobs`. */
+export type JobAction = Frame & { readonly type: string; readonly topic: string }
+
+export interface JobClientOptions {
+  readonly connection: Connection
+  readonly committer: Committer
+  readonly deadLetters: DeadLetters
+  newProducer(metadata: MetadataCache): Producer
+  newQueue(options: QueueOptions, deadLetters: Pick<DeadLetters, 'send'>): Queue<unknown, unknown>
+}
+
+const openTopicsMax = 1000
+
+export class JobClient {
+  readonly options: JobClientOptions
+  readonly results: JobResults
+  /** True once the topic is open. */
+  readonly #opened = new Map<string, Promise<void> | true>()
+  #producer: Producer | undefined
+
+  constructor(options: JobClientOptions) {
+    this.options = options
+    this.results = new JobResults(fields => this.call('getJobs', fields))
+  }
+
+  /** If a topic was deleted, this producer creates it as a topic of jobs again. */
+  get producer(): Producer {
+    const create = (topic: string): Promise<void> => this.reopen(topic, false)
+    this.#producer ??= this.options.newProducer(new MetadataCache(this.options.connection, create))
+    return this.#producer
+  }
+
+  /** Creates the topic if it is missing. Returns undefined if this client has already done that. */
+  open(topic: string): Promise<void> | undefined {
+    const known = this.#opened.get(topic)
+    if (known !== undefined) return known === true ? undefined : known
+    if (this.#opened.size >= openTopicsMax) this.#opened.clear()
+    const opening = this.reopen(topic, false).then(
+      () => void this.#opened.set(topic, true),
+      (error: unknown) => {
+        this.#opened.delete(topic)
+        throw error
+      },
+    )
+    this.#opened.set(topic, opening)
+    return opening
+  }
+
+  /** Creates the missing topics, whatever this client knows about them. A worker also needs that of failed jobs. */
+  async reopen(topic: string, worker: boolean): Promise<void> {
+    const response = await this.call('openJobs', { topic, worker })
+    const { keepsUnfinished, retentionMs, retentionBytes } = response
+    if (keepsUnfinished === true || (retentionMs === -1 && retentionBytes === -1)) return
+    warnOnce(
+      'jobs',
+      topic,
+      () =>
+        `${topic} was not created as a topic of jobs, so its retention (retention.ms=${String(retentionMs)}, ` +
+        `retention.bytes=${String(retentionBytes)}) also deletes unfinished jobs. ` +
+        `To keep them: logloom topic alter ${topic} --config logloom.jobs=true`,
+    )
+  }
+
+  /** Runs a write that adds jobs to these topics. If one of them was deleted, it is created again. */
+  async withOpen<R>(topics: Iterable<string>, write: () => Promise<R>): Promise<R> {
+    const names = [...topics]
+    for (let isRetry = false; ; isRetry = true) {
+      // Without waiting if they are open, so that writes are sent in the order of the calls.
+      const opening = names.flatMap(name => this.open(name) ?? [])
+      if (opening.length > 0) await Promise.all(opening)
+      try {
+        return await write()
+      } catch (error) {
+        if (isRetry || names.length === 0 || !isMissingTopic(error)) throw error
+        for (const name of names) if (this.#opened.get(name) === true) this.#opened.delete(name)
+      }
+    }
+  }
+
+  /** Runs a write of actions. With tracing, it gets a span, whose context the new jobs carry to their workers. */
+  traced<R>(actions: readonly JobAction[], write: (actions: readonly JobAction[]) => Promise<R>): Promise<R> {
+    const { tracing } = this.options.connection
+    const topics = tracing && actions.flatMap(({ type, topic }) => (type === 'add' ? [topic] : []))
+    if (tracing === undefined || !topics?.length) return write(actions)
+    const span = tracing.sendAtomic(topics)
+    const headers = (span.headersOf(undefined) as readonly (readonly [string, string])[]).map(
+      ([name, value]) => [name, new TextEncoder().encode(value)],
+    )
+    const written = write(actions.map(action => (action.type === 'add' ? { ...action, headers } : action)))
+    span.end(written.then(() => []))
+    return written
+  }
+
+  /** Commits one action, and with `ack` the acknowledgment of its job. @returns its result */
+  async commit(action: JobAction, ack?: Frame): Promise<boolean> {
+    const request = { tables: [], jobs: [action], ...(ack && { ack }) }
+    const response = await this.options.committer.commit(request).catch(explainOldBroker)
+    return (response['jobs'] as readonly unknown[])[0] === true
+  }
+
+  call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {
+    return this.options.connection.call(op, fields, options).catch(explainOldBroker)
+  }
+}
+
+export function explainOldBroker(cause: unknown): never {
+  if (!(cause instanceof LogloomError) || cause.code !== 'UNKNOWN_OP') throw cause
+  const hint = 'upgrade the broker to a release after 0.9.1'
+  throw new LogloomError('UNKNOWN_OP', 'this broker does not support jobs', {}, { cause, hint })
+}

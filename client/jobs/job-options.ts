@@ -1,0 +1,123 @@
+// The options of jobs, and their conversion to the actions of `commitJobs` (protocol.md 17.2).
+
+import type { Frame } from '../../wire/index.ts'
+import { type JobRepeat, jobLimits } from '../../wire/jobs.ts'
+import { checkOptions, type KnownOptions } from '../base/check-options.ts'
+import { invalidRequest } from '../base/failures.ts'
+import { numberOption } from '../base/validate-number.ts'
+import { typeName, withoutUndefined } from '../base/values.ts'
+import type { QueueErrorInfo } from '../queue/queue-options.ts'
+
+export interface AddJobOptions {
+  /** Adds the job only if no job has this id, and gives it a state, progress and a result. At most 256 bytes. */
+  readonly id?: string
+  /** Runs the job no earlier than this many ms from now, by the broker's clock. */
+  readonly delayMs?: number
+  /** Runs the job no earlier than this date or Unix time in ms. */
+  readonly at?: Date | number
+  /** How long the id and the result are kept after the job has finished, in ms. Default: one day. */
+  readonly keepMs?: number
+}
+
+export interface WorkOptions {
+  /** The maximum number of handlers running in parallel. Default: 1. */
+  readonly concurrency?: number
+  /** How often a job is tried before it fails, at most 100. Use the same number on all workers. Default: 5. */
+  readonly attempts?: number
+  /** The delay before the second attempt, in ms. It doubles up to `maxBackoffMs`. Default: 1000. */
+  readonly backoffMs?: number
+  /** Default: 60000. */
+  readonly maxBackoffMs?: number
+  /** How long an attempt may take, in ms. Then its signal aborts, and it fails. Default: 300000. */
+  readonly maxProcessingMs?: number
+  /** How long the jobs of a crashed worker stay locked, in ms. Default: 30000. */
+  readonly recordLockDurationMs?: number
+  /** Called for each failed attempt. Default: a rate-limited warning. */
+  readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
+  /** Stops this worker gracefully. */
+  readonly signal?: AbortSignal
+}
+
+/** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
+export type FailedJobs = { readonly id: string } | { readonly offset: number } | 'all'
+
+// An ignored option would run a job at another time, or twice.
+const addOptions: KnownOptions<AddJobOptions> = {
+  call: 'jobs.add',
+  names: { id: true, delayMs: true, at: true, keepMs: true },
+  aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
+  isStrict: true,
+}
+
+const repeatOptions: KnownOptions = {
+  call: 'jobs.repeat',
+  names: { cron: true, timeZone: true, everyMs: true },
+  aliases: { pattern: 'cron', tz: 'timeZone', every: 'everyMs' },
+  isStrict: true,
+}
+
+export const workOptions: KnownOptions<WorkOptions> = {
+  call: 'jobs.work',
+  names: {
+    concurrency: true,
+    attempts: true,
+    backoffMs: true,
+    maxBackoffMs: true,
+    maxProcessingMs: true,
+    recordLockDurationMs: true,
+    onError: true,
+    signal: true,
+  },
+  aliases: { retries: 'attempts', timeoutms: 'maxProcessingMs', lockduration: 'recordLockDurationMs' },
+}
+
+/** @throws INVALID_REQUEST */
+export function addFields(options: AddJobOptions): Frame {
+  checkOptions(addOptions, options)
+  const { id, at } = options
+  const duration = (name: 'delayMs' | 'keepMs'): number | undefined => {
+    const ms = options[name]
+    // Rounding down could make a job early.
+    const given = typeof ms === 'number' ? Math.ceil(ms) : ms
+    return given === undefined ? given : numberOption(name, given, 0, 0, jobLimits.jobDelayMsMax)
+  }
+  return withoutUndefined({
+    id: id === undefined ? id : checkJobId(id),
+    delayMs: duration('delayMs'),
+    at: at === undefined ? at : timeOf(at),
+    keepMs: duration('keepMs'),
+  })
+}
+
+/** The broker validates the values. @throws INVALID_REQUEST */
+export function repeatFields(repeat: JobRepeat): Frame {
+  checkOptions(repeatOptions, repeat)
+  return withoutUndefined(repeat)
+}
+
+/** @throws INVALID_REQUEST */
+export function selectionFields(jobs: FailedJobs): Frame {
+  if (jobs === 'all') return { all: true }
+  const { id, offset } = Object(jobs) as { readonly id?: string; readonly offset?: number }
+  if (offset !== undefined) return { from: offset, to: offset + 1 }
+  if (id !== undefined) return { id: checkJobId(id) }
+  throw invalidRequest("select failed jobs with { id }, with an entry of list('failed'), or with 'all'")
+}
+
+/** @throws INVALID_REQUEST */
+export function checkJobId(id: string): string {
+  // UTF-8 would turn different unpaired surrogates into the same id.
+  if (typeof id === 'string' && id !== '' && !/\p{Surrogate}/u.test(id)) return id
+  const actual = typeof id === 'string' ? JSON.stringify(id.slice(0, 40)) : typeName(id)
+  throw invalidRequest(`the id of a job must be a non-empty Unicode string, not ${actual}`, {
+    field: 'id',
+    hint: 'for a number, use String(id)',
+  })
+}
+
+function timeOf(at: Date | number): number {
+  const ms = typeof at === 'number' ? at : (at as Partial<Date> | null)?.getTime?.()
+  if (ms !== undefined && Number.isFinite(ms)) return Math.max(0, Math.ceil(ms))
+  throw invalidRequest(`at must be a valid Date or a Unix time in ms, not ${String(at)}`, { field: 'at' })
+}
+

@@ -1,0 +1,78 @@
+// Waits for the end of jobs. Concurrent waits share long polls, whose number is bounded, so that thousands of them
+// leave the connection's request slots to the workers.
+
+import { type Frame, nextLoopIteration, onAbort } from '../../wire/index.ts'
+import { isFinished, type JobDescription, jobLimits } from '../../wire/jobs.ts'
+
+interface Waiter {
+  readonly topic: string
+  readonly id: string
+  readonly signal: AbortSignal | undefined
+  resolve(job: JobDescription | undefined): void
+  reject(error: unknown): void
+}
+
+const pollsMax = 32
+const pollMs = 1000
+
+export class JobResults {
+  readonly #getJobs: (fields: Frame) => Promise<Frame>
+  /** The waiters that are in no poll, by topic. A topic and a waiter go to the end after their poll. */
+  readonly #queued = new Map<string, Waiter[]>()
+  #polls = 0
+  #isScheduled = false
+
+  constructor(getJobs: (fields: Frame) => Promise<Frame>) {
+    this.#getJobs = getJobs
+  }
+
+  /** Resolves once the job has finished, or with undefined if no job has this id. */
+  wait(topic: string, id: string, signal?: AbortSignal): Promise<JobDescription | undefined> {
+    let abort = (): void => {}
+    return new Promise<JobDescription | undefined>((resolve, reject) => {
+      abort = () => reject(signal?.reason as Error)
+      onAbort(signal, abort)
+      this.#enqueue({ topic, id, signal, resolve, reject })
+    }).finally(() => signal?.removeEventListener('abort', abort))
+  }
+
+  #enqueue(waiter: Waiter): void {
+    if (waiter.signal?.aborted) waiter.reject(waiter.signal.reason)
+    else if (this.#queued.get(waiter.topic)?.push(waiter) === undefined) this.#queued.set(waiter.topic, [waiter])
+    this.#schedule()
+  }
+
+  #schedule(): void {
+    if (this.#isScheduled) return
+    this.#isScheduled = true
+    void nextLoopIteration().then(() => {
+      this.#isScheduled = false
+      for (const [topic, waiters] of this.#queued) {
+        if (this.#polls === pollsMax) return
+        this.#queued.delete(topic)
+        void this.#poll(topic, waiters.splice(0, jobLimits.jobIdsPerRequestMax))
+        if (waiters.length > 0) this.#queued.set(topic, waiters)
+      }
+    })
+  }
+
+  /** Never rejects. */
+  async #poll(topic: string, waiters: readonly Waiter[]): Promise<void> {
+    this.#polls++
+    // The last poll is short, so that new waiters do not wait for a long one to end.
+    const maxWaitMs = this.#polls === pollsMax ? pollMs / 20 : pollMs
+    try {
+      const response = await this.#getJobs({ topic, ids: waiters.map(({ id }) => id), maxWaitMs })
+      const jobs = response['jobs'] as readonly (JobDescription | null)[]
+      waiters.forEach((waiter, i) => {
+        const job = jobs[i]
+        if (job === null || (job !== undefined && isFinished(job))) waiter.resolve(job ?? undefined)
+        else this.#enqueue(waiter)
+      })
+    } catch (error) {
+      for (const waiter of waiters) waiter.reject(error)
+    }
+    this.#polls--
+    this.#schedule()
+  }
+}

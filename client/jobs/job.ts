@@ -1,0 +1,92 @@
+// The object that a worker passes to its handler, and the actions that keep the row of a job with an id current.
+
+import { jobIdHeader, jobLimits, repeatHeader } from '../../wire/jobs.ts'
+import type { PartitionOffset } from '../base/positions.ts'
+import { stringifyStrict } from '../base/stringify.ts'
+import { errorMessage, type RawRecord } from '../consumer/dead-letter.ts'
+import type { QueueRecord } from '../queue/queue-record.ts'
+import type { JobAction, JobClient } from './job-client.ts'
+
+const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+
+/** One attempt of a job. */
+export class Job<V> {
+  /** The id that the job was added with, if any. */
+  readonly id: string | undefined
+  /** The id of the repeating job that this is a run of, if any. */
+  readonly repeat: string | undefined
+  readonly value: V
+  /** Counts from 1. */
+  readonly attempt: number
+  /** When the job entered the queue, in Unix ms. */
+  readonly timestamp: number
+  readonly #client: JobClient
+  readonly #record: QueueRecord<V, unknown>
+
+  /** Jobs come from {@link Jobs.work}. */
+  constructor(client: JobClient, record: QueueRecord<V, unknown>) {
+    this.id = jobIdOf(record)
+    this.repeat = lastHeader(record, repeatHeader)
+    this.value = record.value as V
+    this.attempt = record.deliveryCount
+    this.timestamp = record.timestamp
+    this.#client = client
+    this.#record = record
+  }
+
+  /** Aborts if the attempt times out, this worker loses the job, or a close reaches its deadline. */
+  get signal(): AbortSignal {
+    return this.#record.signal
+  }
+
+  /** Stores up to 1 KiB of JSON for {@link Jobs.get}. A job without an id has no row, so this only validates it. */
+  readonly progress = async (progress: unknown): Promise<void> => {
+    const fields = { progress: stringifyStrict(progress) }
+    if (this.id !== undefined) await this.#client.commit({ ...actionOf('progress', this.id, this.#record), ...fields })
+  }
+
+  /** Fails the job without further attempts. */
+  readonly reject = (error?: unknown): Promise<void> => this.#record.reject(error)
+
+  /** Lets the attempt run for `ms` from now (at most one hour), even beyond `maxProcessingMs`. */
+  readonly extend = (ms: number): Promise<void> => this.#record.extend(ms)
+
+  /** The queue record of a job; undefined for other values. */
+  static recordOf(job: object): QueueRecord<unknown, unknown> | undefined {
+    return typeof job === 'object' && job !== null && #record in job ? (job as Job<unknown>).#record : undefined
+  }
+}
+
+/** Another producer may have set the header, so an id that the broker would reject is ignored. */
+export function jobIdOf(record: Pick<RawRecord, 'headers'>): string | undefined {
+  const id = lastHeader(record, jobIdHeader)
+  return id === undefined || id === '' || isLonger(id, jobLimits.jobIdBytesMax) ? undefined : id
+}
+
+export function actionOf(type: string, id: string, { topic, partition, offset }: PartitionOffset): JobAction {
+  return { type, topic, id, partition, offset }
+}
+
+/** The job has run, so a result that cannot be stored does not fail it. {@link Jobs.result} reports that instead. */
+export function completion(id: string, record: PartitionOffset, value: unknown): JobAction {
+  const action = actionOf('complete', id, record)
+  if (value === undefined) return action
+  try {
+    const result = stringifyStrict(value)
+    const { jobResultBytesMax: limit } = jobLimits
+    if (!isLonger(result, limit)) return { ...action, result }
+    return { ...action, error: `it has more than ${limit} bytes of JSON (jobResultBytesMax)` }
+  } catch (error) {
+    return { ...action, error: errorMessage(error) }
+  }
+}
+
+/** Reads a header as the broker does, which keeps a byte order mark and never fails. */
+function lastHeader({ headers }: Pick<RawRecord, 'headers'>, name: string): string | undefined {
+  const bytes = headers.findLast(([each]) => each === name)?.[1]
+  return bytes && decoder.decode(bytes)
+}
+
+function isLonger(text: string, bytesMax: number): boolean {
+  return text.length * 3 > bytesMax && new TextEncoder().encode(text).length > bytesMax
+}

@@ -1,0 +1,269 @@
+// Background jobs (docs/jobs.md): a thin layer over a topic, a queue and the broker's scheduled records.
+
+import { LogloomError } from '../../wire/index.ts'
+import {
+  type JobCounts,
+  type JobDescription,
+  type JobEntry,
+  type JobQueueListing,
+  type JobRepeat,
+  type ListedState,
+  pausedConfigKey,
+} from '../../wire/jobs.ts'
+import { checkRun } from '../base/check-options.ts'
+import type { CloseOptions } from '../base/close-deadline.ts'
+import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import type { Topic } from '../base/topic.ts'
+import { recordInput } from '../producer/record-input.ts'
+import type { Queue } from '../queue/queue.ts'
+import type { JobAction, JobClient } from './job-client.ts'
+import {
+  type AddJobOptions,
+  addFields,
+  checkJobId,
+  type FailedJobs,
+  repeatFields,
+  selectionFields,
+  type WorkOptions,
+  workOptions,
+} from './job-options.ts'
+import { type JobHandler, runWorker, workerQueue } from './worker.ts'
+
+/** The state of a job with an id. */
+export interface JobStatus extends Omit<JobDescription, 'progress' | 'result'> {
+  readonly progress?: unknown
+  readonly result?: unknown
+}
+
+/** A job from {@link Jobs.list}. */
+export interface ListedJob<V> extends Omit<JobEntry, 'value'> {
+  /** Undefined if the topic's codec cannot decode `bytes`, which may be why the job has failed. */
+  readonly value: V | undefined
+  /** The stored value. Null if the record has none, or has more than 1 MiB. */
+  readonly bytes: Uint8Array | null
+}
+
+/** Builds the action that adds a job. For {@link Transaction.add}. */
+export const jobAdders = new WeakMap<object, { client: JobClient; action(value: never, o: AddJobOptions): JobAction }>()
+
+const utf8 = new TextEncoder()
+const noJobs: JobCounts = { scheduled: 0, waiting: 0, running: 0, failed: 0 }
+
+/** A queue of jobs. Create one with {@link Client.jobs}. Jobs have the type `V`, and are added as `Input`. */
+export class Jobs<V = unknown, Input = V> {
+  /** The name of the topic. */
+  readonly name: string
+  readonly #client: JobClient
+  readonly #topic: Topic<V, Input>
+  readonly #workers = new Set<Queue<V, unknown>>()
+
+  /** Use {@link Client.jobs} instead. */
+  constructor(client: JobClient, topic: Topic<V, Input>) {
+    this.name = topic.name
+    this.#client = client
+    this.#topic = topic
+    jobAdders.set(this, { client, action: (value, options) => this.#addAction(value, options) })
+  }
+
+  /**
+   * Adds a job, and resolves once it is durable. The first call creates the topic if it is missing.
+   * @returns false if a job with this id exists, in which case nothing has changed
+   * @throws INVALID_REQUEST, LIMIT_EXCEEDED; otherwise like {@link Producer.send}
+   */
+  async add(value: Input, options?: AddJobOptions): Promise<boolean> {
+    const client = this.#client
+    client.options.committer.assertOpen()
+    const action = options === undefined ? undefined : this.#addAction(value, options)
+    if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
+      return this.#commitNew(action)
+    const record = { value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value) }
+    await client.withOpen([this.name], () => client.producer.send(this.name, record))
+    return true
+  }
+
+  /**
+   * Adds a job at each time of a cron expression, or at an interval, until it is cancelled. Calling it again with the
+   * same id replaces the value and the times, so it is safe to call at each start. The default time zone is UTC.
+   * @throws INVALID_REQUEST; CONFLICT if an unfinished job from {@link add} has this id
+   */
+  async repeat(id: string, value: Input, when: JobRepeat): Promise<void> {
+    this.#client.options.committer.assertOpen()
+    const fields = { ...repeatFields(when), id: checkJobId(id), value: this.#encode(value) }
+    if (await this.#client.withOpen([this.name], () => this.#commit('repeat', fields))) return
+    throw new LogloomError(
+      'CONFLICT',
+      `${this.name} has an unfinished job with the id ${id}, which does not repeat`,
+      { topic: this.name, id },
+      { hint: 'cancel that job, or use another id' },
+    )
+  }
+
+  /**
+   * Cancels a job that is scheduled, repeating or waiting. Its id can then be added again.
+   * @returns false if there is no such job, or if it is running or has finished
+   */
+  async cancel(id: string): Promise<boolean> {
+    this.#client.options.committer.assertOpen()
+    return this.#commit('cancel', { id: checkJobId(id) }).catch(ifMissing(false))
+  }
+
+  /**
+   * Calls `handler` for each job, at least once, until the client, this object or `signal` closes the worker. A job
+   * that fails its last attempt moves to the failed jobs.
+   * @returns a promise that resolves once the worker has closed
+   * @throws the error that stopped the worker, such as AUTHORIZATION_FAILED
+   */
+  async work(handler: JobHandler<V>, options: WorkOptions = {}): Promise<void> {
+    checkRun(workOptions, handler, options)
+    const queue = workerQueue(this.#client, this.#topic, options)
+    this.#workers.add(queue)
+    try {
+      await runWorker(this.#client, this.name, queue, handler, options)
+    } finally {
+      this.#workers.delete(queue)
+    }
+  }
+
+  /** The state of a job; undefined if no job has this id, or if it has expired. */
+  async get(id: string): Promise<JobStatus | undefined> {
+    const fields = { topic: this.name, ids: [checkJobId(id)] }
+    const response = await this.#client.call('getJobs', fields).catch(ifMissing(undefined))
+    const [job] = (response?.['jobs'] ?? []) as readonly (JobDescription | null)[]
+    return job ? statusOf(job) : undefined
+  }
+
+  /**
+   * Waits for a job, and returns what its handler has returned, as JSON. `R` is not checked at run time.
+   * @throws JOB_FAILED if it fails, is cancelled or has no storable result; UNKNOWN_JOB
+   */
+  async result<R = unknown>(id: string, options: { readonly signal?: AbortSignal } = {}): Promise<R> {
+    const waiting = this.#client.results.wait(this.name, checkJobId(id), options.signal)
+    const job = await waiting.catch(ifMissing(undefined))
+    const details = { topic: this.name, id }
+    if (job === undefined) throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
+    const { state, error } = job
+    if (state === 'completed' && error === undefined) return statusOf(job).result as R
+    const outcome =
+      state === 'completed' ? 'has completed, but its result was not stored' : state === 'failed' ? 'has failed' : `was ${state}`
+    const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
+    throw new LogloomError('JOB_FAILED', message, { ...details, state })
+  }
+
+  /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */
+  async counts(): Promise<JobCounts & { readonly paused: boolean }> {
+    const response = await this.#client.call('describeJobs', { topic: this.name }).catch(ifMissing(undefined))
+    const [queue] = (response?.['queues'] ?? []) as readonly JobQueueListing[]
+    const { topic: _, ...counts } = queue ?? { topic: this.name, ...noJobs, paused: false }
+    return counts
+  }
+
+  /** Iterates over the jobs in one state, the oldest or next one first. Jobs that change meanwhile may be missed. */
+  async *list(state: ListedState): AsyncGenerator<ListedJob<V>, void, void> {
+    let fields = {}
+    for (;;) {
+      const request = { topic: this.name, state, ...fields }
+      const page = await this.#client.call('listJobs', request).catch(ifMissing(undefined))
+      for (const { value: bytes, ...entry } of (page?.['jobs'] ?? []) as readonly JobEntry[])
+        yield { ...entry, value: this.#tryDecode(bytes), bytes }
+      if (page?.['cursor'] === undefined) return
+      fields = { cursor: page['cursor'] }
+    }
+  }
+
+  /** Moves failed jobs back to the queue, each once and with all its attempts. @returns how many */
+  retry(jobs: FailedJobs): Promise<number> {
+    return this.#resolve('retryJobs', jobs)
+  }
+
+  /** Removes failed jobs from the list. @returns how many */
+  discard(jobs: FailedJobs): Promise<number> {
+    return this.#resolve('discardJobs', jobs)
+  }
+
+  /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
+  pause(): Promise<void> {
+    return this.#alter({ config: { [pausedConfigKey]: 'true' } })
+  }
+
+  resume(): Promise<void> {
+    return this.#alter({ config: {}, unset: [pausedConfigKey] })
+  }
+
+  /** Closes the workers of this object gracefully, like {@link Queue.close}. Its other methods stay usable. */
+  async close(options: CloseOptions = {}): Promise<void> {
+    await Promise.all([...this.#workers].map(queue => queue.close(options)))
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close()
+  }
+
+  #addAction(value: Input, options: AddJobOptions): JobAction {
+    return { ...addFields(options), type: 'add', topic: this.name, value: this.#encode(value) }
+  }
+
+  #commit(type: string, fields: object): Promise<boolean> {
+    return this.#client.commit({ ...fields, type, topic: this.name })
+  }
+
+  #commitNew(action: JobAction): Promise<boolean> {
+    const client = this.#client
+    return client.traced([action], ([traced]) =>
+      client.withOpen([this.name], () => client.commit(traced as JobAction)),
+    )
+  }
+
+  #serialize(value: Input): string | Uint8Array {
+    if (value === null || value === undefined)
+      throw invalidRequest(`a job needs a value, not ${String(value)}`, { field: 'value', hint: 'use {} for no data' })
+    const serialized = recordInput(this.#topic, { value }).value as string | Uint8Array
+    // The caller may modify its bytes while the job waits to be sent.
+    return typeof serialized === 'string' ? serialized : new Uint8Array(serialized)
+  }
+
+  #encode(value: Input): Uint8Array {
+    const serialized = this.#serialize(value)
+    return typeof serialized === 'string' ? utf8.encode(serialized) : serialized
+  }
+
+  #tryDecode(bytes: Uint8Array | null): V | undefined {
+    try {
+      return bytes === null ? undefined : this.#topic.deserialize(bytes)
+    } catch {
+      // The caller gets the bytes.
+      return undefined
+    }
+  }
+
+  async #resolve(op: string, jobs: FailedJobs): Promise<number> {
+    let total = 0
+    for (let fields = selectionFields(jobs); ; ) {
+      const response = await this.#client.call(op, { topic: this.name, ...fields }).catch(ifMissing(undefined))
+      const { count = 0, from, to } = response ?? {}
+      total += Number(count)
+      if (from === undefined) return total
+      fields = { from, to }
+    }
+  }
+
+  async #alter(change: object): Promise<void> {
+    const client = this.#client
+    await client.withOpen([this.name], () => client.call('alterTopic', { topic: this.name, ...change }))
+  }
+}
+
+function statusOf({ progress, result, ...rest }: JobDescription): JobStatus {
+  return {
+    ...rest,
+    ...(progress !== undefined && { progress: JSON.parse(progress) as unknown }),
+    ...(result !== undefined && { result: JSON.parse(result) as unknown }),
+  }
+}
+
+/** A queue whose topic does not exist yet has no jobs. */
+const ifMissing =
+  <T>(fallback: T) =>
+  (error: unknown): T => {
+    if (!isMissingTopic(error)) throw error
+    return fallback
+  }

@@ -1,0 +1,97 @@
+// Runs a handler for the jobs of a topic: a queue that starts at the first job and has a dead-letter topic.
+//
+// A job without an id costs nothing more than a queue record. One with an id is started in the broker first, which is
+// how a cancellation takes effect, and its row changes in the same entry as its acknowledgment.
+
+import { onAbort } from '../../wire/index.ts'
+import { failedTopicName, workersGroupName } from '../../wire/jobs.ts'
+import { invalidRequest } from '../base/failures.ts'
+import type { Topic } from '../base/topic.ts'
+import { withoutUndefined } from '../base/values.ts'
+import { type DeadLetters, errorMessage } from '../consumer/dead-letter.ts'
+import type { Publisher } from '../producer/publish-merger.ts'
+import { type Queue, queueOrigins } from '../queue/queue.ts'
+import type { QueueRecord } from '../queue/queue-record.ts'
+import { actionOf, completion, Job, jobIdOf } from './job.ts'
+import type { JobClient } from './job-client.ts'
+import type { WorkOptions } from './job-options.ts'
+
+/** Processes one attempt. Returning completes the job with that result, and throwing fails the attempt. */
+export type JobHandler<V> = (job: Job<V>) => unknown
+
+/** @throws INVALID_REQUEST for invalid options */
+export function workerQueue<V>(
+  client: JobClient,
+  topic: Topic<V, never>,
+  { maxProcessingMs, recordLockDurationMs, onError }: WorkOptions,
+): Queue<V, unknown> {
+  const options = {
+    group: workersGroupName(topic.name),
+    topics: topic,
+    // Jobs have no key, and that of another producer's record need not be text.
+    keyAs: 'bytes',
+    autoOffsetReset: 'earliest',
+    deadLetter: failedTopicName(topic.name),
+    ...withoutUndefined({ maxProcessingMs, recordLockDurationMs, onError }),
+  } as const
+  return client.options.newQueue(options, failedJobs(client)) as Queue<V, unknown>
+}
+
+/** Resolves when the queue has closed. */
+export async function runWorker<V>(
+  client: JobClient,
+  topic: string,
+  queue: Queue<V, unknown>,
+  handler: JobHandler<V>,
+  { concurrency, attempts, backoffMs, maxBackoffMs, signal }: WorkOptions,
+): Promise<void> {
+  const run = (record: QueueRecord<V, unknown>): unknown => {
+    if (record.value === null) return record.reject(invalidRequest('the job has no value'))
+    const job = new Job(client, record)
+    return job.id === undefined ? handler(job) : runWithRow(client, record, job.id, () => handler(job))
+  }
+  const stop = (): void => void queue.close()
+  onAbort(signal, stop)
+  try {
+    if (signal?.aborted) return
+    await client.reopen(topic, true)
+    const retry = withoutUndefined({ attempts, backoffMs, maxBackoffMs })
+    if (!queue.isClosing) await queue.run(run, { retry, ...withoutUndefined({ concurrency }) })
+  } catch (error) {
+    // A close has interrupted the start.
+    if (!queue.isClosing || (error as { code?: unknown }).code !== 'CONNECTION_CLOSED') throw error
+  } finally {
+    signal?.removeEventListener('abort', stop)
+    await queue.close()
+  }
+}
+
+async function runWithRow(
+  client: JobClient,
+  record: QueueRecord<unknown, unknown>,
+  id: string,
+  handle: () => unknown,
+): Promise<void> {
+  const isCancelled = !(await client.commit(actionOf('start', id, record)))
+  record.signal.throwIfAborted()
+  const result = isCancelled ? undefined : await handle()
+  const origin = queueOrigins.get(record)
+  // The handler may have finished the job in a transaction, rejected it, or timed out.
+  if (origin === undefined || origin.held.isSettled) return
+  await origin.queue.acknowledgeWith([origin.held], ack => client.commit(completion(id, record, result), ack))
+}
+
+/** Writes dead letters to a topic that exists, and marks their rows as failed in the same entry. */
+function failedJobs(client: JobClient): Pick<DeadLetters, 'send'> {
+  return {
+    async send(to, record, failure, ack) {
+      await client.reopen(record.topic, true)
+      const id = jobIdOf(record)
+      if (id === undefined) return client.options.deadLetters.send(to, record, failure, ack)
+      const error = errorMessage(failure.error).slice(0, 1024)
+      const request = { tables: [], jobs: [{ ...actionOf('fail', id, record), error }] }
+      const wrap = (own: Publisher): Publisher => client.options.committer.publisherOf(request, own)
+      return client.options.deadLetters.send(to, record, failure, ack, wrap)
+    },
+  }
+}
