@@ -780,6 +780,11 @@ export class Broker {
     return share.records.size + this.lagRecords(topicId, partition, share.end)
   }
 
+  /** Whether share groups acquire no records of the topic. */
+  isSharePaused(topicId: number): boolean {
+    return this.machine.shares.isPaused(topicId)
+  }
+
   /** Calls `listener` when the share group may have new records available. Returns a function that unsubscribes. */
   onShareGroup(name: string, listener: () => void): () => void {
     return this.shareWatch.on(name, listener)

@@ -118,7 +118,7 @@ export type {
   SendOptions,
 } from './producer/producer-options.ts'
 export type { Queue } from './queue/queue.ts'
-export type { QueueOptions, QueueRunOptions } from './queue/queue-options.ts'
+export type { QueueErrorInfo, QueueOptions, QueueRunOptions } from './queue/queue-options.ts'
 export type { QueueHandler, QueueRecord } from './queue/queue-record.ts'
 export { connectReader, type ReadClient } from './read-client.ts'
 export type { ReadAs } from './reader/decoder.ts'

@@ -27,11 +27,12 @@ const retriableCodes: ReadonlySet<string> = new Set<ErrorCode>([
   'PEER_DUPLICATE',
 ])
 
-/** The cause of an SDK warning: a likely bug in the application, a slow or failing connect, lost records, or SQL. */
+/** The cause of an SDK warning: a likely bug, a slow or failing connect, lost records, a failed job, or SQL. */
 export type WarningCode =
   | 'LOGLOOM_MISTAKE'
   | 'LOGLOOM_CONNECTION'
   | 'LOGLOOM_RECORDS_LOST'
+  | 'LOGLOOM_QUEUE'
   | 'LOGLOOM_SQL'
 
 /** Every error code with its retriability and hint. The SDK does not use it, so that bundlers can drop it. */

@@ -51,7 +51,9 @@ export async function sweepShareGroupsOnce(options: GroupSweepOptions): Promise<
   const due = await findDueGroups(machine.shares.registry.byName.values(), {
     clock: options.clock,
     costOf: ({ partitions }) => 1 + partitions.size,
-    isDue: group => dueOf(group) <= time || time - group.usedAt >= retentionMs,
+    isDue: group =>
+      dueOf(group) <= time ||
+      (time - group.usedAt >= retentionMs && !machine.shares.isPermanent(group)),
     limit: shareGroupsPerSweepMax,
   })
   if (due.length > 0) await propose({ type: 'sweepShareGroups', groups: due, retentionMs })

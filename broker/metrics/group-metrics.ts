@@ -4,6 +4,7 @@
 import type { Broker } from '../broker.ts'
 import type { GatewayStats } from '../load/stats.ts'
 import { classicOwners } from '../service/classic-groups.ts'
+import { expiredRecords } from '../service/share-admin.ts'
 import { claimKey } from '../state/groups/claim.ts'
 import { memberCount } from '../state/groups/classic.ts'
 import { committed, type Group, partitionsIn } from '../state/groups/group.ts'
@@ -14,6 +15,14 @@ import { groupLabel } from './group-label.ts'
 
 /** A member counts as stalled if it has had unread records for this long without a commit. */
 const stalledAfterMs = 300_000
+
+type ShareCounter =
+  | 'delivered'
+  | 'redelivered'
+  | 'acknowledged'
+  | 'archived'
+  | 'deadLettered'
+  | 'expired'
 
 export interface GroupMetricsOptions {
   readonly broker: () => Broker | undefined
@@ -89,15 +98,22 @@ export function shareGroupMetrics(families: Families, options: GroupMetricsOptio
   families.gauge('logloom_share_group_members', 'Members with records in flight', ['group'], () =>
     groups.members(),
   )
-  const sum = (
-    name: string,
-    help: string,
-    pick: 'delivered' | 'redelivered' | 'acknowledged' | 'archived',
-  ): void => families.counter(name, help, ['group'], () => groups.sum(pick))
+  const sum = (name: string, help: string, counter: ShareCounter): void =>
+    families.counter(name, help, ['group'], () => groups.sum(counter))
   sum('logloom_share_group_delivered_total', 'Record deliveries', 'delivered')
   sum('logloom_share_group_redelivered_total', 'Record redeliveries', 'redelivered')
   sum('logloom_share_group_acknowledged_total', 'Records acknowledged', 'acknowledged')
   sum('logloom_share_group_archived_total', 'Records dropped without a dead letter', 'archived')
+  sum(
+    'logloom_share_group_dead_lettered_total',
+    'Records moved to a dead-letter topic',
+    'deadLettered',
+  )
+  sum(
+    'logloom_share_group_expired_total',
+    'Records removed by retention before they were finished',
+    'expired',
+  )
 }
 
 class GroupRows {
@@ -198,12 +214,14 @@ class ShareRows {
       yield [{ group: groupLabel(group.name) }, holdersIn(group).size]
   }
 
-  *sum(
-    pick: 'delivered' | 'redelivered' | 'acknowledged' | 'archived',
-  ): Generator<[{ group: string }, number]> {
+  *sum(counter: ShareCounter): Generator<[{ group: string }, number]> {
+    const broker = this.options.broker()
+    if (broker === undefined) return
     for (const group of this.groups()) {
       let sum = 0
-      for (const partition of group.partitions.values()) sum += partition[pick]
+      for (const partition of group.partitions.values()) {
+        sum += counter === 'expired' ? expiredRecords(broker, partition) : partition[counter]
+      }
       yield [{ group: groupLabel(group.name) }, sum]
     }
   }

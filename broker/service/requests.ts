@@ -176,6 +176,7 @@ export interface ShareFetchRequest extends MemberRef, Poll {
   readonly topics?: readonly string[] | undefined
   readonly maxRecords?: number | undefined
   readonly recordLockDurationMs?: number | undefined
+  readonly isolation?: string | undefined
 }
 
 /** A contiguous range of records in a partition. */

@@ -3,7 +3,10 @@
 import { mapSliced } from '../../wire/async/time-slice.ts'
 import type { GroupListing, ShareGroupDescription } from '../../wire/responses/groups.ts'
 import type { Unbranded } from '../../wire/responses/responses.ts'
+import type { Broker } from '../broker.ts'
+import { jobsLevel } from '../state/feature-level.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
+import type { SharePartition } from '../state/share/share-partition.ts'
 import type { PartitionState } from '../state/topics/topics.ts'
 import type { GatewayContext } from './context.ts'
 import { fetchShareConsumers, type ShareConsumers, shareMembersOf } from './share-members.ts'
@@ -48,6 +51,8 @@ export async function shareDescription(
       redelivered,
       acknowledged,
       archived,
+      deadLettered: partition.deadLettered,
+      expired: expiredRecords(broker, partition),
     }
   })
   const partitions = found.filter(row => row !== undefined)
@@ -62,6 +67,14 @@ export async function shareDescription(
       a.topic === b.topic ? a.partition - b.partition : a.topic < b.topic ? -1 : 1,
     ),
   }
+}
+
+/** The records that were trimmed before the group finished them, including those that no fetch has noticed yet. */
+export function expiredRecords(broker: Broker, share: SharePartition): number {
+  if (!broker.levels.has(jobsLevel)) return 0
+  const start = broker.topicById(share.topicId)?.partitions[share.partition]?.start ?? 0
+  const [, , unnoticed = 0] = share.expiredBelow(start) ?? []
+  return share.expired + unnoticed
 }
 
 /** The partitions that a share group reads; undefined if the group does not exist. */

@@ -11,9 +11,10 @@ import type { Delivered } from '../../wire/responses/groups.ts'
 import { readPage } from '../engine/read/read-range.ts'
 import type { ReadResult } from '../engine/read/reader.ts'
 import { logUnexpected, unavailableCodes } from '../host/background-proposals.ts'
+import type { AcquiredRun } from '../state/share/acquire-records.ts'
+import type { Acquired } from '../state/share/acquisition.ts'
 import type { OffsetRun } from '../state/share/commands.ts'
 import { topicPartitionKey } from '../state/share/share-group.ts'
-import type { Acquired } from '../state/share/share-partition.ts'
 import type { Call } from './caller.ts'
 import type { GatewayContext } from './context.ts'
 import { batchBytesOf, formatItems, type ReadFormat, RecordBudget } from './items.ts'
@@ -22,7 +23,7 @@ import { forTopic } from './record-limits.ts'
 /** The size limit of one read of a run. */
 const readBytesMax = 1 << 20
 
-export type AcquiredRun = readonly [...OffsetRun, deliveryCount: number]
+export type { AcquiredRun }
 
 /** The runs of one partition, in offset order. */
 export type PartitionRuns = readonly [AcquiredRun, ...AcquiredRun[]]

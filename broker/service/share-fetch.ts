@@ -1,7 +1,10 @@
 // `shareFetch` (protocol.md 11): long-polls a share group's partitions and acquires records for a member.
 
+import { LogloomError } from '../../wire/errors.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { withinQuota } from '../load/read-quota.ts'
+import { jobsLevel } from '../state/feature-level.ts'
+import { type Isolation, isolations } from '../state/share/commands.ts'
 import type { ShareGroup } from '../state/share/share-group.ts'
 import { recordLockDurationMsMax, shareRecordsPerFetchMax } from '../state/share-limits.ts'
 import type { TopicState } from '../state/topics/topics.ts'
@@ -11,7 +14,7 @@ import { readFormat } from './items.ts'
 import { memberKey } from './memberships.ts'
 import type { ShareFetchRequest } from './requests.ts'
 import { deliver } from './share-delivery.ts'
-import { pollShareGroup } from './share-poll.ts'
+import { type Polled, pollShareGroup } from './share-poll.ts'
 import { checkGroupName, checkMemberId, checkRange, checkTopicNames } from './validation.ts'
 
 const recordLockDurationMsDefault = 30_000
@@ -43,8 +46,16 @@ export async function shareFetch(
   )
   const waitMs = Math.min(request.maxWaitMs ?? maxWaitMsDefault, settings.fetchWaitMsMax)
   const format = readFormat(request, caller.kafkaCodecs)
+  const isolation = isolationOf(context, request)
   const abort = registerFetch(caller, memberKey(name, memberId))
-  const lease = { group: name, memberId, maxRecords, maxBytes, lockMs }
+  const lease = {
+    group: name,
+    memberId,
+    maxRecords,
+    maxBytes,
+    lockMs,
+    ...(isolation && { isolation }),
+  }
   try {
     const polled = await pollShareGroup(context, caller, call, {
       lease,
@@ -56,6 +67,7 @@ export async function shareFetch(
     const reply = {
       waitedMs,
       ...(skipped.length > 0 && { skipped }),
+      ...(isolation && polled && isolationFields(context, name, polled)),
       records: await deliver(context, { group: name, memberId }, acquired, format, call),
     }
     // The wire field `unread` lists the requested topics that the group does not subscribe to.
@@ -63,6 +75,42 @@ export async function shareFetch(
     return unread.length === 0 ? reply : { ...reply, unread }
   } finally {
     unregisterFetch(caller, memberKey(name, memberId), abort)
+  }
+}
+
+/** Below `jobsLevel`, the field is ignored, as it is by older brokers. @throws INVALID_REQUEST */
+function isolationOf(
+  { broker }: GatewayContext,
+  request: ShareFetchRequest,
+): Isolation | undefined {
+  if (request.isolation === undefined) return undefined
+  const isolation = isolations.find(each => each === request.isolation)
+  if (isolation === undefined) {
+    throw new LogloomError(
+      'INVALID_REQUEST',
+      `field isolation must be one of ${isolations.join(', ')}`,
+      { field: 'isolation' },
+    )
+  }
+  return broker.levels.has(jobsLevel) ? isolation : undefined
+}
+
+/** The response fields for a member that asked for isolation. */
+function isolationFields(
+  { broker }: GatewayContext,
+  group: string,
+  { acquired, expiredLocks, expired }: Polled,
+) {
+  const [, , , , deliveryCount = 0] = acquired[0] ?? []
+  const isDead = deliveryCount > (broker.shareGroup(group)?.deliveryCountLimit ?? deliveryCount)
+  const ranges = expired?.flatMap(([topicId, partition, offset, next, count]) => {
+    const topic = broker.topicById(topicId)?.name
+    return topic === undefined ? [] : [{ topic, partition, offset, next, count }]
+  })
+  return {
+    isolation: true,
+    ...(expiredLocks !== undefined && { suspect: { expiredLocks, isDead } }),
+    ...(ranges && { expired: ranges }),
   }
 }
 

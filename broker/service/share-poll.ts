@@ -5,7 +5,8 @@
 import { LogloomError } from '../../wire/errors.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { visibleEnd } from '../engine/read/read-plan.ts'
-import type { KafkaAcquireOptions } from '../state/share/commands.ts'
+import type { AcquireRecordsResult } from '../state/share/acquire-records.ts'
+import type { Isolation, KafkaAcquireOptions } from '../state/share/commands.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import {
   partitionsPerKafkaShareFetchMax,
@@ -34,6 +35,7 @@ export interface Lease {
   readonly maxBytes: number
   readonly lockMs: number
   readonly kafka?: KafkaAcquireOptions
+  readonly isolation?: Isolation
 }
 
 export interface PollOptions {
@@ -48,7 +50,7 @@ export interface PollOptions {
   readonly partitionsMax?: number
 }
 
-export interface Polled {
+export interface Polled extends Omit<AcquireRecordsResult, 'taken'> {
   /** The locks started after this time, however long the response takes. */
   readonly waitedMs: number
   readonly acquired: readonly AcquiredRun[]
@@ -77,7 +79,7 @@ export async function pollShareGroup(
     caller.access?.require('group', name, 'read')
     const group = existingShareGroup(context, name)
     keepAlive(context, group, memberId)
-    const topicIds = topicIdsOf(group)
+    const topicIds = new Set([...topicIdsOf(group)].filter(id => !broker.isSharePaused(id)))
     const activity = activityOf(context, group, waitMs)
     const active = (): Iterable<PartitionState> => activity.partitions(topicIds, includes)
     const available = availability(context, group, lease)
@@ -99,13 +101,16 @@ export async function pollShareGroup(
         continue
       }
       const waitedMs = Math.floor(context.broker.clock.now() - startMs)
-      const { acquired, skipped } = await acquire(context, group, lease, chosen)
+      const polled = await acquire(context, group, lease, chosen)
+      const { acquired, skipped, expired } = polled
       const batchBytes = oversizedBatchBytes(context, acquired)
       if (batchBytes > maxBytes) {
         caller.output.release(call)
         await caller.output.reserve(call, batchBytes)
       }
-      if (acquired.length > 0 || skipped.length > 0) return { waitedMs, acquired, skipped }
+      const reportsExpired = expired !== undefined && lease.isolation !== undefined
+      if (acquired.length > 0 || skipped.length > 0 || reportsExpired)
+        return { waitedMs, ...polled }
       caller.output.release(call)
     }
     const now = context.broker.clock.now()
@@ -132,7 +137,7 @@ async function acquire(
   group: ShareGroup,
   lease: Lease,
   states: readonly PartitionState[],
-): Promise<Pick<Polled, 'acquired' | 'skipped'>> {
+): Promise<Omit<Polled, 'waitedMs'>> {
   const { broker } = context
   const partitions = states.map(({ topicId, partition }) => [topicId, partition] as const)
   const end = demandOf(broker).begin(group.name, lease.maxRecords)
@@ -144,8 +149,8 @@ async function acquire(
     .propose({ type: 'acquireRecords', ...lease, partitions, ...limit })
     .finally(end)
   const { result = {} } = acceptedOrThrow(decision)
-  const acquired = result['taken'] as readonly AcquiredRun[]
-  return { acquired, skipped: skippedBy(acquired) }
+  const { taken: acquired, ...rest } = result as AcquireRecordsResult
+  return { ...rest, acquired, skipped: skippedBy(acquired) }
 }
 
 /** The size of an acquired batch above `batchBytesMax`, or 0. Only the first or last run can exceed `maxBytes`. */
@@ -176,7 +181,7 @@ type Availability = (state: PartitionState) => number
 function availability(
   { broker }: GatewayContext,
   group: ShareGroup,
-  { kafka }: Lease,
+  { kafka, isolation }: Lease,
 ): Availability {
   const { unfinishedMax } = broker
   return state => {
@@ -185,7 +190,7 @@ function availability(
     const end = visibleEnd(state, kafka?.uncommitted === true)
     if (share === undefined) return end - state.start
     return kafka === undefined
-      ? share.available(broker.now, end, unfinishedMax)
+      ? share.available(broker.now, end, unfinishedMax, isolation)
       : share.availableToKafka(broker.now, end, kafka.locksMax, group)
   }
 }

@@ -5,7 +5,13 @@ import type { RejectedRange } from '../../wire/responses/groups.ts'
 import type { ServiceResponse } from '../../wire/responses/responses.ts'
 import { topicsPerMemberMax } from '../state/group-limits.ts'
 import { deliveryCountLimitDefault } from '../state/groups/group-configs.ts'
-import { type AckRun, ackTypes, type OffsetRun, type ShareAck } from '../state/share/commands.ts'
+import {
+  type AckRun,
+  ackTypes,
+  isolationAckTypes,
+  type OffsetRun,
+  type ShareAck,
+} from '../state/share/commands.ts'
 import {
   acksPerRequestMax,
   deliveryCountLimitMax,
@@ -22,6 +28,8 @@ import type { AcknowledgeRequest, OpenShareGroupRequest, RecordRun, Requests } f
 import { applyDelayLimit, tooManyDelays } from './share-delays.ts'
 import { abortFetch, lockMsOf } from './share-fetch.ts'
 import { boundedRows, checkCount, checkGroupName, checkMemberId, checkRange } from './validation.ts'
+
+const wireAckTypes = new Map(Object.entries({ ...ackTypes, ...isolationAckTypes }))
 
 /** Creates the group if necessary, and adds these topics to it. */
 export async function openShareGroup(
@@ -154,11 +162,11 @@ export async function shareAckOf(
     }
     const { partition } = await context.topics.findPartition(topic, row.partition)
     const { type: name } = row
-    const type = (ackTypes as Readonly<Record<string, number | undefined>>)[name]
+    const type = wireAckTypes.get(name)
     if (type === undefined)
       throw new LogloomError(
         'INVALID_REQUEST',
-        `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${Object.keys(ackTypes).join(', ')}`,
+        `records: type ${JSON.stringify(name.slice(0, 40))} is not one of ${[...wireAckTypes.keys()].join(', ')}`,
         { field: 'type' },
       )
     const ms = name === 'renew' ? lockMsOf(row) : checkRange(row, 'delayMs', 0, releaseDelayMsMax)

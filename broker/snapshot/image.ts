@@ -163,10 +163,11 @@ function* shareGroupsOf(
     let partitions: RestoredShareGroup['partitions'][number][] = []
     let size = 0
     let isFirst = true
-    for (const { topicId, partition, end, counters, records } of share.partitions) {
+    for (const { topicId, partition, end, counters, records, suspects } of share.partitions) {
       const index = indexOf.get(topicId)
       if (index === undefined) continue
-      partitions.push([index, partition, end, counters, records])
+      const fields = [index, partition, end, counters, records] as const
+      partitions.push(suspects.length === 0 ? fields : [...fields, suspects])
       size += 1 + records.length
       if (size < shareItemsPerRow) continue
       yield { ...row, partitions }

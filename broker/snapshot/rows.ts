@@ -30,6 +30,7 @@ import type {
   RestoredShareGroup,
   RestoredSharePartition,
 } from '../state/restore/commands.ts'
+import { expiredLocksMax } from '../state/share/delivery.ts'
 import { unfinishedRecordsMax } from '../state/share/share-partition.ts'
 import { partitionEpochsMax, partitionsMax } from '../state/topics/topics.ts'
 
@@ -94,12 +95,13 @@ export function groupRow({ group, assignor, offsets }: RestoredGroup): unknown {
 }
 
 export function shareGroupRow(row: RestoredShareGroup): unknown {
-  const p = row.partitions.map(([index, partition, end, counters, records]) => [
+  const p = row.partitions.map(([index, partition, end, counters, records, suspects]) => [
     index,
     partition,
     end,
     counters,
     packPairs(records),
+    ...(suspects === undefined ? [] : [packPairs(suspects)]),
   ])
   return { g: row.group, l: row.deliveryCountLimit, k: row.keepsDead, t: [...row.topics], p }
 }
@@ -261,7 +263,7 @@ function shareGroupOf(value: unknown): RestoredShareGroup {
 }
 
 function sharePartitionOf(value: unknown): RestoredSharePartition {
-  const [index, partition, end, counters, packed] = list(value, 5)
+  const [index, partition, end, counters, packed, suspects] = list(value, 6)
   const last = uint(end, 'an offset')
   const numbers = unpackNumbers(packed, unfinishedRecordsMax * 2)
   if (numbers.length % 2 !== 0) throw new RowsError('a record has no delivery count')
@@ -272,15 +274,26 @@ function sharePartitionOf(value: unknown): RestoredSharePartition {
       throw new RowsError(`record ${offset} is out of order`)
     return [offset, count(deliveries, 'a delivery count', 0xffff_ffff)]
   })
-  const counts = list(counters, 4).map(each => uint(each, 'a counter'))
-  if (counts.length !== 4) throw new RowsError('expected four counters')
-  return [
+  const counts = list(counters, 6).map(each => uint(each, 'a counter'))
+  if (counts.length !== 4 && counts.length !== 6)
+    throw new RowsError('expected four or six counters')
+  const fields = [
     count(index, 'a topic', partitionsMax),
     count(partition, 'a partition', partitionsMax),
     last,
     counts as unknown as RestoredSharePartition[3],
     records,
-  ]
+  ] as const
+  return suspects === undefined ? fields : [...fields, suspectsOf(suspects, records.length)]
+}
+
+function suspectsOf(packed: unknown, countMax: number): NonNullable<RestoredSharePartition[5]> {
+  const numbers = unpackNumbers(packed, countMax * 2)
+  if (numbers.length % 2 !== 0) throw new RowsError('a suspect has no count of expired locks')
+  return Array.from({ length: numbers.length / 2 }, (_, i) => [
+    numbers[i * 2] as number,
+    count(numbers[i * 2 + 1], 'a count of expired locks', expiredLocksMax),
+  ])
 }
 
 function producerOf(value: unknown): RestoredProducer {

@@ -10,6 +10,8 @@ import type { ScramCredential } from '../security/scram-credential.ts'
 import type { ApplicationSnapshot } from '../state/application.ts'
 import type { Assignor, CommittedOffset } from '../state/groups/group.ts'
 import type { RestoredGroupConfig, RestoredProducer } from '../state/restore/commands.ts'
+import type { ShareCounters } from '../state/share/commands.ts'
+import type { SharePartition } from '../state/share/share-partition.ts'
 import type { StateMachine } from '../state/state-machine.ts'
 import type { Steps } from '../state/steps.ts'
 import {
@@ -44,13 +46,9 @@ export interface SharePartitionCopy {
   readonly topicId: number
   readonly partition: number
   readonly end: number
-  readonly counters: readonly [
-    delivered: number,
-    redelivered: number,
-    acknowledged: number,
-    archived: number,
-  ]
+  readonly counters: ShareCounters
   readonly records: readonly (readonly [offset: number, count: number])[]
+  readonly suspects: readonly (readonly [offset: number, expiredLocks: number])[]
 }
 
 export interface ShareGroupCopy {
@@ -186,22 +184,29 @@ function clampToEnd(
 const zeroCounters: SharePartitionCopy['counters'] = [0, 0, 0, 0]
 const noRecords: SharePartitionCopy['records'] = []
 
+function copySharePartition(state: SharePartition): SharePartitionCopy {
+  const { topicId, partition, end } = state
+  const counters =
+    state.delivered + state.archived + state.expired === 0 ? zeroCounters : state.counters
+  if (state.records.size === 0)
+    return { topicId, partition, end, counters, records: noRecords, suspects: noRecords }
+  const records: [number, number][] = []
+  const suspects: [number, number][] = []
+  for (const [offset, { count, stage, expiredLocks }] of state.records) {
+    // A restore ends the lock through no fault of the record, so that delivery does not count.
+    records.push([offset, stage === undefined ? count : count - 1])
+    if (expiredLocks > 0) suspects.push([offset, expiredLocks])
+  }
+  return { topicId, partition, end, counters, records, suspects }
+}
+
 function* copyShareGroups(machine: StateMachine): Steps<readonly ShareGroupCopy[]> {
   const groups: ShareGroupCopy[] = []
   for (const share of machine.shares.registry.inOrder()) {
     const { name, deliveryCountLimit, keepsDead } = share
     const partitions: SharePartitionCopy[] = []
     for (const state of share.partitions.values()) {
-      const { topicId, partition, end } = state
-      const counters =
-        state.delivered === 0 && state.archived === 0
-          ? zeroCounters
-          : ([state.delivered, state.redelivered, state.acknowledged, state.archived] as const)
-      const records =
-        state.records.size === 0
-          ? noRecords
-          : [...state.records].map(([offset, { count }]) => [offset, count] as const)
-      partitions.push({ topicId, partition, end, counters, records })
+      partitions.push(copySharePartition(state))
       yield
     }
     groups.push({ name, deliveryCountLimit, keepsDead, topics: [...share.topics], partitions })

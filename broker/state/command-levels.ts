@@ -12,6 +12,7 @@ import {
   delaysLevel,
   firstFeatureLevel,
   integrityLevel,
+  jobsLevel,
   kafka4Level,
   kafkaLevel,
   type NodeLevel,
@@ -23,7 +24,7 @@ import {
   tooOld,
 } from './feature-level.ts'
 import type { RestoredSecurityEntry, RestoredShareGroup } from './restore/commands.ts'
-import { ackTypes } from './share/commands.ts'
+import { ackTypes, isolationAckTypes, type ShareAck } from './share/commands.ts'
 import { recordLocksMax } from './share/share-partition.ts'
 
 type LevelTable = {
@@ -48,7 +49,7 @@ const levels: LevelTable = {
     max(
       highest(c.batches, batchLevel),
       ifSet(c.maps, partitionsLevel),
-      ifSet(c.ack, sharesLevel),
+      ackLevel(c.ack),
       ifSet(c.inline ?? c.conditions, applicationsLevel),
       groupLevel(c.commit),
       groupLevel(c.ack),
@@ -94,12 +95,9 @@ const levels: LevelTable = {
       groupLevel(c),
       ifSet(c.unfinishedMax, delaysLevel),
       ifSet(c.kafka, kafka4Level),
+      ifSet(c.isolation, jobsLevel),
     ),
-  acknowledgeRecords: c =>
-    max(
-      c.acks.some(([, , , , type]) => type > ackTypes.renew) ? kafka4Level : sharesLevel,
-      groupLevel(c),
-    ),
+  acknowledgeRecords: c => max(ackLevel(c), groupLevel(c)),
   releaseRecords: c => max(sharesLevel, groupLevel(c)),
   sweepShareGroups: () => sharesLevel,
   deleteShareOffsets: () => kafka4Level,
@@ -227,12 +225,21 @@ function groupLevel(named: { readonly group: string } | undefined): number {
   return named === undefined || isLegacyGroupName(named.group) ? firstFeatureLevel : kafka4Level
 }
 
+function ackLevel(ack: ShareAck | undefined): number {
+  if (ack === undefined) return firstFeatureLevel
+  const highestType = ack.acks.reduce((found, [, , , , type]) => max(found, type), 0)
+  if (highestType >= isolationAckTypes.start) return jobsLevel
+  return highestType > ackTypes.renew ? kafka4Level : sharesLevel
+}
+
 function epochsLevel(command: Command): number {
   return hasLeaderEpochs(command) ? integrityLevel : firstFeatureLevel
 }
 
 /** Brokers below `delaysLevel` allow fewer unfinished records in a partition. */
 function restoredShareLevel(share: RestoredShareGroup): number {
+  if (share.partitions.some(([, , , counters, , suspects]) => counters.length > 4 || suspects))
+    return jobsLevel
   const hasMany = share.partitions.some(([, , , , records]) => records.length > recordLocksMax)
   return max(groupLevel(share), hasMany ? delaysLevel : sharesLevel)
 }

@@ -124,7 +124,7 @@ export class StateMachine {
     const topics = new TopicRegistry(store, () => this.finalized >= compactStateLevel)
     const producers = new Producers(store)
     const groups = new GroupMachine(new GroupRegistry(store), topics, hash, () => this.level)
-    const shares = new ShareMachine(new ShareRegistry(store), topics, hash)
+    const shares = new ShareMachine(new ShareRegistry(store), topics, hash, () => this.level)
     const applications = new Applications(registered, {
       store,
       topics,

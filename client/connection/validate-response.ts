@@ -4,7 +4,12 @@
 // its connection; it cannot crash the client's process.
 
 import { type Frame, LogloomError, type WireError } from '../../wire/index.ts'
-import type { Delivered, RejectedRange } from '../../wire/responses/groups.ts'
+import type {
+  Delivered,
+  ExpiredRecords,
+  RejectedRange,
+  Suspect,
+} from '../../wire/responses/groups.ts'
 import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { tableLimits } from '../../wire/tables.ts'
 
@@ -132,6 +137,28 @@ export function skippedOf(response: Frame): readonly Frame[] {
     for (const key of ['partition', 'offset', 'next']) uintOf(row, key)
   }
   return rows
+}
+
+/** The unfinished records that a `shareFetch` found to be trimmed. @throws BAD_FRAME */
+export function expiredOf(response: Frame): readonly ExpiredRecords[] {
+  if (response['expired'] === undefined) return []
+  const rows = rowsOf(response, 'expired')
+  for (const row of rows) {
+    if (typeof row['topic'] !== 'string') throw badField('topic', 'a string')
+    for (const key of ['partition', 'offset', 'next', 'count']) uintOf(row, key)
+  }
+  return rows as unknown as readonly ExpiredRecords[]
+}
+
+/** Undefined unless the record of a `shareFetch` is a suspect. @throws BAD_FRAME */
+export function suspectOf(response: Frame): Suspect | undefined {
+  const { suspect } = response
+  if (suspect === undefined) return undefined
+  if (typeof suspect !== 'object' || suspect === null) throw badField('suspect', 'a map')
+  return {
+    expiredLocks: uintOf(suspect as Frame, 'expiredLocks'),
+    isDead: (suspect as Frame)['isDead'] === true,
+  }
 }
 
 /** The ranges whose acknowledgment was rejected, which must not exceed `recordsMax` records. @throws BAD_FRAME */

@@ -29,6 +29,7 @@ export interface FailureInfo {
 }
 
 const messageLengthMax = 1024
+const stackLengthMax = 4096
 
 /** The ways to send a dead letter, tried in this order until it fits. */
 const sendModes = ['traced', 'plain', 'compressed'] as const
@@ -127,7 +128,7 @@ function originHeaders(
   { topic, partition, offset }: PartitionOffset,
   { group, deliveryCount, error }: FailureInfo,
 ): OriginHeaders {
-  const message = error instanceof Error ? error.message : String(error)
+  const stack = errorStack(error)
   return [
     ['__dlq.errors.topic', topic],
     ['__dlq.errors.partition', String(partition)],
@@ -136,6 +137,23 @@ function originHeaders(
     ...(deliveryCount === undefined
       ? []
       : [['__dlq.errors.delivery.count', String(deliveryCount)] as const]),
-    ['__dlq.errors.message', message.slice(0, messageLengthMax)],
+    ['__dlq.errors.message', errorMessage(error).slice(0, messageLengthMax)],
+    ...(stack === undefined
+      ? []
+      : [['__dlq.errors.stack', stack.slice(0, stackLengthMax)] as const]),
   ]
+}
+
+/** Describes any value that a handler can throw. */
+export function errorMessage(error: unknown): string {
+  const { message } = Object(error) as { readonly message?: unknown }
+  if (typeof message === 'string') return message
+  // `String` throws for an object without a prototype.
+  const hasToString = typeof (Object(error) as { toString?: unknown }).toString === 'function'
+  return hasToString ? String(error) : Object.prototype.toString.call(error)
+}
+
+export function errorStack(error: unknown): string | undefined {
+  const { stack } = Object(error) as { readonly stack?: unknown }
+  return typeof stack === 'string' && stack !== '' ? stack : undefined
 }

@@ -19,7 +19,15 @@ import type { Tracing } from '../tracing/tracing.ts'
 import { slowRoundTripMs } from './fetch-window.ts'
 import type { HeldRecord } from './held-record.ts'
 
-export type AckKind = 'accept' | 'release' | 'reject' | 'renew' | 'gap'
+export type AckKind =
+  | 'accept'
+  | 'release'
+  | 'reject'
+  | 'renew'
+  | 'gap'
+  | 'start'
+  | 'startAlone'
+  | 'deadLettered'
 
 /** An acknowledgment of one offset. */
 export interface OffsetAck extends PartitionOffset {
@@ -34,6 +42,9 @@ export type AckCallback = (error: LogloomError | undefined) => void
 interface Pending extends OffsetAck {
   readonly onResult: AckCallback
 }
+
+/** The types that settle a record. */
+const outcomes: readonly AckKind[] = ['accept', 'release', 'reject']
 
 const defaultLingerMs = 2
 /** Maximum acknowledgments per request, before adjacent ones are merged. */
@@ -158,8 +169,7 @@ export class AckBatcher {
     try {
       const fields = { group, memberId, records: rangesOf(pending) }
       const run = (): Promise<Frame> => lane.run('shareAcknowledge', fields, { timeoutMs })
-      // Renewals and gaps are not outcomes of a record.
-      const settled = tracing && pending.filter(({ type }) => type !== 'renew' && type !== 'gap')
+      const settled = tracing && pending.filter(({ type }) => outcomes.includes(type))
       const isTraced = tracing !== undefined && settled !== undefined && settled.length > 0
       const response = await (isTraced ? tracing.settle('settle', group, settled, run) : run())
       const rejected = new Map<string, RejectedRange>()

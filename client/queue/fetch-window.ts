@@ -1,4 +1,4 @@
-// Adapts how many records a share group member prefetches, unless the application has set `maxRecords`.
+// Adapts the upper limit on the records that a share group member holds, unless the application has set `maxRecords`.
 //
 // A member gets at most one window of records per round trip. On a slow link, the window grows as long as the member
 // runs out of records before the next response arrives. Otherwise it stays small, so that records go to idle members.

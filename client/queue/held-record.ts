@@ -9,6 +9,15 @@ export class HeldRecord {
   readonly deliveryCount: number
   /** The earliest time at which the lock can expire, in monotonic ms. */
   lockedUntilMs: number
+  /** True if the broker tracks whether the record has started, and knows the acknowledgment types for that. */
+  readonly hasIsolation: boolean
+  needsStartReport: boolean
+  /** When the record entered the buffer, in ms. */
+  bufferedMs: number
+  /** When its attempt times out, in ms. */
+  deadlineMs = Number.POSITIVE_INFINITY
+  /** True while suspects must wait for it. */
+  isActive = false
   /** When the record was delivered to the application, in ms. Undefined while it is buffered. */
   deliveredMs: number | undefined
   /** True once a final acknowledgment has been queued or sent. */
@@ -17,11 +26,24 @@ export class HeldRecord {
   #controller: AbortController | undefined
   #abortedBy: LogloomError | undefined
 
-  constructor(raw: RawRecord, timestamp: number, deliveryCount: number, lockedUntilMs: number) {
+  constructor(
+    raw: RawRecord,
+    timestamp: number,
+    deliveryCount: number,
+    lease: { readonly lockedUntilMs: number; readonly hasIsolation: boolean },
+    nowMs: number,
+  ) {
     this.raw = raw
     this.timestamp = timestamp
     this.deliveryCount = deliveryCount
-    this.lockedUntilMs = lockedUntilMs
+    this.lockedUntilMs = lease.lockedUntilMs
+    this.hasIsolation = lease.hasIsolation
+    this.needsStartReport = lease.hasIsolation
+    this.bufferedMs = nowMs
+  }
+
+  get isAborted(): boolean {
+    return this.#abortedBy !== undefined
   }
 
   get signal(): AbortSignal {

@@ -1,11 +1,13 @@
 // Queue options and their defaults. The names are those of KIP-932, in camelCase.
 
+import type { Backoff } from '../../wire/async/backoff.ts'
 import { checkTopicName } from '../../wire/index.ts'
 import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
+import type { PartitionOffset } from '../base/positions.ts'
 import { type PartitionEnd, partitionEnds, toOffsetReset } from '../base/start-position.ts'
 import { topicName } from '../base/topic.ts'
-import { numberOption } from '../base/validate-number.ts'
+import { clampedOption, numberOption } from '../base/validate-number.ts'
 import { checkDeadLetterTopic } from '../consumer/dead-letter.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
 import type { OnLost, ReadGap } from '../reader/read-options.ts'
@@ -16,6 +18,16 @@ export const releaseDelayMsMax = 86_400_000
 const deliveryCountLimitMax = 100
 /** The broker's limit on records per fetch. */
 export const recordsPerFetchMax = 2000
+/** The broker's limit on the records that one request can list. */
+export const concurrencyMax = 10_000
+export const defaultBackoff: Backoff = { baseMs: 1000, maxMs: 60_000 }
+
+/** The record of a failed attempt, and what happens to it. */
+export interface QueueErrorInfo extends PartitionOffset {
+  readonly deliveryCount: number
+  /** `dropped` means that it is never delivered again, and that there is no dead-letter topic. */
+  readonly outcome: 'retry' | 'deadLetter' | 'dropped'
+}
 
 /** Options of {@link Client.queue}. */
 export interface QueueOptions extends DecodeOptions {
@@ -33,7 +45,10 @@ export interface QueueOptions extends DecodeOptions {
    * renewed automatically up to {@link maxProcessingMs}. Default: 30000.
    */
   readonly recordLockDurationMs?: number
-  /** How long the application may hold a record without acknowledging it, in ms. Default: 300000. */
+  /**
+   * How long the application may take for a record, in ms. Then its signal aborts, the attempt fails with `TIMEOUT`,
+   * and {@link Queue.run} starts the next record. Default: 300000.
+   */
   readonly maxProcessingMs?: number
   /** The number of delivery attempts after which a record is dead-lettered or archived. Default: 5. */
   readonly deliveryCountLimit?: number
@@ -43,8 +58,8 @@ export interface QueueOptions extends DecodeOptions {
    */
   readonly deadLetter?: string
   /**
-   * The maximum number of records to hold at a time. Default: 100, growing to 2000 while network latency is the
-   * bottleneck.
+   * The number of records to hold at a time, however slow the handlers are. Default: one per handler, plus those that
+   * will start within about 50 ms or three round trips.
    */
   readonly maxRecords?: number
   /** The maximum size of one fetch in bytes. Default: 1 MiB. */
@@ -56,8 +71,16 @@ export interface QueueOptions extends DecodeOptions {
   readonly ackLingerMs?: number
   /** What to do if the log has lost records. Default: warn and continue, or `'skip'` if `onGap` is set. */
   readonly onLost?: OnLost
-  /** Called for each gap of type `lost` that this member skips. */
+  /**
+   * Called for each gap of type `lost` that this member skips, and of type `trimmed` if retention has removed
+   * unfinished records. Default: a warning.
+   */
   readonly onGap?: (gap: ReadGap) => void
+  /**
+   * Called when a handler throws or times out, and for each record that is dead-lettered or dropped. Default: a
+   * rate-limited warning.
+   */
+  readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
 }
 
 export const queueOptions: KnownOptions<QueueOptions> = {
@@ -76,6 +99,7 @@ export const queueOptions: KnownOptions<QueueOptions> = {
     ...decodeOptionNames,
     onLost: errorOrSkip,
     onGap: true,
+    onError: true,
   },
   critical: ['group', 'topics'],
   aliases: {
@@ -90,9 +114,13 @@ export interface QueueRunOptions {
   readonly concurrency?: number
   /**
    * The redelivery delay after a handler fails. It starts at `backoffMs` (default 1000) and doubles with each delivery,
-   * up to `maxBackoffMs` (default 60000).
+   * up to `maxBackoffMs` (default 60000). `attempts` is another way to set `deliveryCountLimit`.
    */
-  readonly retry?: { readonly backoffMs?: number; readonly maxBackoffMs?: number }
+  readonly retry?: {
+    readonly attempts?: number
+    readonly backoffMs?: number
+    readonly maxBackoffMs?: number
+  }
 }
 
 export const queueRunOptions: KnownOptions<QueueRunOptions> = {
@@ -108,15 +136,16 @@ export interface QueueSettings {
   readonly recordLockDurationMs: number
   readonly maxProcessingMs: number
   readonly deliveryCountLimit: number
+  /** False if `deliveryCountLimit` is the default. */
+  readonly hasDeliveryCountLimit: boolean
   readonly deadLetter: string | undefined
-  readonly maxRecords: number
-  /** The limit while network latency is the bottleneck. */
-  readonly fastMaxRecords: number
+  readonly maxRecords: number | undefined
   readonly maxBytes: number
   readonly ackLingerMs: number | undefined
   readonly decode: DecodeOptions
   readonly onLost: OnLost | undefined
-  readonly onGap: (gap: ReadGap) => void
+  readonly onGap: QueueOptions['onGap']
+  readonly onError: QueueOptions['onError']
 }
 
 /** Validates options and applies defaults. @throws INVALID_REQUEST, INVALID_TOPIC_NAME */
@@ -127,7 +156,9 @@ export function queueSettings(o: QueueOptions): QueueSettings {
   const names = topics.map(topic => topicName(topic))
   for (const name of names) checkTopicName(name)
   if (o.deadLetter !== undefined) checkDeadLetterTopic(o.deadLetter, names)
-  const maxRecords = numberOption('maxRecords', o.maxRecords, 100, 1, Number.MAX_SAFE_INTEGER)
+  if (o.onError !== undefined && typeof o.onError !== 'function') {
+    throw invalidRequest('onError must be a function', { field: 'onError' })
+  }
   return {
     group: o.group,
     topics,
@@ -147,14 +178,50 @@ export function queueSettings(o: QueueOptions): QueueSettings {
       1,
       deliveryCountLimitMax,
     ),
+    hasDeliveryCountLimit: o.deliveryCountLimit !== undefined,
     deadLetter: o.deadLetter,
-    maxRecords,
-    fastMaxRecords: o.maxRecords === undefined ? recordsPerFetchMax : maxRecords,
+    maxRecords:
+      o.maxRecords === undefined
+        ? undefined
+        : numberOption('maxRecords', o.maxRecords, 1, 1, Number.MAX_SAFE_INTEGER),
     maxBytes: numberOption('maxBytes', o.maxBytes, 1 << 20, 1, Number.MAX_SAFE_INTEGER),
     ackLingerMs:
       o.ackLingerMs === undefined ? undefined : numberOption('ackLingerMs', o.ackLingerMs, 0, 0),
     decode: { ...(o.as && { as: o.as }), ...(o.keyAs && { keyAs: o.keyAs }) },
     onLost: o.onLost ?? (o.onGap ? 'skip' : undefined),
-    onGap: o.onGap ?? (() => {}),
+    onGap: o.onGap,
+    onError: o.onError,
+  }
+}
+
+export interface RunSettings {
+  readonly settings: QueueSettings
+  /** Undefined for a `for await` loop. */
+  readonly concurrency: number | undefined
+  readonly backoff: Backoff
+}
+
+/** Validates the options of `run` and applies defaults. @throws INVALID_REQUEST */
+export function runSettings(
+  settings: QueueSettings,
+  { concurrency, retry }: QueueRunOptions,
+): RunSettings {
+  const baseMs = numberOption('backoffMs', retry?.backoffMs, defaultBackoff.baseMs, 0)
+  const maxMs = numberOption('maxBackoffMs', retry?.maxBackoffMs, defaultBackoff.maxMs, 0)
+  const limit = settings.deliveryCountLimit
+  const attempts = numberOption('attempts', retry?.attempts, limit, 1, deliveryCountLimitMax)
+  if (settings.hasDeliveryCountLimit && attempts !== limit) {
+    throw invalidRequest(
+      `retry.attempts is ${attempts}, but deliveryCountLimit is ${limit}: set only one of them`,
+      { field: 'attempts' },
+    )
+  }
+  return {
+    settings: { ...settings, deliveryCountLimit: attempts },
+    concurrency: Math.min(
+      Math.floor(clampedOption('concurrency', concurrency, 1, 1)),
+      concurrencyMax,
+    ),
+    backoff: { baseMs, maxMs: Math.min(maxMs, releaseDelayMsMax) },
   }
 }

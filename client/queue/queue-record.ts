@@ -14,9 +14,9 @@ import type { RecordFields } from '../reader/read-record.ts'
  * safe to ignore: a failure never causes an unhandled rejection.
  */
 export interface QueueRecord<V, K = string> extends RecordFields<V, K> {
-  /** The number of deliveries, including this one. */
+  /** The number of attempts, including this one. An attempt that a crash or a close interrupted may not count. */
   readonly deliveryCount: number
-  /** Aborts if this member loses the record before acknowledging it, or the queue closes. */
+  /** Aborts if this member loses the record's lock, after `maxProcessingMs`, or when a close stops waiting for it. */
   readonly signal: AbortSignal
   /** Acknowledges the record as processed. @throws INVALID_RECORD_STATE if this member no longer holds it */
   ack(): Promise<void>

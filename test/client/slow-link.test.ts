@@ -223,7 +223,7 @@ describe('a queue', () => {
   it('runs the next handler without waiting for an acknowledgment, and coalesces queued ones', async () => {
     await fill()
     const { client, stalled } = await slowLink()
-    const queue = client.queue({ group: 'g', ...earliest, ackLingerMs: 1 })
+    const queue = client.queue({ group: 'g', ...earliest, ackLingerMs: 1, maxRecords: 100 })
     let [handled, isHeld] = [0, true]
     const running = queue.run(async () => {
       await until(() => !isHeld)

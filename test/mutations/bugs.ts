@@ -574,9 +574,9 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'queues: a record whose lock expired is forgotten',
     file: 'broker/state/share/share-partition.ts',
-    find: `      else this.unlock(offset, delivery, 0, time, rules)
+    find: `      else if (delivery.stage === undefined) this.unlock(offset, delivery, 0, time, rules)
 `,
-    replace: `      else this.records.delete(offset)
+    replace: `      else if (delivery.stage === undefined) this.records.delete(offset)
 `,
     scenario: 'brokers',
   },

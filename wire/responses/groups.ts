@@ -74,8 +74,12 @@ export interface SharePartitionDescription extends TopicPartition {
   /** How many of the acquired records are redeliveries. */
   readonly redelivered: number
   readonly acknowledged: number
-  /** Records that were rejected or reached the delivery limit. */
+  /** Records that were dropped without a dead letter: they were rejected or reached the delivery limit. */
   readonly archived: number
+  /** Records that were moved to a dead-letter topic. Absent from brokers up to 0.9.1. */
+  readonly deadLettered?: number
+  /** Records that retention or a trim removed before they were finished. Absent from brokers up to 0.9.1. */
+  readonly expired?: number
 }
 
 export interface ShareGroupDescription {
@@ -112,6 +116,21 @@ export interface OffsetReset extends TopicPartition {
 export interface Delivered extends TopicPartition {
   readonly acquired: readonly (readonly [first: number, count: number, deliveryCount: number])[]
   readonly items: readonly Frame[]
+}
+
+/** Describes the only record of a `shareFetch` response, if it may have crashed an earlier member. */
+export interface Suspect {
+  /** How many of its locks have expired in a row. */
+  readonly expiredLocks: number
+  /** True if it has no attempts left, and must be dead-lettered or rejected without being processed. */
+  readonly isDead: boolean
+}
+
+/** `count` records in `[offset, next)` that were removed from the topic before the group finished them. */
+export interface ExpiredRecords extends TopicPartition {
+  readonly offset: number
+  readonly next: number
+  readonly count: number
 }
 
 export interface RejectedRange extends PartitionOffset {

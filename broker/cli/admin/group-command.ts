@@ -130,6 +130,8 @@ function formatShareGroup(group: ShareGroupDescription): string {
     p.waiting,
     p.redelivered,
     p.archived,
+    p.deadLettered ?? '-',
+    p.expired ?? '-',
   ])
   const fields = {
     GROUP: group.group,
@@ -139,7 +141,18 @@ function formatShareGroup(group: ShareGroupDescription): string {
     'KEEP DEAD LETTERS': String(group.keepsDead),
   }
   const members = group.members.map(m => [m.memberId, m.records, m.clientId ?? '-', m.host ?? '-'])
-  const headers = ['START', 'NEXT', 'END', 'LAG', 'IN FLIGHT', 'WAITING', 'REDELIVERED', 'ARCHIVED']
+  const headers = [
+    'START',
+    'NEXT',
+    'END',
+    'LAG',
+    'IN FLIGHT',
+    'WAITING',
+    'REDELIVERED',
+    'ARCHIVED',
+    'DEAD LETTERS',
+    'EXPIRED',
+  ]
   return [
     formatFields(fields),
     formatTable(['MEMBER', 'IN FLIGHT', 'CLIENT', 'HOST'], members),

@@ -163,7 +163,9 @@ function shareGroup(): (group: ShareGroupDescription) => HTMLElement {
         ['In flight', total(p => p.held)],
         ['Delivered', total(p => p.delivered)],
         ['Redelivered', total(p => p.redelivered)],
-        ['Archived', total(p => p.archived)],
+        ['Dead letters', total(p => p.deadLettered ?? 0)],
+        ['Dropped', total(p => p.archived)],
+        ['Expired', total(p => p.expired ?? 0)],
         ['Delivery limit', count(group.deliveryCountLimit)],
       ]),
     )

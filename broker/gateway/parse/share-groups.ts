@@ -32,6 +32,7 @@ export function shareFetch(frame: Frame): ShareFetchRequest {
     recordLockDurationMs: optUint(frame, 'recordLockDurationMs'),
     maxBytes: optUint(frame, 'maxBytes'),
     maxWaitMs: optUint(frame, 'maxWaitMs'),
+    isolation: optStr(frame, 'isolation'),
     ...formatOf(frame),
   }
 }

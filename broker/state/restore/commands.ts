@@ -8,6 +8,7 @@ import type { Quota } from '../../security/quota.ts'
 import type { ScramCredential } from '../../security/scram-credential.ts'
 import type { SummarizedBatch, WholeBatch } from '../entry/batch-summary.ts'
 import type { Assignor } from '../groups/group.ts'
+import type { ShareCounters } from '../share/commands.ts'
 
 /** A batch length that marks offsets as removed, as opposed to lost. */
 export const removedLength = 0x8000_0000
@@ -54,14 +55,11 @@ export type RestoredSharePartition = readonly [
   partition: number,
   /** First offset that was never delivered. */
   end: number,
-  counters: readonly [
-    delivered: number,
-    redelivered: number,
-    acknowledged: number,
-    archived: number,
-  ],
+  counters: ShareCounters,
   /** Unfinished records. Their locks are not restored. */
   records: readonly (readonly [offset: number, count: number])[],
+  /** The suspects among them, if there are any. Requires `jobsLevel`. */
+  suspects?: readonly (readonly [offset: number, expiredLocks: number])[],
 ]
 
 export type RestoredGroupConfig = readonly [group: string, config: Readonly<Record<string, string>>]

@@ -20,6 +20,7 @@ import { groupsMax } from '../groups/registry.ts'
 import { transactionalIdsMax } from '../producers/producers.ts'
 import { restoreSecurityEntry } from '../security/restore-entry.ts'
 import type { SecurityRegistry } from '../security/security-registry.ts'
+import { unlockedDelivery } from '../share/delivery.ts'
 import { topicPartitionKey } from '../share/share-group.ts'
 import { SharePartition } from '../share/share-partition.ts'
 import { shareGroupsMax } from '../share/share-registry.ts'
@@ -286,15 +287,15 @@ export class RestoreMachine {
     group.usedAt = time
     hash.string(name)
     for (const topic of restored) registry.subscribe(group, topic.id)
-    for (const [index, number, end, counters, records] of partitions) {
+    for (const [index, number, end, counters, records, suspects] of partitions) {
       const topic = hidden(index)
       if (topic === undefined || number >= topic.partitions.length) continue
       if (end > rangeOf(topic, number).end) continue
       const partition = new SharePartition(topic.id, number, end)
-      const [delivered, redelivered, acknowledged, archived] = counters
-      Object.assign(partition, { delivered, redelivered, acknowledged, archived })
+      partition.restoreCounters(counters)
+      const expiredLocks = new Map(suspects)
       for (const [offset, count] of records)
-        partition.restore(offset, { count, holder: undefined, until: undefined })
+        partition.restore(offset, unlockedDelivery(count, expiredLocks.get(offset)))
       const before = group.partitions.get(topicPartitionKey(topic.id, number))
       if (before !== undefined) registry.drop(group, before)
       registry.add(group, partition)

@@ -12,6 +12,26 @@ export type AckType = keyof typeof ackTypes
  */
 export const internalAckTypes = { undo: 5, deadLetter: 6 } as const
 
+/**
+ * Types from `jobsLevel` on. `start` and `startAlone` report a record's stage (delivery.ts). `deadLettered` finishes a
+ * record whose dead letter is in the same publish.
+ */
+export const isolationAckTypes = { start: 7, startAlone: 8, deadLettered: 9 } as const
+
+/** A member that asks for isolation reports stages, and gets either one suspect or only other records. */
+export const isolations = ['takeSuspect', 'skipSuspects'] as const
+export type Isolation = (typeof isolations)[number]
+
+/** A share partition's totals, as they are stored. */
+export type ShareCounters = readonly [
+  delivered: number,
+  redelivered: number,
+  acknowledged: number,
+  archived: number,
+  deadLettered?: number,
+  expired?: number,
+]
+
 /** How a Kafka consumer acquires records. It skips dead records, because it cannot write dead letters. */
 export interface KafkaAcquireOptions {
   /** Whether `maxRecords` may be exceeded to end with a whole batch (KIP-1206). */
@@ -70,6 +90,8 @@ export type ShareCommand =
        */
       readonly unfinishedMax?: number
       readonly kafka?: KafkaAcquireOptions
+      /** Requires `jobsLevel`. */
+      readonly isolation?: Isolation
     }
   | ({ readonly type: 'acknowledgeRecords'; readonly producer?: ProducerIdentity } & ShareAck)
   /** Releases all the member's records except these, without counting the delivery. */

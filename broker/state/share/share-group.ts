@@ -1,6 +1,7 @@
 // The state of a share group: its topics, rules and partitions.
 
-import { type DeliveryRules, SharePartition } from './share-partition.ts'
+import type { DeliveryRules } from './delivery.ts'
+import type { SharePartition } from './share-partition.ts'
 
 export interface ShareGroup extends DeliveryRules {
   readonly id: number

@@ -3,20 +3,30 @@
 //
 // There is no member list. A lock ends by acknowledgment or timeout, so members need no heartbeats.
 
+import {
+  failedTopicName,
+  jobsConfigKey,
+  pausedConfigKey,
+  workersGroupName,
+} from '../../../wire/jobs.ts'
 import { done, type Outcome, type Rejection, rejected, unknownTopic } from '../decisions.ts'
+import { jobsLevel } from '../feature-level.ts'
 import type { StateHash } from '../state-hash.ts'
 import type { TopicRegistry } from '../topics/topic-registry.ts'
 import { lastStableOffset, type TopicState } from '../topics/topics.ts'
+import { acquireRecords } from './acquire-records.ts'
 import {
   type AckRun,
   ackTypes,
   internalAckTypes,
+  isolationAckTypes,
   type OffsetRun,
   type ShareAck,
   type ShareCommand,
 } from './commands.ts'
+import { stages } from './delivery.ts'
 import { holdersIn, type ShareGroup, topicPartitionKey } from './share-group.ts'
-import { type PartitionLog, SharePartition } from './share-partition.ts'
+import { SharePartition } from './share-partition.ts'
 import { ShareRegistry } from './share-registry.ts'
 
 export class ShareMachine {
@@ -25,15 +35,40 @@ export class ShareMachine {
   readonly touched = new Set<string>()
   private readonly topics: TopicRegistry
   private readonly hash: StateHash
+  private readonly level: () => number
 
-  constructor(registry: ShareRegistry, topics: TopicRegistry, hash: StateHash) {
+  constructor(
+    registry: ShareRegistry,
+    topics: TopicRegistry,
+    hash: StateHash,
+    level: () => number,
+  ) {
     this.registry = registry
     this.topics = topics
     this.hash = hash
+    this.level = level
   }
 
   has(name: string): boolean {
     return this.registry.byName.has(name)
+  }
+
+  /** Whether share groups acquire no records of the topic. */
+  isPaused(topicId: number): boolean {
+    return (
+      this.level() >= jobsLevel && this.topics.byId.get(topicId)?.config[pausedConfigKey] === 'true'
+    )
+  }
+
+  /** Whether these are the workers of a job queue. Their group never expires, or finished jobs would run again. */
+  isPermanent({ name, topics }: ShareGroup): boolean {
+    if (this.level() < jobsLevel) return false
+    for (const id of topics) {
+      const topic = this.topics.byId.get(id)?.name
+      if (topic === undefined || name !== workersGroupName(topic)) continue
+      return this.topics.byName.get(failedTopicName(topic))?.config[jobsConfigKey] === 'failed'
+    }
+    return false
   }
 
   /** `time` is log time, ms. */
@@ -77,6 +112,11 @@ export class ShareMachine {
     this.hash.string(group.name)
     this.markUsed(group, time)
     this.acknowledge(group, ack, time)
+  }
+
+  /** Must be called after a topic's settings have changed, which may have resumed it. */
+  topicConfigured(topic: TopicState): void {
+    for (const group of this.registry.onTopic(topic.id)) this.touched.add(group.name)
   }
 
   /** Must be called after a topic is deleted. */
@@ -172,49 +212,10 @@ export class ShareMachine {
     command: ShareCommand & { type: 'acquireRecords' },
     time: number,
   ): Outcome {
-    const { memberId, partitions, lockMs, unfinishedMax, kafka } = command
-    const taken: (readonly [...OffsetRun, deliveryCount: number])[] = []
-    const uncommitted = kafka?.uncommitted === true
-    let { maxRecords, maxBytes } = command
-    for (const [topicId, number] of partitions) {
-      if (maxRecords <= 0) break
-      const partition = this.partitionOf(group, topicId, number)
-      const state = this.topics.partition(topicId, number)
-      if (partition === undefined || state === undefined) continue
-      partition.trim(state.start)
-      partition.expire(time, group)
-      const log: PartitionLog = {
-        next: uncommitted ? state.next : lastStableOffset(state),
-        batchesFrom: offset =>
-          uncommitted
-            ? this.topics.entriesFrom(state, offset)
-            : this.topics.stableEntriesFrom(state, offset),
-      }
-      const hasOthers = kafka !== undefined && taken.length > 0
-      const lease = {
-        memberId,
-        time,
-        lockMs,
-        maxRecords,
-        maxBytes,
-        hasOthers,
-        unfinishedMax,
-        kafka,
-      }
-      // Only the very first batch may exceed the requested size.
-      if (taken.length > 0 && maxBytes <= 0) break
-      const { runs, records, bytes, isIsolated } = partition.acquire(lease, group, log)
-      this.registry.partitionChanged(group, partition)
-      for (const [first, count, deliveryCount] of runs) {
-        taken.push([topicId, number, first, count, deliveryCount])
-        this.hash.number(first)
-        this.hash.number(count)
-      }
-      if (isIsolated) break
-      maxRecords -= records
-      maxBytes -= bytes
-    }
-    return { ok: true, result: { taken } }
+    const { registry, topics, hash } = this
+    const partitions = command.partitions.filter(([topicId]) => !this.isPaused(topicId))
+    const context = { registry, topics, hash, time, countsExpired: this.level() >= jobsLevel }
+    return { ok: true, result: acquireRecords(context, group, { ...command, partitions }) }
   }
 
   private acknowledge(group: ShareGroup, { memberId, acks }: ShareAck, time: number): Outcome {
@@ -250,9 +251,14 @@ export class ShareMachine {
       partition.renew(offset, time + ms)
       return
     }
+    if (type === isolationAckTypes.start || type === isolationAckTypes.startAlone) {
+      partition.setStage(offset, type === isolationAckTypes.start ? stages.started : stages.alone)
+      return
+    }
     if (type === ackTypes.release) partition.release(offset, ms, time, group)
     else if (type === internalAckTypes.undo) partition.undo(offset)
     else if (type === internalAckTypes.deadLetter) partition.deadLetter(offset, time, group)
+    else if (type === isolationAckTypes.deadLettered) partition.finish(offset, 'deadLettered')
     else {
       const outcome = type === ackTypes.accept ? 'acknowledged' : 'archived'
       partition.finish(offset, type === ackTypes.gap ? 'gap' : outcome)
@@ -304,7 +310,8 @@ export class ShareMachine {
       if (group === undefined) continue
       this.hash.string(name)
       this.expire(group, time)
-      if (time - group.usedAt >= retentionMs && holdersIn(group).size === 0) this.remove(group)
+      const isUnused = time - group.usedAt >= retentionMs && holdersIn(group).size === 0
+      if (isUnused && !this.isPermanent(group)) this.remove(group)
     }
     return done
   }
@@ -337,15 +344,6 @@ export class ShareMachine {
   private markUsed(group: ShareGroup, time: number): void {
     group.usedAt = time
     this.registry.changed(group)
-  }
-
-  /** Finds or creates a share partition. One that was added to the topic later is read from the beginning. */
-  private partitionOf(group: ShareGroup, topicId: number, number: number) {
-    const known = group.partitions.get(topicPartitionKey(topicId, number))
-    if (known !== undefined || !group.topics.has(topicId)) return known
-    const state = this.topics.partition(topicId, number)
-    if (state === undefined) return undefined
-    return this.registry.add(group, new SharePartition(topicId, number, state.start))
   }
 }
 

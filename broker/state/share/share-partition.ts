@@ -10,8 +10,23 @@
 // any others; the fetching broker finds no record and acknowledges them as gaps.
 
 import { upperBound } from '../../../loglets/upper-bound.ts'
-import type { KafkaAcquireOptions } from './commands.ts'
+import {
+  type AcquireRequest,
+  type AcquireResult,
+  Acquisition,
+  type BatchSpan,
+  type PartitionLog,
+} from './acquisition.ts'
+import type { Isolation, ShareCounters } from './commands.ts'
 import { Delays } from './delays.ts'
+import {
+  countsOnExpiry,
+  type Delivery,
+  type DeliveryRules,
+  expiredLocksMax,
+  type Stage,
+  unlockedDelivery,
+} from './delivery.ts'
 
 /** Maximum locked records per partition (KIP-932's group.share.partition.max.record.locks). */
 export const recordLocksMax = 2000
@@ -28,108 +43,8 @@ export const pageOf = (offset: number): number => Math.floor(offset / offsetsPer
  */
 const delaysPerCallMax = 2 * recordLocksMax
 
-/** A record that was delivered but is not finished. */
-export interface Delivery {
-  /** Delivery count. */
-  count: number
-  /** The member that has locked it. */
-  holder: string | undefined
-  /** Log time at which the lock expires, or the delay if there is no holder, ms. Undefined if ready for redelivery. */
-  until: number | undefined
-}
-
-/** The parts of a batch that matter for delivery. */
-export interface BatchSpan {
-  readonly base: number
-  readonly span: number
-  /** Size in bytes; 0 if it cannot be read. */
-  readonly length: number
-}
-
-/** A run of adjacent records with the same delivery count. */
-export type Acquired = readonly [first: number, count: number, deliveryCount: number]
-
-/** The parts of the partition that matter for delivery. */
-export interface PartitionLog {
-  /** The offset up to which records may be delivered. */
-  readonly next: number
-  /** The batches that end after an offset, in order. */
-  readonly batchesFrom: (offset: number) => Iterable<BatchSpan>
-}
-
-/** The rules for a record that is released. */
-export interface DeliveryRules {
-  readonly deliveryCountLimit: number
-  readonly keepsDead: boolean
-}
-
-/** A member's request for records. */
-export interface AcquireRequest {
-  readonly memberId: string
-  /** Log time, ms. */
-  readonly time: number
-  readonly lockMs: number
-  readonly maxRecords: number
-  /** Limit on the total batch size. The first batch always fits, unless `hasOthers` is set. */
-  readonly maxBytes: number
-  /** Whether a Kafka consumer's request has already acquired records in other partitions. */
-  readonly hasOthers?: boolean
-  /** Limit on unfinished records. Undefined means `recordLocksMax`, including delayed records. */
-  readonly unfinishedMax: number | undefined
-  readonly kafka?: KafkaAcquireOptions | undefined
-}
-
-/** The records that a member acquired. */
-export interface AcquireResult {
-  readonly runs: readonly Acquired[]
-  readonly records: number
-  readonly bytes: number
-  /** Whether this is a record that must be delivered alone. */
-  readonly isIsolated: boolean
-}
-
-class Acquisition implements AcquireResult {
-  readonly runs: [first: number, count: number, deliveryCount: number][] = []
-  records = 0
-  redelivered = 0
-  bytes = 0
-  isIsolated = false
-  readonly until: number
-  readonly request: AcquireRequest
-  private readonly countMax: number
-
-  constructor(request: AcquireRequest, { deliveryCountLimit }: DeliveryRules) {
-    this.request = request
-    this.until = request.time + request.lockMs
-    this.countMax = deliveryCountLimit + 1
-  }
-
-  get isFull(): boolean {
-    return this.isIsolated || this.records >= this.request.maxRecords
-  }
-
-  get isEmpty(): boolean {
-    return this.records === 0 && this.request.hasOthers !== true
-  }
-
-  /** Adds the batch's size if it fits in the request. @returns whether it fits */
-  tryAddBatch({ length }: BatchSpan): boolean {
-    if (!this.isEmpty && this.bytes + length > this.request.maxBytes) return false
-    this.bytes += length
-    return true
-  }
-
-  deliver(offset: number, delivery: Delivery): void {
-    delivery.count = Math.min(delivery.count + 1, this.countMax)
-    delivery.holder = this.request.memberId
-    delivery.until = this.until
-    this.records++
-    if (delivery.count > 1) this.redelivered++
-    const last = this.runs.at(-1)
-    if (last !== undefined && last[0] + last[1] === offset && last[2] === delivery.count) last[1]++
-    else this.runs.push([offset, 1, delivery.count])
-  }
-}
+/** Unfinished records that were removed from the topic: `count` of the offsets in `[first, next)`. */
+export type ExpiredRange = readonly [first: number, next: number, count: number]
 
 const none: ReadonlyMap<number, Delivery> = new Map()
 const noOffsets: readonly number[] = []
@@ -145,16 +60,21 @@ export class SharePartition {
   private locks: Map<number, Delivery> | undefined
   /** Offsets that are ready for redelivery, in order. */
   private ready: readonly number[] = noOffsets
+  /** The suspects among `ready`, allocated on first use. */
+  private suspects: Set<number> | undefined
   /** Allocated on first use. */
   private delays: Delays | undefined
   /** No lock expires before this log time, ms. */
   private lockDue = Number.POSITIVE_INFINITY
   private touchedPages: Set<number> | undefined
-  /** Counters: deliveries, redeliveries, accepted records, and archived (rejected, dead or trimmed) records. */
+  /** Counters: deliveries, redeliveries, accepted records, and records that were dropped without a dead letter. */
   delivered = 0
   redelivered = 0
   acknowledged = 0
   archived = 0
+  /** Counters from `jobsLevel` on: dead letters, and records that were trimmed before they were finished. */
+  deadLettered = 0
+  expired = 0
 
   constructor(topicId: number, partition: number, end: number) {
     this.topicId = topicId
@@ -219,10 +139,16 @@ export class SharePartition {
    * Estimates how many records an acquire would return at this time, given the partition's end `next`. All records with
    * an expired lock or delay count as one. `unfinishedMax` is as in {@link AcquireRequest}.
    */
-  available(time: number, next: number, unfinishedMax: number | undefined): number {
+  available(
+    time: number,
+    next: number,
+    unfinishedMax: number | undefined,
+    isolation?: Isolation,
+  ): number {
     const isDue = this.due <= time
     const locks = unfinishedMax === undefined ? Infinity : recordLocksMax - this.locked.size
-    const redeliveries = Math.max(0, Math.min(above(this.ready, next - 1), locks))
+    const skipped = isolation === 'skipSuspects' ? (this.suspects?.size ?? 0) : 0
+    const redeliveries = Math.max(0, Math.min(above(this.ready, next - 1) - skipped, locks))
     const undelivered = Math.min(next - this.end, this.capacity(unfinishedMax))
     return redeliveries + Number(isDue) + Math.max(0, undelivered)
   }
@@ -244,8 +170,12 @@ export class SharePartition {
   }
 
   /** Whether an unlocked record is kept only for the dead-letter topic. */
-  private isDead(offset: number, { deliveryCountLimit, keepsDead }: DeliveryRules): boolean {
-    return keepsDead && (this.records.get(offset) as Delivery).count >= deliveryCountLimit
+  private isDead(offset: number, rules: DeliveryRules): boolean {
+    return rules.keepsDead && this.hasNoAttempts(offset, rules)
+  }
+
+  private hasNoAttempts(offset: number, { deliveryCountLimit }: DeliveryRules): boolean {
+    return (this.records.get(offset) as Delivery).count >= deliveryCountLimit
   }
 
   /**
@@ -256,11 +186,24 @@ export class SharePartition {
     return limit > 2 && (this.records.get(offset) as Delivery).count >= limit - 1
   }
 
+  /** The counters in their stored order. Logs below `jobsLevel` have only the first four. */
+  get counters(): ShareCounters {
+    const { delivered, redelivered, acknowledged, archived, deadLettered, expired } = this
+    return deadLettered + expired === 0
+      ? [delivered, redelivered, acknowledged, archived]
+      : [delivered, redelivered, acknowledged, archived, deadLettered, expired]
+  }
+
+  restoreCounters(counters: ShareCounters): void {
+    const [delivered, redelivered, acknowledged, archived, deadLettered = 0, expired = 0] = counters
+    Object.assign(this, { delivered, redelivered, acknowledged, archived, deadLettered, expired })
+  }
+
   /** Loads one stored record. Must be called in offset order. */
   restore(offset: number, delivery: Delivery): void {
     this.add(offset, delivery)
     const { holder, until } = delivery
-    if (until === undefined) this.mutableReady().push(offset)
+    if (until === undefined) this.addReady(offset, delivery)
     else if (holder === undefined) this.delay(until, offset)
     else this.lock(offset, delivery)
     this.clearChanges()
@@ -295,12 +238,20 @@ export class SharePartition {
     for (const [offset, delivery] of this.locked) {
       const { until = time } = delivery
       if (until > time) due = Math.min(due, until)
-      else this.unlock(offset, delivery, 0, time, rules)
+      else if (delivery.stage === undefined) this.unlock(offset, delivery, 0, time, rules)
+      else this.makeSuspect(offset, delivery, rules)
     }
     this.lockDue = due
   }
 
-  /** Drops the records below the partition's new start offset. */
+  /** A suspect stays even after its last attempt, so that a member can report it. */
+  private makeSuspect(offset: number, delivery: Delivery, rules: DeliveryRules): void {
+    if (!countsOnExpiry(delivery, rules)) delivery.count--
+    delivery.expiredLocks = Math.min(delivery.expiredLocks + 1, expiredLocksMax)
+    this.makeReady(offset, delivery)
+  }
+
+  /** Drops the records below the partition's new start offset, as logs below `jobsLevel` do. */
   trim(start: number): void {
     for (const offset of this.records.keys()) {
       if (offset >= start) break
@@ -309,6 +260,48 @@ export class SharePartition {
     }
     if (this.ready.length > 0) this.ready = this.ready.slice(above(this.ready, start - 1))
     this.end = Math.max(this.end, start)
+  }
+
+  /** Like {@link trim}, but counts the records as expired. Locked ones stay, because their members have them. */
+  expireBelow(start: number): ExpiredRange | undefined {
+    const range = this.expiredBelow(start)
+    if (range === undefined) return undefined
+    for (const [offset, { holder }] of this.records) {
+      if (offset >= start) break
+      if (holder === undefined) this.remove(offset)
+    }
+    this.ready = this.ready.slice(above(this.ready, start - 1))
+    this.end = Math.max(this.end, start)
+    const [, , count] = range
+    this.expired += count
+    return range
+  }
+
+  /** The records that {@link expireBelow} would drop. */
+  expiredBelow(start: number): ExpiredRange | undefined {
+    let count = Math.max(0, start - this.end)
+    let [first, next] = [this.end, count > 0 ? start : 0]
+    for (const [offset, { holder }] of this.records) {
+      if (offset >= start) break
+      if (holder !== undefined) continue
+      first = Math.min(first, offset)
+      next = Math.max(next, offset + 1)
+      count++
+    }
+    return count === 0 ? undefined : [first, next, count]
+  }
+
+  /** Locks the oldest suspect for a member. @returns undefined if there is none, or no lock is free */
+  acquireSuspect(request: AcquireRequest, rules: DeliveryRules, log: PartitionLog) {
+    let offset = log.next
+    for (const each of this.suspects ?? []) offset = Math.min(offset, each)
+    if (offset === log.next || this.locked.size >= recordLocksMax) return undefined
+    const delivery = this.records.get(offset) as Delivery
+    this.mutableReady().splice(above(this.ready, offset) - 1, 1)
+    this.deliver(new Acquisition(request, rules), offset, delivery)
+    this.delivered++
+    if (delivery.count > 1) this.redelivered++
+    return { offset, deliveryCount: delivery.count, expiredLocks: delivery.expiredLocks }
   }
 
   /** Locks records for a member: redeliveries first, then new records. */
@@ -323,7 +316,7 @@ export class SharePartition {
 
   /** @returns whether no record is left that the member could redeliver */
   private acquireReady(acquisition: Acquisition, rules: DeliveryRules, log: PartitionLog): boolean {
-    const { kafka, unfinishedMax } = acquisition.request
+    const { isolation, kafka, unfinishedMax } = acquisition.request
     // The formerly delayed records alone may exceed the lock limit.
     const locksMax = unfinishedMax === undefined ? Infinity : (kafka?.locksMax ?? recordLocksMax)
     const skipped: number[] = []
@@ -333,8 +326,15 @@ export class SharePartition {
       if (acquisition.isFull || this.locked.size >= locksMax) break
       // A member that reads uncommitted records has released it, and its transaction is still open.
       if (offset >= log.next) break
-      if (kafka !== undefined && this.isDead(offset, rules)) {
+      const isSuspect = this.suspects?.has(offset) === true
+      if (kafka === undefined ? isSuspect && isolation !== undefined : this.isDead(offset, rules)) {
         skipped.push(offset)
+        passed++
+        continue
+      }
+      // This member would process the record again, instead of reporting it.
+      if (isSuspect && !rules.keepsDead && this.hasNoAttempts(offset, rules)) {
+        this.finish(offset, 'archived')
         passed++
         continue
       }
@@ -372,7 +372,7 @@ export class SharePartition {
       if (isFull() || !acquisition.tryAddBatch(batch)) return
       for (let offset = Math.max(this.end, batch.base); offset < batchEnd; offset++) {
         if (mustSplitBatch()) return
-        const delivery: Delivery = { count: 0, holder: undefined, until: undefined }
+        const delivery = unlockedDelivery(0)
         this.add(offset, delivery)
         this.deliver(acquisition, offset, delivery)
         this.end = offset + 1
@@ -383,6 +383,7 @@ export class SharePartition {
 
   private deliver(acquisition: Acquisition, offset: number, delivery: Delivery): void {
     acquisition.deliver(offset, delivery)
+    this.suspects?.delete(offset)
     this.lock(offset, delivery)
   }
 
@@ -400,6 +401,7 @@ export class SharePartition {
 
   private remove(offset: number): void {
     this.unfinished?.delete(offset)
+    this.suspects?.delete(offset)
     this.locks?.delete(offset)
     this.changed(offset)
   }
@@ -415,14 +417,25 @@ export class SharePartition {
   }
 
   /** Finishes a locked record. */
-  finish(offset: number, outcome: 'acknowledged' | 'archived' | 'gap'): void {
+  finish(offset: number, outcome: 'acknowledged' | 'archived' | 'deadLettered' | 'gap'): void {
     this.remove(offset)
     if (outcome !== 'gap') this[outcome]++
   }
 
   /** Releases a locked record for redelivery. */
   release(offset: number, delayMs: number, time: number, rules: DeliveryRules): void {
-    this.unlock(offset, this.records.get(offset) as Delivery, delayMs, time, rules)
+    const delivery = this.records.get(offset) as Delivery
+    // The member has survived the record.
+    delivery.expiredLocks = 0
+    this.unlock(offset, delivery, delayMs, time, rules)
+  }
+
+  /** Sets the stage of a locked record, if it was acquired with isolation. */
+  setStage(offset: number, stage: Stage): void {
+    const delivery = this.records.get(offset) as Delivery
+    if (delivery.stage === undefined) return
+    delivery.stage = stage
+    this.changed(offset)
   }
 
   /** Releases a locked record without counting the delivery. */
@@ -463,6 +476,7 @@ export class SharePartition {
     this.unfinished = undefined
     this.locks = undefined
     this.ready = noOffsets
+    this.suspects = undefined
     this.delays = undefined
     this.lockDue = Number.POSITIVE_INFINITY
     this.end = offset
@@ -484,6 +498,7 @@ export class SharePartition {
       return
     }
     delivery.holder = undefined
+    delivery.stage = undefined
     delivery.until = time + delayMs
     this.locks?.delete(offset)
     this.delay(delivery.until, offset)
@@ -492,10 +507,18 @@ export class SharePartition {
 
   private makeReady(offset: number, delivery: Delivery): void {
     delivery.holder = undefined
+    delivery.stage = undefined
     delivery.until = undefined
     this.locks?.delete(offset)
     this.changed(offset)
+    this.addReady(offset, delivery)
+  }
+
+  private addReady(offset: number, { expiredLocks }: Delivery): void {
     this.mutableReady().splice(above(this.ready, offset), 0, offset)
+    if (expiredLocks === 0) return
+    this.suspects ??= new Set()
+    this.suspects.add(offset)
   }
 
   private delay(until: number, offset: number): void {

@@ -14,8 +14,10 @@ import {
 import { packRow } from '../store/row-bytes.ts'
 import type { StateStore, StoreOp } from '../store/store.ts'
 import { unpackTrusted } from '../trusted-frame.ts'
+import type { ShareCounters } from './commands.ts'
+import type { Delivery, Stage } from './delivery.ts'
 import { type ShareGroup, topicPartitionKey } from './share-group.ts'
-import { type Delivery, offsetsPerPage, recordLocksMax, SharePartition } from './share-partition.ts'
+import { offsetsPerPage, recordLocksMax, SharePartition } from './share-partition.ts'
 
 /** Maximum share groups in the cluster. */
 export const shareGroupsMax = 10_000
@@ -212,17 +214,20 @@ type RecordRow = readonly [
   count: number,
   holder: number | null,
   until: number | null,
+  /** From `jobsLevel` on, and only if one of them is set. */
+  stage?: Stage | null,
+  expiredLocks?: number,
 ]
 
 /** With `isPaged`, the records are stored in separate rows. */
 function encodePartition(group: number, partition: SharePartition, isPaged: boolean): Uint8Array {
-  const { topicId, end, records, delivered, redelivered, acknowledged, archived } = partition
+  const { topicId, end, records, counters } = partition
   return packRow({
     g: group,
     t: topicId,
     p: partition.partition,
     e: end,
-    n: [delivered, redelivered, acknowledged, archived],
+    n: counters,
     ...(isPaged ? {} : recordFields(records)),
   })
 }
@@ -252,22 +257,20 @@ function deleteAllPages(group: number, { topicId, partition }: SharePartition): 
 /** Stores each holder's name once, and refers to it by index. */
 function recordFields(records: Iterable<readonly [number, Delivery]>) {
   const holders = new Map<string, number>()
-  const rows = [...records].map(([offset, { count, holder, until }]): RecordRow => {
+  const rows = [...records].map(([offset, delivery]): RecordRow => {
+    const { count, holder, until, stage, expiredLocks } = delivery
     if (holder !== undefined && !holders.has(holder)) holders.set(holder, holders.size)
-    return [
-      offset,
-      count,
-      holder === undefined ? null : (holders.get(holder) ?? null),
-      until ?? null,
-    ]
+    const index = holder === undefined ? null : (holders.get(holder) ?? null)
+    return stage === undefined && expiredLocks === 0
+      ? [offset, count, index, until ?? null]
+      : [offset, count, index, until ?? null, stage ?? null, expiredLocks]
   })
   return { h: [...holders.keys()], r: rows }
 }
 
 function decodePartition(row: Readonly<Record<string, unknown>>): SharePartition {
   const partition = new SharePartition(row.t as number, row.p as number, row.e as number)
-  const [delivered = 0, redelivered = 0, acknowledged = 0, archived = 0] = row.n as number[]
-  Object.assign(partition, { delivered, redelivered, acknowledged, archived })
+  partition.restoreCounters(row.n as ShareCounters)
   restoreRecords(partition, row)
   return partition
 }
@@ -277,11 +280,13 @@ function restoreRecords(partition: SharePartition, row: Readonly<Record<string, 
     readonly h?: readonly string[]
     readonly r?: readonly RecordRow[]
   }
-  for (const [offset, count, holder, until] of records) {
+  for (const [offset, count, holder, until, stage, expiredLocks = 0] of records) {
     const delivery: Delivery = {
       count,
       holder: holder === null ? undefined : holders[holder],
       until: until ?? undefined,
+      stage: stage ?? undefined,
+      expiredLocks,
     }
     partition.restore(offset, delivery)
   }

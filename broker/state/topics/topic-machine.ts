@@ -169,6 +169,7 @@ export class TopicMachine {
     const topic = this.topics.byId.get(topicId)
     if (topic === undefined) return unknownTopic(topicId)
     this.topics.configure(topic, mergeConfig(topic.config, config, unset))
+    this.deps.shares.topicConfigured(topic)
     return accepted(context, {
       topic: topic.name,
       config: topic.config,

@@ -355,7 +355,7 @@ describe('a queue', () => {
       'made',
     ])
     const partition = broker().broker.shareGroup('q')?.partitions.get('1/0')
-    expect([partition?.acknowledged, partition?.records.size]).toEqual([2, 0])
+    expect(partition).toMatchObject({ acknowledged: 1, deadLettered: 1, records: new Map() })
   })
 
   it('accepts the acknowledgment of a loop body that is running during close', async () => {

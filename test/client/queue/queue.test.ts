@@ -15,6 +15,7 @@ const options = (more: Partial<QueueOptions> = {}): QueueOptions => ({
   group: 'g',
   topics: 't',
   autoOffsetReset: 'earliest',
+  onError: () => {},
   ...more,
 })
 
@@ -44,8 +45,10 @@ async function letters(one: Client): Promise<(readonly [string, Record<string, s
 }
 
 const share = () => broker().broker.shareGroup('g')?.partitions.get('1/0')
-const isDone = (acknowledged: number): boolean =>
-  share()?.acknowledged === acknowledged && share()?.records.size === 0
+const isDone = (acknowledged: number, deadLettered = 0): boolean =>
+  share()?.acknowledged === acknowledged &&
+  share()?.deadLettered === deadLettered &&
+  share()?.records.size === 0
 
 /** Simulates a member that acquires records and then crashes. */
 async function takeAndDie(lockMs: number): Promise<number> {
@@ -144,7 +147,7 @@ describe('a queue', () => {
       },
       { retry: { backoffMs: 1 } },
     )
-    await until(() => isDone(3))
+    await until(() => isDone(2, 1))
     await queue.close()
     await running
     expect(tries.filter(value => value === 'bad')).toHaveLength(3)
@@ -158,6 +161,7 @@ describe('a queue', () => {
           '__dlq.errors.group': 'g',
           '__dlq.errors.delivery.count': '3',
           '__dlq.errors.message': 'no',
+          '__dlq.errors.stack': expect.stringContaining('queue.test.ts'),
         },
       ],
     ])
@@ -192,7 +196,7 @@ describe('a queue', () => {
     const queue = one.queue(options({ deliveryCountLimit: 2, deadLetter: 'dead' }))
     const seen: unknown[] = []
     const running = queue.run(record => seen.push(record))
-    await until(() => isDone(1))
+    await until(() => isDone(0, 1))
     await queue.close()
     await running
     channel.close()
@@ -313,7 +317,7 @@ describe('a queue', () => {
   it('releases prefetched records on close', async () => {
     const one = await topic()
     await produce(...numbers(50))
-    for await (const record of one.queue(options())) {
+    for await (const record of one.queue(options({ maxRecords: 50 }))) {
       await record.ack()
       break
     }
@@ -367,7 +371,7 @@ describe('a queue', () => {
       },
       { retry: { backoffMs: 1 } },
     )
-    await until(() => isDone(3))
+    await until(() => isDone(2, 1))
     await queue.close()
     await running
     expect(seen).toEqual([1, 3])
@@ -383,7 +387,7 @@ describe('a queue', () => {
       const seen: unknown[] = []
       if (how === 'run') {
         const running = queue.run(({ value }) => seen.push(value))
-        await until(() => isDone(3))
+        await until(() => isDone(2, 1))
         await queue.close()
         await running
       } else

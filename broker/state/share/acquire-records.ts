@@ -1,0 +1,147 @@
+// Applies `acquireRecords`: locks either one suspect, or records of the command's partitions in order.
+
+import type { StateHash } from '../state-hash.ts'
+import type { TopicRegistry } from '../topics/topic-registry.ts'
+import { lastStableOffset } from '../topics/topics.ts'
+import type { PartitionLog } from './acquisition.ts'
+import type { OffsetRun, ShareCommand } from './commands.ts'
+import { type ShareGroup, topicPartitionKey } from './share-group.ts'
+import { type ExpiredRange, SharePartition } from './share-partition.ts'
+import type { ShareRegistry } from './share-registry.ts'
+
+type AcquireCommand = ShareCommand & { readonly type: 'acquireRecords' }
+export type AcquiredRun = readonly [...OffsetRun, deliveryCount: number]
+export type ExpiredRun = readonly [topicId: number, partition: number, ...ExpiredRange]
+
+export type AcquireRecordsResult = {
+  readonly taken: readonly AcquiredRun[]
+  /** Present if the only record is a suspect. */
+  readonly expiredLocks?: number
+  /** Unfinished records that were trimmed from their topic. Each is reported once. */
+  readonly expired?: readonly ExpiredRun[]
+}
+
+export interface AcquireContext {
+  readonly registry: ShareRegistry
+  readonly topics: TopicRegistry
+  readonly hash: StateHash
+  /** Log time, ms. */
+  readonly time: number
+  /** True from `jobsLevel` on. */
+  readonly countsExpired: boolean
+}
+
+interface Source {
+  readonly partition: SharePartition
+  readonly log: PartitionLog
+}
+
+export function acquireRecords(
+  context: AcquireContext,
+  group: ShareGroup,
+  command: AcquireCommand,
+): AcquireRecordsResult {
+  const expired: ExpiredRun[] = []
+  const sources = (): Iterable<Source> => refreshedSources(context, group, command, expired)
+  const suspect =
+    command.isolation === 'takeSuspect'
+      ? takeSuspect(context, group, command, sources())
+      : undefined
+  const result = suspect ?? { taken: takeRecords(context, group, command, sources()) }
+  for (const [, , first, count] of result.taken) {
+    context.hash.number(first)
+    context.hash.number(count)
+  }
+  return expired.length === 0 ? result : { ...result, expired }
+}
+
+function takeSuspect(
+  { registry, time }: AcquireContext,
+  group: ShareGroup,
+  { memberId, lockMs, maxRecords, maxBytes, unfinishedMax, isolation }: AcquireCommand,
+  sources: Iterable<Source>,
+): AcquireRecordsResult | undefined {
+  if (maxRecords <= 0) return undefined
+  const request = { memberId, time, lockMs, maxRecords, maxBytes, unfinishedMax, isolation }
+  for (const { partition, log } of sources) {
+    const suspect = partition.acquireSuspect(request, group, log)
+    registry.partitionChanged(group, partition)
+    if (suspect === undefined) continue
+    const { offset, deliveryCount, expiredLocks } = suspect
+    return {
+      taken: [[partition.topicId, partition.partition, offset, 1, deliveryCount]],
+      expiredLocks,
+    }
+  }
+  return undefined
+}
+
+function takeRecords(
+  { registry, time }: AcquireContext,
+  group: ShareGroup,
+  command: AcquireCommand,
+  sources: Iterable<Source>,
+): readonly AcquiredRun[] {
+  const { memberId, lockMs, unfinishedMax, kafka, isolation } = command
+  const taken: AcquiredRun[] = []
+  let { maxRecords, maxBytes } = command
+  if (maxRecords <= 0) return taken
+  for (const { partition, log } of sources) {
+    // Only the very first batch may exceed the requested size.
+    if (taken.length > 0 && maxBytes <= 0) break
+    const hasOthers = kafka !== undefined && taken.length > 0
+    const request = {
+      memberId,
+      time,
+      lockMs,
+      maxRecords,
+      maxBytes,
+      hasOthers,
+      unfinishedMax,
+      kafka,
+      isolation,
+    }
+    const { runs, records, bytes, isIsolated } = partition.acquire(request, group, log)
+    registry.partitionChanged(group, partition)
+    for (const [first, count, deliveryCount] of runs) {
+      taken.push([partition.topicId, partition.partition, first, count, deliveryCount])
+    }
+    maxRecords -= records
+    maxBytes -= bytes
+    if (isIsolated || maxRecords <= 0) break
+  }
+  return taken
+}
+
+/** Yields each partition after it has ended expired locks and dropped trimmed records, which it adds to `expired`. */
+function* refreshedSources(
+  context: AcquireContext,
+  group: ShareGroup,
+  { partitions, kafka }: AcquireCommand,
+  expired: ExpiredRun[],
+): Generator<Source> {
+  const { registry, topics, hash, time, countsExpired } = context
+  const uncommitted = kafka?.uncommitted === true
+  for (const [topicId, number] of partitions) {
+    const state = topics.partition(topicId, number)
+    if (state === undefined) continue
+    const known = group.partitions.get(topicPartitionKey(topicId, number))
+    if (known === undefined && !group.topics.has(topicId)) continue
+    // A partition that was added to the topic later is read from the beginning.
+    const partition = known ?? registry.add(group, new SharePartition(topicId, number, state.start))
+    if (!countsExpired) partition.trim(state.start)
+    const hasExpired = partition.expire(time, group)
+    const range = countsExpired ? partition.expireBelow(state.start) : undefined
+    if (range !== undefined) {
+      expired.push([topicId, number, ...range])
+      hash.number(partition.expired)
+    }
+    if (hasExpired || range !== undefined) registry.partitionChanged(group, partition)
+    const log: PartitionLog = {
+      next: uncommitted ? state.next : lastStableOffset(state),
+      batchesFrom: offset =>
+        uncommitted ? topics.entriesFrom(state, offset) : topics.stableEntriesFrom(state, offset),
+    }
+    yield { partition, log }
+  }
+}

@@ -1,0 +1,200 @@
+// A member's fetch loop. It has one request in flight, and retries through outages.
+//
+// A busy process leaves suspects to idle members, because it would have to wait for its handlers first. It still asks
+// for one every second, without waiting, in case no member is idle.
+
+import { fullJitterMs } from '../../wire/async/backoff.ts'
+import type { Frame } from '../../wire/index.ts'
+import { sleep } from '../base/clock.ts'
+import { asLogloomError, isTransient } from '../base/failures.ts'
+import { Notifier } from '../base/notifier.ts'
+import type { Connection } from '../connection/connection.ts'
+import { deliveredOf } from '../connection/validate-response.ts'
+import { type AckBatcher, ackOf, rangesOf } from './ack-batcher.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import { FetchWindow } from './fetch-window.ts'
+import { GroupTopics } from './group-topics.ts'
+import type { HeldRecords } from './held-records.ts'
+import type { Isolation } from './isolation.ts'
+import { concurrencyMax, type QueueSettings, recordsPerFetchMax } from './queue-options.ts'
+import type { Receiver } from './receiver.ts'
+
+const pollMs = 1000
+const suspectPollMs = 1000
+/** The lowest limit on held records, unless `maxRecords` is set. */
+const windowRecordsMin = 100
+
+export interface FetcherOptions {
+  readonly connection: Connection
+  readonly settings: QueueSettings
+  readonly memberId: string
+  readonly acks: AckBatcher
+  readonly records: HeldRecords
+  readonly dispatcher: Dispatcher
+  readonly receiver: Receiver
+  readonly isolation: Isolation
+  /** Aborts when the queue starts to close. */
+  readonly signal: AbortSignal
+}
+
+export class Fetcher {
+  readonly #options: FetcherOptions
+  readonly #topics: GroupTopics
+  readonly #window: FetchWindow
+  readonly #woken = new Notifier()
+  #isWaiting = false
+  #nextSuspectPollMs = 0
+
+  constructor(options: FetcherOptions) {
+    this.#options = options
+    const { connection, dispatcher, settings } = options
+    const { maxRecords } = settings
+    const min =
+      maxRecords ?? Math.min(Math.max(windowRecordsMin, 2 * dispatcher.slots), concurrencyMax)
+    this.#window = new FetchWindow(min, maxRecords ?? Math.max(min, recordsPerFetchMax))
+    this.#topics = new GroupTopics(connection, settings)
+  }
+
+  /** Fetches until the queue is closed. @throws non-retriable errors */
+  async run(): Promise<void> {
+    const { connection, records, signal } = this.#options
+    const { clock, backoff } = connection
+    let isOpen = true
+    for (let failures = 0; !signal.aborted; ) {
+      try {
+        if (!isOpen) this.#topics.reset()
+        isOpen = true
+        await this.#topics.open(signal)
+        await this.#waitForWork()
+        if (signal.aborted) return
+        if (records.needsRelease) await this.#release()
+        else {
+          await this.#fetch()
+          failures = 0
+        }
+      } catch (error) {
+        if (signal.aborted) return
+        const failure = asLogloomError(error)
+        // The group was deleted. Recreate it immediately, but back off if that keeps happening.
+        if (failure.code === 'UNKNOWN_GROUP') isOpen = false
+        else if (!isTransient(failure)) throw failure
+        // The response may have been lost after its records were locked.
+        records.needsRelease = true
+        if (isOpen || failures > 0)
+          await sleep(clock, fullJitterMs(failures, backoff, clock), signal)
+        failures++
+      }
+    }
+  }
+
+  /** Call this when there may be something to fetch or release, or the queue is closing. */
+  wake(): void {
+    if (!this.#isWaiting || !this.#hasWork()) return
+    this.#isWaiting = false
+    this.#woken.notify()
+  }
+
+  /** Resolves to a `leaveShareGroup` request for the records that this member does not hold. */
+  async releaseRequest(): Promise<Frame> {
+    const { acks, memberId, records, settings } = this.#options
+    const ranges = rangesOf([...records].map(held => ackOf(held, 'gap')))
+    // Records that were settled earlier are not listed, so their acknowledgments must arrive first.
+    await acks.flush()
+    return {
+      group: settings.group,
+      memberId,
+      except: ranges.map(({ type: _type, ...range }) => range),
+    }
+  }
+
+  async #waitForWork(): Promise<void> {
+    while (!this.#hasWork()) {
+      this.#isWaiting = true
+      await this.#woken.wait()
+    }
+  }
+
+  /** It waits until half of the buffer is free, because fetching earlier would take a request per record. */
+  #hasWork(): boolean {
+    const { dispatcher, isolation, records, settings, signal } = this.#options
+    if (records.needsRelease || signal.aborted) return true
+    if (isolation.isBlocked) return false
+    const capacity = this.#capacity()
+    if (capacity < 1) return false
+    if (settings.maxRecords !== undefined) return capacity >= Math.floor(settings.maxRecords / 2)
+    const bufferSize = Math.min(
+      dispatcher.prefetch.records,
+      this.#window.records - dispatcher.slots,
+    )
+    return dispatcher.unfilledSlots > 0 || capacity >= Math.floor(bufferSize / 2)
+  }
+
+  #capacity(): number {
+    const { dispatcher, records, settings } = this.#options
+    const free = this.#window.records - records.size
+    if (settings.maxRecords !== undefined) return free
+    return Math.min(free, dispatcher.unfilledSlots + dispatcher.prefetch.records)
+  }
+
+  /** Runs between fetches, so that it cannot release the records of a response that is in flight. */
+  async #release(): Promise<void> {
+    const { connection, records, signal } = this.#options
+    records.needsRelease = false
+    await connection.call('leaveShareGroup', await this.releaseRequest(), { signal })
+  }
+
+  async #fetch(): Promise<void> {
+    const { acks, connection, dispatcher, memberId, receiver, settings, signal } = this.#options
+    const { group, maxBytes, recordLockDurationMs } = settings
+    const { clock, requestTimeoutMs: timeoutMs } = connection
+    const link = await connection.waitForLink({ signal })
+    const sentMs = clock.nowMs()
+    const maxRecords = Math.min(this.#capacity(), recordsPerFetchMax)
+    if (maxRecords < 1) return
+    const polling = this.#pollingFields(sentMs)
+    const fields = {
+      group,
+      memberId,
+      topics: this.#topics.names,
+      maxRecords,
+      maxBytes,
+      recordLockDurationMs,
+      ...polling,
+      ...(receiver.needsConversion ? { stored: false } : {}),
+    }
+    const response = await link.channel.request('shareFetch', fields, { timeoutMs })
+    // The close releases these records.
+    if (signal.aborted) return
+    this.#topics.unread(response['unread'])
+    const rows = deliveredOf(response, maxRecords)
+    const lockedMs = sentMs + Number(response['waitedMs'])
+    const nowMs = clock.nowMs()
+    const count = rows.flatMap(row => row.acquired).reduce((sum, [, count]) => sum + count, 0)
+    // An empty response does not say how long it has waited.
+    if (count > 0) {
+      const roundTripMs = nowMs - lockedMs
+      acks.estimateRoundTrip(roundTripMs)
+      dispatcher.prefetch.onResponse(roundTripMs)
+    }
+    this.#window.onResponse({
+      nowMs,
+      roundTripMs: nowMs - lockedMs,
+      isFull: count === maxRecords,
+      isIdle: dispatcher.buffered === 0,
+    })
+    if (polling.isolation === 'takeSuspect') {
+      this.#nextSuspectPollMs = response['suspect'] === undefined ? nowMs + suspectPollMs : nowMs
+    }
+    await receiver.receive(response, rows, lockedMs + recordLockDurationMs)
+  }
+
+  #pollingFields(nowMs: number) {
+    const { dispatcher, isolation } = this.#options
+    const { buffered, prefetch } = dispatcher
+    if (!isolation.isBusy && buffered === 0) return { isolation: 'takeSuspect', maxWaitMs: pollMs }
+    if (nowMs >= this.#nextSuspectPollMs) return { isolation: 'takeSuspect', maxWaitMs: 0 }
+    // A waiting fetch would delay the release of buffered records.
+    const maxWaitMs = buffered > 0 ? Math.min(pollMs, prefetch.waitMsMax) : pollMs
+    return { isolation: 'skipSuspects', maxWaitMs }
+  }
+}

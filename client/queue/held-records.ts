@@ -1,0 +1,110 @@
+// The records that are locked to a member. It renews their locks, and tells the broker which ones have started.
+
+import type { LogloomError } from '../../wire/index.ts'
+import type { ClientClock } from '../base/clock.ts'
+import type { RawRecord } from '../consumer/dead-letter.ts'
+import { type AckBatcher, ackOf, notHeld } from './ack-batcher.ts'
+import type { HeldRecord } from './held-record.ts'
+import type { Isolation } from './isolation.ts'
+import type { QueueSettings } from './queue-options.ts'
+
+/** A record that is settled within this time costs no request to report its start, in ms. */
+const reportStartAfterMs = 50
+
+export interface HeldRecordsOptions {
+  readonly clock: ClientClock
+  readonly settings: QueueSettings
+  readonly acks: AckBatcher
+  readonly isolation: Isolation
+  readonly onRemoved: () => void
+}
+
+export class HeldRecords {
+  readonly #options: HeldRecordsOptions
+  readonly #records = new Set<HeldRecord>()
+  /** True while the broker may have locked records to this member that are not in the set. */
+  needsRelease = false
+
+  constructor(options: HeldRecordsOptions) {
+    this.#options = options
+  }
+
+  get size(): number {
+    return this.#records.size
+  }
+
+  [Symbol.iterator](): Iterator<HeldRecord> {
+    return this.#records.values()
+  }
+
+  add(held: HeldRecord): void {
+    this.#records.add(held)
+  }
+
+  /** Makes suspects wait until the record is removed. */
+  activate(held: HeldRecord): void {
+    if (held.isActive) return
+    held.isActive = true
+    this.#options.isolation.enter()
+  }
+
+  remove(held: HeldRecord): void {
+    this.#records.delete(held)
+    if (held.isActive) this.#options.isolation.leave()
+    held.isActive = false
+    this.#options.onRemoved()
+  }
+
+  /** Call this when another member may have acquired the record. */
+  lose(held: HeldRecord, error?: LogloomError): void {
+    this.remove(held)
+    if (!held.isSettled) held.lose(error ?? notHeld(held.raw, this.#options.settings.group))
+  }
+
+  /** Removes a record, and has it released before the next fetch without counting the delivery. */
+  abandon(held: HeldRecord): void {
+    this.needsRelease = true
+    held.isSettled = true
+    this.remove(held)
+  }
+
+  /** A redelivery means that this member had lost the record without noticing. */
+  loseAt({ topic, partition, offset }: RawRecord): void {
+    for (const held of this.#records) {
+      const { raw } = held
+      if (raw.offset === offset && raw.partition === partition && raw.topic === topic)
+        this.lose(held)
+    }
+  }
+
+  /** Reports the start of records that have been running for a while, so that a crash counts as their attempt. */
+  reportStarts(nowMs: number): void {
+    for (const held of this.#records) {
+      const { deliveredMs = nowMs } = held
+      if (!held.needsStartReport || held.isSettled || nowMs - deliveredMs < reportStartAfterMs)
+        continue
+      held.needsStartReport = false
+      this.#options.acks.enqueue(ackOf(held, 'start'), false, error =>
+        this.#loseIfNotHeld(held, error),
+      )
+    }
+  }
+
+  renewLocks(): void {
+    const { acks, clock, settings } = this.#options
+    const lockMs = settings.recordLockDurationMs
+    const nowMs = clock.nowMs()
+    for (const held of this.#records) {
+      if (held.isSettled || held.lockedUntilMs - nowMs > (lockMs * 3) / 4) continue
+      acks.enqueue(ackOf(held, 'renew', lockMs), true, error => {
+        if (error === undefined) held.lockedUntilMs = Math.max(held.lockedUntilMs, nowMs + lockMs)
+        else this.#loseIfNotHeld(held, error)
+      })
+    }
+  }
+
+  /** Other errors leave the record locked, and the next renewal finds out whether it still is. */
+  #loseIfNotHeld(held: HeldRecord, error: LogloomError | undefined): void {
+    if (error?.code === 'INVALID_RECORD_STATE') this.lose(held)
+  }
+}

@@ -1,0 +1,192 @@
+// A queue's member of its share group, from the first fetch until it leaves. It connects the parts and owns the timers.
+//
+//   Fetcher ──► Receiver ──► Dispatcher ──► handler ──► Settler ──► AckBatcher
+//                   └─────── HeldRecords: locks are renewed ───────┘
+
+import { type Frame, LogloomError } from '../../wire/index.ts'
+import type { CloseDeadline } from '../base/close-deadline.ts'
+import { asLogloomError, closedError } from '../base/failures.ts'
+import { randomId } from '../base/random-id.ts'
+import type { Connection } from '../connection/connection.ts'
+import type { DeadLetters } from '../consumer/dead-letter.ts'
+import { CommandLane } from '../producer/command-lane.ts'
+import { ProducerIdSource } from '../producer/producer-id.ts'
+import { AckBatcher } from './ack-batcher.ts'
+import { Dispatcher } from './dispatcher.ts'
+import { FailureReporter } from './failure-reporter.ts'
+import { Fetcher } from './fetcher.ts'
+import type { HeldRecord } from './held-record.ts'
+import { HeldRecords } from './held-records.ts'
+import { Isolation } from './isolation.ts'
+import type { RunSettings } from './queue-options.ts'
+import { Receiver } from './receiver.ts'
+import { Settler } from './settler.ts'
+
+/** The interval between checks of the held records, while there are any. */
+const checkIntervalMs = 50
+/** How long a close waits for the broker to confirm a release, in ms. */
+const leaveTimeoutMs = 5000
+
+export interface QueueMemberOptions extends RunSettings {
+  readonly connection: Connection
+  readonly deadLetters: DeadLetters
+  readonly deliveryTimeoutMs: number
+}
+
+export class QueueMember {
+  readonly records: HeldRecords
+  readonly dispatcher: Dispatcher
+  readonly settler: Settler
+  readonly #options: QueueMemberOptions
+  readonly #memberId: string = randomId()
+  readonly #stop = new AbortController()
+  readonly #lane: CommandLane
+  readonly #isolation: Isolation
+  readonly #reporter: FailureReporter
+  readonly #fetcher: Fetcher
+  #fetching: Promise<void> = Promise.resolve()
+  #unsubscribe: (() => void) | undefined
+  #cancelRenewal: (() => void) | undefined
+  #cancelCheck: (() => void) | undefined
+  #hasLeft = false
+
+  constructor(options: QueueMemberOptions) {
+    this.#options = options
+    const { connection, settings } = options
+    const { clock, tracing } = connection
+    const [memberId, signal] = [this.#memberId, this.#stop.signal]
+    const lane = new CommandLane(connection, new ProducerIdSource(connection), 'shareAcknowledge')
+    const acks = new AckBatcher({
+      clock,
+      lane,
+      group: settings.group,
+      memberId,
+      lingerMs: settings.ackLingerMs,
+      wasThrottled: () => connection.wasThrottled,
+      timeoutMs: options.deliveryTimeoutMs,
+      tracing,
+    })
+    const isolation = Isolation.shared(clock)
+    const reporter = new FailureReporter(clock, settings)
+    const wake = (): void => this.#fetcher.wake()
+    const records = new HeldRecords({ clock, settings, acks, isolation, onRemoved: wake })
+    const parts = { ...options, clock, memberId, signal, acks, isolation, reporter, records }
+    const dispatcher = new Dispatcher({ ...parts, onSlotFreed: wake })
+    const settler = new Settler({ ...parts, onFailure: error => dispatcher.fail(error) })
+    const receiver = new Receiver({
+      ...parts,
+      dispatcher,
+      settler,
+      onReceived: () => this.#scheduleCheck(),
+    })
+    this.#fetcher = new Fetcher({ ...parts, dispatcher, receiver })
+    this.#lane = lane
+    this.#isolation = isolation
+    this.#reporter = reporter
+    this.records = records
+    this.dispatcher = dispatcher
+    this.settler = settler
+  }
+
+  get isClosing(): boolean {
+    return this.#stop.signal.aborted
+  }
+
+  start(): void {
+    this.#unsubscribe = this.#isolation.onUnblocked(() => {
+      this.dispatcher.changed.notify()
+      this.#fetcher.wake()
+    })
+    this.#fetching = this.#fetcher.run().catch(this.fail)
+    this.#scheduleRenewal()
+  }
+
+  /** Stops the queue with this error. */
+  readonly fail = (error: unknown): void => this.dispatcher.fail(asLogloomError(error))
+
+  /** Warns about a handler that threw after it had settled its record, unless its signal had aborted. */
+  reportLateError(held: HeldRecord, error: unknown): void {
+    if (!held.isAborted) this.#reporter.reportSettled(held, error)
+  }
+
+  /** Releases the records that have not started, waits for `work` until the deadline, and leaves the group. */
+  async close(work: Promise<unknown>, deadline: CloseDeadline): Promise<void> {
+    const { dispatcher, records } = this
+    this.#stop.abort()
+    this.#fetcher.wake()
+    dispatcher.close()
+    const hasWork = dispatcher.running.size > 0
+    const released = hasWork && this.#fetcher.releaseRequest().then(request => this.#leave(request))
+    await deadline.wait(Promise.allSettled([work, released]), deadline.work)
+    // The interrupted attempts do not count: their outcome is ignored, and leaving releases their records.
+    const error = closedError('queue')
+    for (const held of records) if (!held.isSettled) held.lose(error)
+    for (const held of dispatcher.running) held.abort(error)
+    await deadline.wait(this.settler.flush())
+    await deadline.wait(
+      this.#leave({ group: this.#options.settings.group, memberId: this.#memberId }),
+    )
+    await deadline.wait(this.#fetching)
+    this.#hasLeft = true
+    this.#cancelRenewal?.()
+    this.#cancelCheck?.()
+    this.#unsubscribe?.()
+    for (const held of records) records.lose(held, error)
+    for (const held of dispatcher.running) dispatcher.detach(held)
+    this.#lane.close(error)
+    this.#reporter.close()
+  }
+
+  /** One short attempt is enough. If it fails, the locks expire. */
+  async #leave(request: Frame): Promise<void> {
+    await this.#options.connection.link?.channel.request('leaveShareGroup', request, {
+      timeoutMs: leaveTimeoutMs,
+    })
+  }
+
+  #scheduleRenewal(): void {
+    const { connection, settings } = this.#options
+    this.#cancelRenewal = connection.clock.schedule(settings.recordLockDurationMs / 3, () => {
+      this.records.renewLocks()
+      this.#scheduleRenewal()
+    })
+  }
+
+  #scheduleCheck(): void {
+    if (this.#hasLeft) return
+    this.#cancelCheck ??= this.#options.connection.clock.schedule(checkIntervalMs, () => {
+      this.#cancelCheck = undefined
+      this.#check()
+      if (this.records.size + this.dispatcher.running.size > 0) this.#scheduleCheck()
+    })
+  }
+
+  #check(): void {
+    const { dispatcher, records } = this
+    const nowMs = this.#options.connection.clock.nowMs()
+    for (const held of records) {
+      if (held.isSettled || held.deadlineMs > nowMs) continue
+      const error = this.#timeoutError(held)
+      // Settle it first, so that the handler cannot do so when its signal aborts.
+      this.settler.fail(held, error).catch(this.fail)
+      held.abort(error)
+    }
+    for (const held of dispatcher.running) {
+      if (held.deadlineMs > nowMs) continue
+      held.abort(this.#timeoutError(held))
+      dispatcher.detach(held)
+    }
+    records.reportStarts(nowMs)
+    dispatcher.releaseStale(nowMs)
+  }
+
+  #timeoutError({ raw: { topic, partition, offset } }: HeldRecord): LogloomError {
+    const { group, maxProcessingMs: limit } = this.#options.settings
+    return new LogloomError(
+      'TIMEOUT',
+      `${topic}[${partition}] ${offset} was not processed within ${limit} ms (maxProcessingMs)`,
+      { group, topic, partition, offset, limit },
+      { hint: 'raise maxProcessingMs, or call extend(ms) on the record' },
+    )
+  }
+}

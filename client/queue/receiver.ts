@@ -1,0 +1,145 @@
+// Turns a fetch response into held records. It reports the gaps, and rejects records that have no attempts left.
+
+import type { Frame } from '../../wire/index.ts'
+import type { Delivered, ExpiredRecords, Suspect } from '../../wire/responses/groups.ts'
+import type { ClientClock } from '../base/clock.ts'
+import { expiredOf, skippedOf, suspectOf } from '../connection/validate-response.ts'
+import { notConverted } from '../reader/kafka-decoder.ts'
+import { gapOf, handleLostGap, warnLost } from '../reader/lost-records.ts'
+import type { ReadGap } from '../reader/read-options.ts'
+import type { AckBatcher } from './ack-batcher.ts'
+import type { Dispatcher } from './dispatcher.ts'
+import type { FailureReporter } from './failure-reporter.ts'
+import { HeldRecord } from './held-record.ts'
+import type { HeldRecords } from './held-records.ts'
+import type { QueueSettings } from './queue-options.ts'
+import { recordsIn } from './queue-record.ts'
+import type { Settler } from './settler.ts'
+
+export interface ReceiverOptions {
+  readonly clock: ClientClock
+  readonly settings: QueueSettings
+  readonly acks: AckBatcher
+  readonly records: HeldRecords
+  readonly dispatcher: Dispatcher
+  readonly settler: Settler
+  readonly reporter: FailureReporter
+  readonly onReceived: () => void
+}
+
+/** What a response says about all its records. */
+interface Lease {
+  readonly lockedUntilMs: number
+  readonly hasIsolation: boolean
+  readonly suspect: Suspect | undefined
+}
+
+export class Receiver {
+  readonly #options: ReceiverOptions
+  /** True once the broker must convert Kafka batches. */
+  needsConversion = false
+
+  constructor(options: ReceiverOptions) {
+    this.#options = options
+  }
+
+  /** @throws LOG_LOST, BAD_FRAME, or the error from decoding a batch or writing a dead letter */
+  async receive(response: Frame, rows: readonly Delivered[], lockedUntilMs: number): Promise<void> {
+    const lease = {
+      lockedUntilMs,
+      hasIsolation: response['isolation'] === true,
+      suspect: suspectOf(response),
+    }
+    for (const expired of expiredOf(response)) this.#reportExpired(expired)
+    for (const item of skippedOf(response))
+      this.#skip(gapOf(String(item['topic']), Number(item['partition']), item))
+    for (const row of rows) {
+      if (await this.#receiveRow(row, lease)) continue
+      if (this.needsConversion) throw notConverted(row.topic, row.partition)
+      this.needsConversion = true
+      // This does not count as a delivery. The next fetch gets the records again.
+      this.#options.records.needsRelease = true
+      return
+    }
+  }
+
+  /** @returns false if the broker has to convert the batches */
+  async #receiveRow(row: Delivered, lease: Lease): Promise<boolean> {
+    const { acks, clock, dispatcher, onReceived, records, settler } = this.#options
+    const { topic, partition } = row
+    const { suspect } = lease
+    const found = await recordsIn(row)
+    if (found === undefined) return false
+    const lost = new Set<ReadGap>()
+    for (const item of row.items)
+      if (item['gap'] === 'lost') lost.add(gapOf(topic, partition, item))
+    const nowMs = clock.nowMs()
+    for (const [first, count, deliveryCount] of row.acquired) {
+      for (let offset = first; offset < first + count; offset++) {
+        const record = found.get(offset)
+        if (record === undefined) {
+          this.#skipUpTo(offset, lost)
+          // If this fails, the offset is acquired and acknowledged again.
+          void acks.add({ topic, partition, offset, type: 'gap', ms: 0 })
+          continue
+        }
+        if (deliveryCount > 1 || suspect !== undefined) records.loseAt(record.raw)
+        const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, lease, nowMs)
+        records.add(held)
+        onReceived()
+        if (this.#isDead(held, suspect))
+          await settler.fail(held, this.#deadReason(held, suspect), true)
+        else if (suspect === undefined) dispatcher.push(held)
+        else dispatcher.pushSuspect(held, suspect.expiredLocks)
+      }
+    }
+    return true
+  }
+
+  /** An earlier member may have crashed on such a record, so it is not processed again. */
+  #isDead({ deliveryCount }: HeldRecord, suspect: Suspect | undefined): boolean {
+    const { deadLetter, deliveryCountLimit } = this.#options.settings
+    return (
+      suspect?.isDead === true || (deliveryCount > deliveryCountLimit && deadLetter !== undefined)
+    )
+  }
+
+  #deadReason({ deliveryCount }: HeldRecord, suspect: Suspect | undefined): Error {
+    const cause = suspect === undefined ? '' : ': its worker crashed or stopped responding'
+    const error = new Error(
+      `delivered ${deliveryCount - 1} times without an acknowledgment${cause}`,
+    )
+    // This process's stack says nothing about the failure.
+    error.stack = ''
+    return error
+  }
+
+  #skipUpTo(offset: number, lost: Set<ReadGap>): void {
+    for (const gap of lost) {
+      if (gap.offset > offset) break
+      this.#skip(gap)
+      lost.delete(gap)
+    }
+  }
+
+  /** Queue records are independent, so by default a lost one does not block the others. @throws LOG_LOST */
+  #skip(gap: ReadGap): void {
+    const { onLost, onGap } = this.#options.settings
+    if (onLost === undefined) warnLost(gap)
+    else handleLostGap(gap, onLost)
+    onGap?.(gap)
+  }
+
+  #reportExpired({ topic, partition, offset, next, count }: ExpiredRecords): void {
+    const { reporter, settings } = this.#options
+    if (settings.onGap !== undefined) {
+      settings.onGap({ topic, partition, type: 'trimmed', offset, next })
+      return
+    }
+    const range = `${topic}[${partition}] [${offset}, ${next})`
+    reporter.warn(
+      'expired',
+      () => `retention or a trim removed ${count} of the records in ${range} unfinished`,
+    )
+  }
+}

@@ -1,0 +1,61 @@
+// The loop behind `queue.run`: it calls the handler for each record, and settles the record with the result.
+
+import { callHandler, LogloomError } from '../../wire/index.ts'
+import type { HeldRecord } from './held-record.ts'
+import type { QueueMember } from './queue-member.ts'
+import type { QueueHandler, QueueRecord } from './queue-record.ts'
+
+export interface HandlerOptions<V, K> {
+  readonly handler: QueueHandler<V, K>
+  /** @throws INVALID_REQUEST if the record cannot be decoded */
+  readonly decode: (held: HeldRecord) => QueueRecord<V, K>
+  readonly hasDeadLetter: boolean
+}
+
+/**
+ * Resolves once the queue is closing, and its handlers and their acknowledgments have ended.
+ * @throws the error that stopped the queue, while other handlers may still be running
+ */
+export async function runHandlers<V, K>(
+  member: QueueMember,
+  options: HandlerOptions<V, K>,
+): Promise<void> {
+  const { dispatcher, settler } = member
+  while (!member.isClosing) {
+    const held = dispatcher.poll()
+    if (held === undefined) await dispatcher.changed.wait()
+    else work(member, held, options).catch(member.fail)
+  }
+  await dispatcher.whenIdle()
+  await settler.flush()
+  if (dispatcher.failure !== undefined) throw dispatcher.failure
+}
+
+/** Handles records until none can start. While their handlers succeed, it awaits nothing else. */
+async function work<V, K>(
+  member: QueueMember,
+  first: HeldRecord,
+  { handler, decode, hasDeadLetter }: HandlerOptions<V, K>,
+): Promise<void> {
+  const { dispatcher, records, settler } = member
+  for (let held: HeldRecord | undefined = first; held !== undefined; held = dispatcher.poll()) {
+    let isDecoded = false
+    try {
+      const record = decode(held)
+      isDecoded = true
+      await callHandler(handler, record)
+      if (!held.isSettled) settler.ackInBackground(held)
+    } catch (error) {
+      // If it is settled, the handler has done so, it has timed out, or another member has acquired it.
+      if (held.isSettled) member.reportLateError(held, error)
+      // A closing client rejects some of the handler's calls, which is not the record's fault.
+      else if (member.isClosing && isClosedError(error)) records.abandon(held)
+      // Retrying does not help if a record cannot be decoded.
+      else await settler.fail(held, error, !isDecoded && hasDeadLetter).catch(member.fail)
+    }
+    dispatcher.finish(held)
+  }
+}
+
+const isClosedError = (error: unknown): boolean =>
+  error instanceof LogloomError && error.code === 'CONNECTION_CLOSED'
