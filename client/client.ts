@@ -107,7 +107,8 @@ export class Client {
       committer: this.#tables.committer,
       deadLetters: this.#deadLetters,
       newProducer: metadata => this.#newProducer({}, true, metadata),
-      newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters) as Queue<unknown, unknown>,
+      newQueue: (options, deadLetters) =>
+        this.#newQueue(options, deadLetters) as Queue<unknown, unknown>,
     })
     this.read = this.#readers.read
   }
@@ -205,15 +206,10 @@ export class Client {
   #newQueue(options: QueueOptions, deadLetters: Pick<DeadLetters, 'send'>): Queue<never, never> {
     this.#assertOpen()
     checkOptions(queueOptions, options)
-    const queue = new Queue<never, never>(
-      this.#connection,
-      deadLetters,
-      queueSettings(options),
-      {
-        deliveryTimeoutMs: this.#deliveryTimeoutMs,
-        onClosed: closed => this.#queues.delete(closed),
-      },
-    )
+    const queue = new Queue<never, never>(this.#connection, deadLetters, queueSettings(options), {
+      deliveryTimeoutMs: this.#deliveryTimeoutMs,
+      onClosed: closed => this.#queues.delete(closed),
+    })
     this.#queues.add(queue)
     return queue
   }

@@ -10,6 +10,14 @@ export {
   type WireError,
 } from '../wire/index.ts'
 export type {
+  JobCounts,
+  JobFailure,
+  JobQueueListing,
+  JobRepeat,
+  JobState,
+  ListedState,
+} from '../wire/jobs.ts'
+export type {
   LoadDescription,
   LoadPoint,
   LoadWindow,
@@ -108,7 +116,6 @@ export type { ConsumerListener } from './consumer/consumer-events.ts'
 export type { ConsumerOptions } from './consumer/consumer-options.ts'
 export type { GroupBatch, GroupRecord, OffsetToCommit } from './consumer/group-record.ts'
 export type { GiveUp, Handler, RunOptions } from './consumer/runner.ts'
-export type { JobCounts, JobFailure, JobQueueListing, JobRepeat, JobState, ListedState } from '../wire/jobs.ts'
 export type { Job } from './jobs/job.ts'
 export type { AddJobOptions, FailedJobs, WorkOptions } from './jobs/job-options.ts'
 export type { JobStatus, Jobs, ListedJob } from './jobs/jobs.ts'

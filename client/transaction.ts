@@ -169,7 +169,9 @@ export class Transaction {
     this.#attempt.assertOpen()
     const adder = jobAdders.get(jobs)
     if (adder?.client !== this.#jobs)
-      throw invalidRequest('tx.add expects jobs from client.jobs() of the same client', { field: 'jobs' })
+      throw invalidRequest('tx.add expects jobs from client.jobs() of the same client', {
+        field: 'jobs',
+      })
     this.#added.push(adder.action(value as never, options))
   }
 

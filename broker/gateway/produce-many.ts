@@ -7,7 +7,7 @@
 import { batchHeaderBytes } from '../../wire/batches/batch.ts'
 import { viewOf } from '../../wire/bytes/view.ts'
 import { LogloomError } from '../../wire/errors.ts'
-import { array, bin, optMap, optUint, str, uint } from '../../wire/frames/fields.ts'
+import { array, bin, optBool, optMap, optUint, str, uint } from '../../wire/frames/fields.ts'
 import type { Frame } from '../../wire/frames/frame.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import type { Caller } from '../service/caller.ts'
@@ -25,6 +25,7 @@ export function parseProduceMany(frame: Frame): readonly ProduceRequest[] {
   const { buffer, byteOffset } = bytes
   const view = viewOf(bytes)
   const requests: ProduceRequest[] = []
+  const autoCreate = optBool(frame, 'autoCreate')
   let at = 0
   rows(frame, 'topics', (row, index) => {
     const topic = str(row, 'topic')
@@ -40,7 +41,7 @@ export function parseProduceMany(frame: Frame): readonly ProduceRequest[] {
       if (at + length > bytes.length)
         throw invalid(frame, `batch ${requests.length} is missing or truncated`, 'batches')
       const batch = new Uint8Array(buffer, byteOffset + at, length)
-      requests.push({ topic, partition, batch, expect, partitions })
+      requests.push({ topic, partition, batch, expect, partitions, autoCreate })
       at += length
     }
   })

@@ -25,7 +25,10 @@ export function produce(
   caller: Caller,
   call: Call,
 ): Promise<ServiceResponse<'produce'>> {
-  const topic = context.topics.find(request.topic, caller)
+  const topic = context.topics.find(
+    request.topic,
+    request.autoCreate === false ? undefined : caller,
+  )
   return topic instanceof Promise
     ? topic.then(found => produceTo(context, request, caller, call, found))
     : produceTo(context, request, caller, call, topic)

@@ -47,6 +47,8 @@ export interface ProduceRequest extends PartitionRef {
   readonly expect?: number | undefined
   /** The partition count from which the partition was chosen. */
   readonly partitions?: number | undefined
+  /** False rejects a missing topic instead of creating it. */
+  readonly autoCreate?: boolean | undefined
 }
 
 export interface PublishedRecord extends RecordInput, TopicRef {

@@ -6,7 +6,6 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import type { JobQueueListing } from '../../wire/jobs.ts'
-import { explainOldBroker } from '../jobs/job-client.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type {
   BrokerDescription,
@@ -68,6 +67,7 @@ import {
 } from '../base/topic.ts'
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
+import { explainOldBroker } from '../jobs/job-client.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { explainUnknownOp } from '../table/lookup.ts'

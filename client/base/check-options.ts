@@ -56,9 +56,12 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
       critical.includes(suggestion) &&
       !Object.hasOwn(options, suggestion)
     if (isMissing || known.isStrict)
-      throw invalidRequest(`${call} has no option ${name}: use ${suggestion ?? Object.keys(names).join(', ')}`, {
-        field: suggestion ?? name,
-      })
+      throw invalidRequest(
+        `${call} has no option ${name}: use ${suggestion ?? Object.keys(names).join(', ')}`,
+        {
+          field: suggestion ?? name,
+        },
+      )
     warnOnce(call, name, () => unknownOption(call, name, suggestion))
   }
 }

@@ -30,6 +30,10 @@ export class MetadataCache {
     this.#create = create
   }
 
+  get usesAutoCreation(): boolean {
+    return this.#create === undefined
+  }
+
   /** Keeps the topic's entry from being evicted until a matching {@link release}. */
   retain(topic: string): void {
     this.#retained.set(topic, (this.#retained.get(topic) ?? 0) + 1)

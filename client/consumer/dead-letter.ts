@@ -70,7 +70,13 @@ export class DeadLetters {
   }
 
   /** Sends a dead letter. With `ack` (a field of `publish`), the same append acknowledges the original record. */
-  async send(to: string, record: RawRecord, failure: FailureInfo, ack?: Frame, wrap?: (own: Publisher) => Publisher): Promise<void> {
+  async send(
+    to: string,
+    record: RawRecord,
+    failure: FailureInfo,
+    ack?: Frame,
+    wrap?: (own: Publisher) => Publisher,
+  ): Promise<void> {
     const { key, value, headers } = record
     checkDeadLetterTopic(to, [record.topic])
     await this.#metadata.createLike(to, record.topic)
@@ -83,8 +89,7 @@ export class DeadLetters {
         try {
           if (ack === undefined && mode !== 'compressed')
             await producer.send<Uint8Array>(to, letter)
-          else
-            await producer.sendAtomic([{ topic: to, ...letter }], { ...(ack && { ack }) }, wrap)
+          else await producer.sendAtomic([{ topic: to, ...letter }], { ...(ack && { ack }) }, wrap)
           return
         } catch (error) {
           if (!isTooLarge(error) || (mode === 'compressed' && origin.length === 0)) throw error

@@ -92,7 +92,10 @@ export class JobClient {
   }
 
   /** Runs a write of actions. With tracing, it gets a span, whose context the new jobs carry to their workers. */
-  traced<R>(actions: readonly JobAction[], write: (actions: readonly JobAction[]) => Promise<R>): Promise<R> {
+  traced<R>(
+    actions: readonly JobAction[],
+    write: (actions: readonly JobAction[]) => Promise<R>,
+  ): Promise<R> {
     const { tracing } = this.options.connection
     const topics = tracing && actions.flatMap(({ type, topic }) => (type === 'add' ? [topic] : []))
     if (tracing === undefined || !topics?.length) return write(actions)
@@ -100,7 +103,9 @@ export class JobClient {
     const headers = (span.headersOf(undefined) as readonly (readonly [string, string])[]).map(
       ([name, value]) => [name, new TextEncoder().encode(value)],
     )
-    const written = write(actions.map(action => (action.type === 'add' ? { ...action, headers } : action)))
+    const written = write(
+      actions.map(action => (action.type === 'add' ? { ...action, headers } : action)),
+    )
     span.end(written.then(() => []))
     return written
   }

@@ -39,7 +39,7 @@ export interface WorkOptions {
 }
 
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
-export type FailedJobs = { readonly id: string } | { readonly offset: number } | 'all'
+export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'all'
 
 // An ignored option would run a job at another time, or twice.
 const addOptions: KnownOptions<AddJobOptions> = {
@@ -68,7 +68,11 @@ export const workOptions: KnownOptions<WorkOptions> = {
     onError: true,
     signal: true,
   },
-  aliases: { retries: 'attempts', timeoutms: 'maxProcessingMs', lockduration: 'recordLockDurationMs' },
+  aliases: {
+    retries: 'attempts',
+    timeoutms: 'maxProcessingMs',
+    lockduration: 'recordLockDurationMs',
+  },
 }
 
 /** @throws INVALID_REQUEST */
@@ -100,8 +104,10 @@ export function selectionFields(jobs: FailedJobs): Frame {
   if (jobs === 'all') return { all: true }
   const { id, offset } = Object(jobs) as { readonly id?: string; readonly offset?: number }
   if (offset !== undefined) return { from: offset, to: offset + 1 }
-  if (id !== undefined) return { id: checkJobId(id) }
-  throw invalidRequest("select failed jobs with { id }, with an entry of list('failed'), or with 'all'")
+  if (id !== undefined) return { jobId: checkJobId(id) }
+  throw invalidRequest(
+    "select failed jobs with { id }, with an entry of list('failed'), or with 'all'",
+  )
 }
 
 /** @throws INVALID_REQUEST */
@@ -118,6 +124,7 @@ export function checkJobId(id: string): string {
 function timeOf(at: Date | number): number {
   const ms = typeof at === 'number' ? at : (at as Partial<Date> | null)?.getTime?.()
   if (ms !== undefined && Number.isFinite(ms)) return Math.max(0, Math.ceil(ms))
-  throw invalidRequest(`at must be a valid Date or a Unix time in ms, not ${String(at)}`, { field: 'at' })
+  throw invalidRequest(`at must be a valid Date or a Unix time in ms, not ${String(at)}`, {
+    field: 'at',
+  })
 }
-

@@ -38,7 +38,8 @@ export class JobResults {
 
   #enqueue(waiter: Waiter): void {
     if (waiter.signal?.aborted) waiter.reject(waiter.signal.reason)
-    else if (this.#queued.get(waiter.topic)?.push(waiter) === undefined) this.#queued.set(waiter.topic, [waiter])
+    else if (this.#queued.get(waiter.topic)?.push(waiter) === undefined)
+      this.#queued.set(waiter.topic, [waiter])
     this.#schedule()
   }
 

@@ -42,7 +42,8 @@ export class Job<V> {
   /** Stores up to 1 KiB of JSON for {@link Jobs.get}. A job without an id has no row, so this only validates it. */
   readonly progress = async (progress: unknown): Promise<void> => {
     const fields = { progress: stringifyStrict(progress) }
-    if (this.id !== undefined) await this.#client.commit({ ...actionOf('progress', this.id, this.#record), ...fields })
+    if (this.id !== undefined)
+      await this.#client.commit({ ...actionOf('progress', this.id, this.#record), ...fields })
   }
 
   /** Fails the job without further attempts. */
@@ -53,7 +54,9 @@ export class Job<V> {
 
   /** The queue record of a job; undefined for other values. */
   static recordOf(job: object): QueueRecord<unknown, unknown> | undefined {
-    return typeof job === 'object' && job !== null && #record in job ? (job as Job<unknown>).#record : undefined
+    return typeof job === 'object' && job !== null && #record in job
+      ? (job as Job<unknown>).#record
+      : undefined
   }
 }
 
@@ -63,7 +66,11 @@ export function jobIdOf(record: Pick<RawRecord, 'headers'>): string | undefined 
   return id === undefined || id === '' || isLonger(id, jobLimits.jobIdBytesMax) ? undefined : id
 }
 
-export function actionOf(type: string, id: string, { topic, partition, offset }: PartitionOffset): JobAction {
+export function actionOf(
+  type: string,
+  id: string,
+  { topic, partition, offset }: PartitionOffset,
+): JobAction {
   return { type, topic, id, partition, offset }
 }
 

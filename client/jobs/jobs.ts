@@ -44,7 +44,10 @@ export interface ListedJob<V> extends Omit<JobEntry, 'value'> {
 }
 
 /** Builds the action that adds a job. For {@link Transaction.add}. */
-export const jobAdders = new WeakMap<object, { client: JobClient; action(value: never, o: AddJobOptions): JobAction }>()
+export const jobAdders = new WeakMap<
+  object,
+  { client: JobClient; action(value: never, o: AddJobOptions): JobAction }
+>()
 
 const utf8 = new TextEncoder()
 const noJobs: JobCounts = { scheduled: 0, waiting: 0, running: 0, failed: 0 }
@@ -76,7 +79,9 @@ export class Jobs<V = unknown, Input = V> {
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
       return this.#commitNew(action)
-    const record = { value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value) }
+    const record = {
+      value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
+    }
     await client.withOpen([this.name], () => client.producer.send(this.name, record))
     return true
   }
@@ -136,22 +141,32 @@ export class Jobs<V = unknown, Input = V> {
    * Waits for a job, and returns what its handler has returned, as JSON. `R` is not checked at run time.
    * @throws JOB_FAILED if it fails, is cancelled or has no storable result; UNKNOWN_JOB
    */
-  async result<R = unknown>(id: string, options: { readonly signal?: AbortSignal } = {}): Promise<R> {
+  async result<R = unknown>(
+    id: string,
+    options: { readonly signal?: AbortSignal } = {},
+  ): Promise<R> {
     const waiting = this.#client.results.wait(this.name, checkJobId(id), options.signal)
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
-    if (job === undefined) throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
+    if (job === undefined)
+      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
     const { state, error } = job
     if (state === 'completed' && error === undefined) return statusOf(job).result as R
     const outcome =
-      state === 'completed' ? 'has completed, but its result was not stored' : state === 'failed' ? 'has failed' : `was ${state}`
+      state === 'completed'
+        ? 'has completed, but its result was not stored'
+        : state === 'failed'
+          ? 'has failed'
+          : `was ${state}`
     const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
     throw new LogloomError('JOB_FAILED', message, { ...details, state })
   }
 
   /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */
   async counts(): Promise<JobCounts & { readonly paused: boolean }> {
-    const response = await this.#client.call('describeJobs', { topic: this.name }).catch(ifMissing(undefined))
+    const response = await this.#client
+      .call('describeJobs', { topic: this.name })
+      .catch(ifMissing(undefined))
     const [queue] = (response?.['queues'] ?? []) as readonly JobQueueListing[]
     const { topic: _, ...counts } = queue ?? { topic: this.name, ...noJobs, paused: false }
     return counts
@@ -215,7 +230,10 @@ export class Jobs<V = unknown, Input = V> {
 
   #serialize(value: Input): string | Uint8Array {
     if (value === null || value === undefined)
-      throw invalidRequest(`a job needs a value, not ${String(value)}`, { field: 'value', hint: 'use {} for no data' })
+      throw invalidRequest(`a job needs a value, not ${String(value)}`, {
+        field: 'value',
+        hint: 'use {} for no data',
+      })
     const serialized = recordInput(this.#topic, { value }).value as string | Uint8Array
     // The caller may modify its bytes while the job waits to be sent.
     return typeof serialized === 'string' ? serialized : new Uint8Array(serialized)
@@ -238,7 +256,9 @@ export class Jobs<V = unknown, Input = V> {
   async #resolve(op: string, jobs: FailedJobs): Promise<number> {
     let total = 0
     for (let fields = selectionFields(jobs); ; ) {
-      const response = await this.#client.call(op, { topic: this.name, ...fields }).catch(ifMissing(undefined))
+      const response = await this.#client
+        .call(op, { topic: this.name, ...fields })
+        .catch(ifMissing(undefined))
       const { count = 0, from, to } = response ?? {}
       total += Number(count)
       if (from === undefined) return total
@@ -248,7 +268,9 @@ export class Jobs<V = unknown, Input = V> {
 
   async #alter(change: object): Promise<void> {
     const client = this.#client
-    await client.withOpen([this.name], () => client.call('alterTopic', { topic: this.name, ...change }))
+    await client.withOpen([this.name], () =>
+      client.call('alterTopic', { topic: this.name, ...change }),
+    )
   }
 }
 

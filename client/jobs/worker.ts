@@ -48,7 +48,9 @@ export async function runWorker<V>(
   const run = (record: QueueRecord<V, unknown>): unknown => {
     if (record.value === null) return record.reject(invalidRequest('the job has no value'))
     const job = new Job(client, record)
-    return job.id === undefined ? handler(job) : runWithRow(client, record, job.id, () => handler(job))
+    return job.id === undefined
+      ? handler(job)
+      : runWithRow(client, record, job.id, () => handler(job))
   }
   const stop = (): void => void queue.close()
   onAbort(signal, stop)
@@ -78,7 +80,9 @@ async function runWithRow(
   const origin = queueOrigins.get(record)
   // The handler may have finished the job in a transaction, rejected it, or timed out.
   if (origin === undefined || origin.held.isSettled) return
-  await origin.queue.acknowledgeWith([origin.held], ack => client.commit(completion(id, record, result), ack))
+  await origin.queue.acknowledgeWith([origin.held], ack =>
+    client.commit(completion(id, record, result), ack),
+  )
 }
 
 /** Writes dead letters to a topic that exists, and marks their rows as failed in the same entry. */

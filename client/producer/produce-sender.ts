@@ -22,6 +22,8 @@ export interface SenderOptions {
   readonly acks: number
   readonly requestTimeoutMs: number
   readonly clock: ClientClock
+  /** Whether the broker may create a missing topic. */
+  readonly autoCreate: boolean
   /** Whether a write to the topic has succeeded. */
   readonly hasAck: (topic: string) => boolean
   /** Called when a request has completed, with its latency if it got a response. Never called with `acks: 0`. */
@@ -109,6 +111,7 @@ export class ProduceSender {
     const { acks, clock, requestTimeoutMs: timeoutMs, onCompleted } = this.#options
     const { channel } = link
     frame['acks'] = acks
+    if (!this.#options.autoCreate) frame['autoCreate'] = false
     if (acks === 0) {
       channel.send({ op, id: 0, ...frame })
       // Browsers have no event for a drained socket, so this polls.

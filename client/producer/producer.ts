@@ -123,6 +123,7 @@ export class Producer {
       acks,
       requestTimeoutMs,
       clock,
+      autoCreate: metadata.usesAutoCreation,
       hasAck: topic => this.#routes.get(topic)?.hasAck === true,
       onCompleted: latencyMs => this.#linger.onCompleted(latencyMs),
     })

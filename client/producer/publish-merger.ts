@@ -17,9 +17,9 @@ import { rowsOf } from '../connection/validate-response.ts'
 import {
   type CommitRequest,
   commitOp,
-  jobBytes,
   isCauseOf,
   isConditional,
+  jobBytes,
   mergeWrites,
   responseSplitter,
   writtenBytes,
@@ -166,7 +166,8 @@ export class PublishMerger {
   }
 }
 
-const opOf = (fields: PublishFields): string => (fields.tables === undefined ? 'publish' : commitOp(fields))
+const opOf = (fields: PublishFields): string =>
+  fields.tables === undefined ? 'publish' : commitOp(fields)
 const ackRows = ({ ack }: PublishFields): readonly Frame[] => (ack?.['records'] ?? []) as Frame[]
 
 /** How many units from the front of the queue go into the next request. */
@@ -222,7 +223,9 @@ function split(request: PublishFields, response: Frame, units: readonly Unit[]):
   for (const { fields, resolve } of units) {
     const { batches = [], tables, jobs } = fields
     const own = offsets.slice(at, at + batches.length)
-    const results = jobs && { jobs: (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length) }
+    const results = jobs && {
+      jobs: (response['jobs'] as readonly unknown[]).slice(jobAt, jobAt + jobs.length),
+    }
     resolve({ ...response, offsets: own, ...(tables && revisionsOf(tables)), ...results })
     at += batches.length
     jobAt += jobs?.length ?? 0

@@ -29,7 +29,7 @@ const leaveTimeoutMs = 5000
 
 export interface QueueMemberOptions extends RunSettings {
   readonly connection: Connection
-  readonly deadLetters: DeadLetters
+  readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly deliveryTimeoutMs: number
 }
 

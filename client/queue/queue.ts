@@ -39,7 +39,7 @@ import { runHandlers } from './run-handlers.ts'
 export class Queue<V = string, K = string> {
   readonly #connection: Connection
   readonly #settings: QueueSettings
-  readonly #deadLetters: DeadLetters
+  readonly #deadLetters: Pick<DeadLetters, 'send'>
   readonly #onClosed: (queue: Queue<never, never>) => void
   readonly #deliveryTimeoutMs: number
   readonly #decoders: ReadonlyMap<string, Decoder>
@@ -61,7 +61,7 @@ export class Queue<V = string, K = string> {
   /** Use {@link Client.queue} instead. */
   constructor(
     connection: Connection,
-    deadLetters: DeadLetters,
+    deadLetters: Pick<DeadLetters, 'send'>,
     settings: QueueSettings,
     o: {
       readonly deliveryTimeoutMs: number
@@ -82,6 +82,11 @@ export class Queue<V = string, K = string> {
 
   get group(): string {
     return this.#settings.group
+  }
+
+  /** True once {@link close} has been called, also by the client. */
+  get isClosing(): boolean {
+    return this.#closing !== undefined
   }
 
   /** The number of records locked to this member, including prefetched ones. */

@@ -21,7 +21,7 @@ export interface SettlerOptions {
   readonly backoff: Backoff
   readonly acks: AckBatcher
   readonly records: HeldRecords
-  readonly deadLetters: DeadLetters
+  readonly deadLetters: Pick<DeadLetters, 'send'>
   readonly reporter: FailureReporter
   /** Receives the errors of acknowledgments that nobody awaits. */
   readonly onFailure: (error: LogloomError) => void

@@ -52,7 +52,12 @@ export function jobBytes(jobs: readonly Frame[]): number {
   for (const job of jobs) {
     bytes += 256
     for (const field of Object.values(job))
-      bytes += typeof field === 'string' ? 3 * field.length : field instanceof Uint8Array ? field.length : 0
+      bytes +=
+        typeof field === 'string'
+          ? 3 * field.length
+          : field instanceof Uint8Array
+            ? field.length
+            : 0
   }
   return bytes
 }

@@ -18,8 +18,8 @@ import {
   checkCommitLimits,
   commitOp,
   explainConflict,
-  jobBytes,
   isConditional,
+  jobBytes,
   writtenBytes,
 } from './commit-request.ts'
 import { explainUnknownOp } from './lookup.ts'

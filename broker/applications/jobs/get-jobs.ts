@@ -24,7 +24,9 @@ interface GetJobsRequest {
 /** The response ends after the job whose result passes this. */
 const responseBytes = 256 << 10
 
-export function getJobsOperation({ broker }: GatewayContext): FrameOperation<GetJobsRequest, Caller> {
+export function getJobsOperation({
+  broker,
+}: GatewayContext): FrameOperation<GetJobsRequest, Caller> {
   const { store, lifecycle } = broker.machineOf(jobState)
   const changes = new GroupWatch()
   let polls = 0
@@ -45,7 +47,11 @@ export function getJobsOperation({ broker }: GatewayContext): FrameOperation<Get
         caller.access?.require('topic', name, 'read')
         const { jobs, bytes } = describeAll(lifecycle, topicId, ids)
         const now = clock.now()
-        if (jobs.some(job => job === null || isFinished(job)) || now >= deadline || caller.isClosing) {
+        if (
+          jobs.some(job => job === null || isFinished(job)) ||
+          now >= deadline ||
+          caller.isClosing
+        ) {
           call.readBytes += bytes
           return { jobs }
         }

@@ -85,9 +85,9 @@ export function parseAction(row: Frame): RequestedAction {
 }
 
 /** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
-export function parseId(frame: Frame): string {
-  const id = boundedText(frame, 'id', 'jobIdBytesMax')
-  if (id === '') throw invalid('id', 'the id of a job cannot be empty')
+export function parseId(frame: Frame, field = 'id'): string {
+  const id = boundedText(frame, field, 'jobIdBytesMax')
+  if (id === '') throw invalid(field, 'the id of a job cannot be empty')
   return id
 }
 
@@ -134,8 +134,9 @@ export function checkJobLimit(actual: number, unit: string, name: keyof typeof j
   const limit = jobLimits[name]
   if (actual <= limit) return
   const message = `${actual} ${unit}, the limit is ${limit} (${name})`
-  const hint =
-    name.endsWith('BytesMax') ? 'store large data elsewhere, and refer to it by a key' : 'split it into several requests or transactions'
+  const hint = name.endsWith('BytesMax')
+    ? 'store large data elsewhere, and refer to it by a key'
+    : 'split it into several requests or transactions'
   throw new LogloomError('LIMIT_EXCEEDED', message, { limit, actual }, { hint })
 }
 

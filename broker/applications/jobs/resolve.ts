@@ -25,7 +25,7 @@ import { jobState } from './state/machine.ts'
 /** Selects the failed job with this id, or those at the offsets `[from, to)` of the topic of failed jobs. */
 interface ResolveRequest {
   readonly topic: string
-  readonly id: string | undefined
+  readonly jobId: string | undefined
   readonly from: number
   readonly to: number | undefined
 }
@@ -39,17 +39,19 @@ export function resolveOperation(isRetry: boolean): FrameOperation<ResolveReques
       access.require('topic', failedTopicName(topic), 'read')
     },
     handle: (context, request, caller) => resolveJobs(context, request, caller, isRetry),
-    auditedFields: ['topic', 'id', 'from', 'to'],
+    auditedFields: ['topic', 'jobId', 'from', 'to'],
   }
 }
 
 function parseResolve(frame: Frame): ResolveRequest {
-  const id = optStr(frame, 'id') === undefined ? undefined : parseId(frame)
+  const jobId = optStr(frame, 'jobId') === undefined ? undefined : parseId(frame, 'jobId')
   const to = optUint(frame, 'to')
   // A misspelled field must not select all jobs.
-  if ([id, to, optBool(frame, 'all') || undefined].filter(each => each !== undefined).length !== 1)
-    throw invalid('id', 'use exactly one of id, to and all')
-  return { topic: str(frame, 'topic'), id, from: optUint(frame, 'from') ?? 0, to }
+  if (
+    [jobId, to, optBool(frame, 'all') || undefined].filter(each => each !== undefined).length !== 1
+  )
+    throw invalid('jobId', 'use exactly one of jobId, to and all')
+  return { topic: str(frame, 'topic'), jobId, from: optUint(frame, 'from') ?? 0, to }
 }
 
 /** Resolves one batch. If more is left, the response has the range for the next request. */
@@ -67,9 +69,9 @@ async function resolveJobs(
   if (failed === undefined) return { count: 0 }
   const end = failed.partitions[0]?.next ?? 0
   const only =
-    request.id === undefined
+    request.jobId === undefined
       ? undefined
-      : (lifecycle.row(topic.id, request.id)?.failedOffset ?? end)
+      : (lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
   const from = only ?? request.from
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
   const next = (offset: number): number => {
@@ -86,7 +88,7 @@ async function resolveJobs(
     )
     // The topic of failed jobs may have been deleted and created again.
     const found = page.records.filter(
-      record => request.id === undefined || idOf(record).id === request.id,
+      record => request.jobId === undefined || idOf(record).id === request.jobId,
     )
     const { records, batches } = isRetry
       ? await batchOf(context, topic, found)

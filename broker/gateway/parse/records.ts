@@ -4,6 +4,7 @@ import type { RecordInput } from '../../../wire/batches/batch-builder.ts'
 import {
   bin,
   optBin,
+  optBool,
   optInt,
   optMap,
   optStr,
@@ -37,6 +38,7 @@ export function produce(frame: Frame): ProduceRequest {
     batch: bin(frame, 'batch'),
     expect: expect === undefined ? undefined : uint(expect, 'offset'),
     partitions: optUint(frame, 'partitions'),
+    autoCreate: optBool(frame, 'autoCreate'),
   }
 }
 

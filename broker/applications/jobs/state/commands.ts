@@ -10,7 +10,12 @@ type ByRecord = ById & { readonly position: Position }
 /** What clients do to jobs. Each has a boolean result, and none is rejected because of another job's state. */
 export type JobAction =
   /** Appends the action's next batch, unless the id exists. @returns whether it did */
-  | { readonly type: 'append'; readonly topicId: number; readonly id?: string; readonly keepMs: number }
+  | {
+      readonly type: 'append'
+      readonly topicId: number
+      readonly id?: string
+      readonly keepMs: number
+    }
   /** @returns false if the id exists */
   | {
       readonly type: 'schedule'
