@@ -42,14 +42,14 @@ export interface WorkOptions {
 export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'all'
 
 // An ignored option would run a job at another time, or twice.
-const addOptions: KnownOptions<AddJobOptions> = {
+export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
   names: { id: true, delayMs: true, at: true, keepMs: true },
   aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
   isStrict: true,
 }
 
-const repeatOptions: KnownOptions = {
+export const repeatOptions: KnownOptions = {
   call: 'jobs.repeat',
   names: { cron: true, timeZone: true, everyMs: true },
   aliases: { pattern: 'cron', tz: 'timeZone', every: 'everyMs' },

@@ -27,6 +27,7 @@ import * as queues from '../../broker/state/share-limits.ts'
 import { partitionsMax } from '../../broker/state/topics/topics.ts'
 import { entryBytesMax, stripesMax } from '../../loglets/index.ts'
 import { groupNameBytesMax } from '../../wire/group-name.ts'
+import { jobLimits } from '../../wire/jobs.ts'
 import { wireLimits } from '../../wire/limits.ts'
 import { searchLimits } from '../../wire/search.ts'
 import { tableLimits } from '../../wire/tables.ts'
@@ -92,12 +93,13 @@ it('docs/limits.md has the values that the broker enforces', () => {
   })
 })
 
-it('docs/limits.md has each limit of tables, searches and SQL, by its name', () => {
+it('docs/limits.md has each limit of jobs, tables, searches and SQL, by its name', () => {
   const named = Object.entries(documented).map(([label, value]) => [
     /\(`(\w+)`\)$/.exec(label)?.[1],
     value,
   ])
   expect(Object.fromEntries(named)).toMatchObject({
+    ...jobLimits,
     ...tableLimits,
     ...searchLimits,
     sqlEnginesMax,

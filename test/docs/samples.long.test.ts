@@ -70,7 +70,11 @@ beforeAll(() => {
   project = mkdtempSync(join(tmpdir(), 'logloom-samples-'))
   mkdirSync(join(project, 'node_modules', '@opentelemetry'), { recursive: true })
   symlinkSync(root, join(project, 'node_modules', 'logloom'))
-  for (const path of ['node_modules/@opentelemetry/api', 'node_modules/kafkajs'])
+  for (const path of [
+    'node_modules/@opentelemetry/api',
+    'node_modules/kafkajs',
+    'node_modules/zod',
+  ])
     symlinkSync(root + path, join(project, path))
 })
 
@@ -81,7 +85,7 @@ afterAll(() => {
 
 /** Runs a module until it exits, or has printed the expected output and reached its end or an endless loop. */
 async function run(file: string, text: string, printed: readonly RegExp[]): Promise<string> {
-  const isEndless = /\bfor await\b|\.run\(/.test(text)
+  const isEndless = /\bfor await\b|\.(run|work)\(/.test(text)
   writeFileSync(file, `${text}\nconsole.log('${lastLine}')\n`)
   const child = spawn(process.execPath, [file], { cwd: project, stdio: ['ignore', 'pipe', 'pipe'] })
   running.add(child)

@@ -11,6 +11,7 @@ import { connectOptions } from '../../client/connection/open-connection.ts'
 import { consumerOptions, consumerSettings } from '../../client/consumer/consumer-options.ts'
 import { runOptions } from '../../client/consumer/runner.ts'
 import * as sdk from '../../client/index.ts'
+import { addOptions, repeatOptions, workOptions } from '../../client/jobs/job-options.ts'
 import {
   producerOptions,
   producerSettings,
@@ -87,6 +88,7 @@ describe('exports in docs/sdk.md', () => {
     'closeEarly',
     'complete',
     'sendAtomic',
+    'isClosing',
   ])
 
   it('are the classes of the SDK', () => {
@@ -128,6 +130,9 @@ describe('options in docs/sdk.md', () => {
     runOptions,
     queueOptions,
     queueRunOptions,
+    addOptions,
+    repeatOptions,
+    workOptions,
     sqlOptions,
     tableOptions,
     getOptions,

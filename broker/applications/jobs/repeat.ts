@@ -17,7 +17,11 @@ export function nextRun(repeat: JobRepeat, after: number, startAt = after): numb
     return startAt + (Math.floor((after - startAt) / everyMs) + 1) * everyMs
   }
   // Without a function, it starts no timer.
-  const cron = new Cron(repeat.cron, { timezone: repeat.timeZone ?? 'UTC' })
+  const cron = new Cron(repeat.cron, {
+    timezone: repeat.timeZone ?? 'UTC',
+    // As in Vixie cron, `30 2,14 * * *` also runs once on the day that the clocks change.
+    fixedTimeRule: 'no-wildcard',
+  })
   return cron.nextRun(new Date(after))?.getTime()
 }
 

@@ -1,25 +1,14 @@
 import { getEventListeners } from 'node:events'
 import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { type Job, type Jobs, type ListedState, topic } from '../../../client/index.ts'
+import { type Job, type Jobs, topic } from '../../../client/index.ts'
+import { expectCounts, hourMs, listed, quiet } from '../../broker/applications/jobs/helpers.ts'
 import { until } from '../../until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { collectWarnings } from '../warnings.ts'
 
 const { client: newClient } = useMemoryBroker()
 const none = { scheduled: 0, waiting: 0, running: 0, failed: 0, paused: false }
-const quiet = { onError: () => {} }
-const hour = 3_600_000
-
-async function listed<V>(jobs: Jobs<V, never>, state: ListedState) {
-  const all = []
-  for await (const job of jobs.list(state)) all.push(job)
-  return all
-}
-
-async function settled(jobs: Jobs<unknown, never>, expected: Partial<typeof none> = {}) {
-  await expect.poll(() => jobs.counts(), { timeout: 50_000 }).toEqual({ ...none, ...expected })
-}
 
 /** A handler that blocks until `open` is called. */
 function gate() {
@@ -42,7 +31,7 @@ describe('adding and working', () => {
       expectTypeOf(job.value).toEqualTypeOf<{ to: string; subject: string }>()
       seen.push([job.id, job.attempt, job.value])
     })
-    await settled(emails)
+    await expectCounts(emails)
     await emails.close()
     await working
     expect(seen).toEqual(['a', 'b'].map(to => [undefined, 1, { to, subject: 'Hello' }]))
@@ -61,13 +50,13 @@ describe('adding and working', () => {
     expect(await Promise.all(ids.map(i => jobs.result(`job-${i}`)))).toEqual(ids.map(i => i * 2))
     expect(await addAll(jobs)).not.toContain(true)
     expect(seen.sort((a, b) => a - b)).toEqual(ids)
-    await settled(jobs)
+    await expectCounts(jobs)
   })
 
   it('delivers scheduled jobs as ordinary records, never early, without a worker', async () => {
     const client = await newClient()
     const jobs = client.jobs<number>('work')
-    await jobs.add(-1, { delayMs: hour })
+    await jobs.add(-1, { delayMs: hourMs })
     const start = Date.now()
     const dues = [300, 100, 200, 100].map(ms => start + ms)
     await Promise.all(dues.map((at, i) => jobs.add(i, { at: i === 0 ? new Date(at) : at })))
@@ -137,7 +126,7 @@ describe('adding and working', () => {
 
   it('stops waiting, and stops a worker, when a signal aborts', async () => {
     const jobs = (await newClient()).jobs<number>('work')
-    await jobs.add(1, { id: 'later', delayMs: hour })
+    await jobs.add(1, { id: 'later', delayMs: hourMs })
     const stop = new AbortController()
     const { signal } = stop
     const [result, working] = [jobs.result('later', { signal }), jobs.work(() => {}, { signal })]
@@ -157,10 +146,10 @@ describe('adding and working', () => {
     for (const each of [jobs, other]) void each.work(({ value }) => seen.push(value))
     await jobs.add(1)
     await other.add(2, { delayMs: 200 })
-    await settled(other)
+    await expectCounts(other)
     expect(await jobs.counts()).toEqual({ ...none, waiting: 1, paused: true })
     await jobs.resume()
-    await settled(jobs)
+    await expectCounts(jobs)
     expect(seen).toEqual([2, 1])
   })
 
@@ -191,7 +180,7 @@ describe('adding and working', () => {
 describe('cancel', () => {
   it('keeps a scheduled, waiting or retrying job from running, and frees its id', async () => {
     const jobs = (await newClient()).jobs<string>('work')
-    await jobs.add('scheduled', { id: 'a', delayMs: hour })
+    await jobs.add('scheduled', { id: 'a', delayMs: hourMs })
     await jobs.add('waiting', { id: 'b' })
     const result = jobs.result('a').catch((error: unknown) => error)
     expect(await Promise.all(['a', 'b', 'b', 'c'].map(id => jobs.cancel(id)))).toEqual([
@@ -215,7 +204,7 @@ describe('cancel', () => {
     const runs = seen.length
     await jobs.add('last', { id: 'd', delayMs: 600 })
     await jobs.result('d')
-    await settled(jobs)
+    await expectCounts(jobs)
     expect([seen[0], ...seen.slice(runs)]).toEqual(['replaced', 'last'])
   })
 })
@@ -229,7 +218,7 @@ describe('repeat', () => {
     void jobs.work(job => runs.push(job))
     await until(() => runs.length >= 4)
     expect(await jobs.cancel('tick')).toBe(true)
-    await settled(jobs)
+    await expectCounts(jobs)
     runs.forEach(({ id, repeat, timestamp }, i) => {
       expect([id, repeat]).toEqual([undefined, 'tick'])
       expect(timestamp).toBeGreaterThanOrEqual(start + 50 * (i + 1))
@@ -238,10 +227,10 @@ describe('repeat', () => {
 
   it('keeps its next run if only the value changes', async () => {
     const jobs = (await newClient()).jobs<number>('work')
-    await jobs.repeat('digest', 1, { everyMs: hour })
+    await jobs.repeat('digest', 1, { everyMs: hourMs })
     const [first] = await listed(jobs, 'scheduled')
-    await until(() => Date.now() > (first?.time ?? 0) - hour + 2)
-    await jobs.repeat('digest', 2, { everyMs: hour })
+    await until(() => Date.now() > (first?.time ?? 0) - hourMs + 2)
+    await jobs.repeat('digest', 2, { everyMs: hourMs })
     expect(await listed(jobs, 'scheduled')).toMatchObject([{ time: first?.time, value: 2 }])
     const repeat = { cron: '0 9 * * 1', timeZone: 'Asia/Tokyo' }
     await jobs.repeat('digest', 3, repeat)
@@ -283,7 +272,7 @@ describe('failed jobs', () => {
     await Promise.all(
       Array.from({ length: 600 }, (_, i) => jobs.add(i, i % 2 === 0 ? { id: `j${i}` } : {})),
     )
-    await settled(jobs, { failed: 600 })
+    await expectCounts(jobs, { failed: 600 })
     await expect(jobs.result('j4')).rejects.toThrow('job j4 of work has failed: cannot send 4')
     const failed = await listed(jobs, 'failed')
     expect(new Set(failed.map(({ value }) => value)).size).toBe(600)
@@ -302,11 +291,11 @@ describe('failed jobs', () => {
     expect(await jobs.result('j4')).toBe('sent')
     const discarded = odd[7] as (typeof odd)[number]
     expect([await jobs.discard(discarded), await jobs.retry(discarded)]).toEqual([1, 0])
-    await settled(jobs, { failed: 598 })
+    await expectCounts(jobs, { failed: 598 })
     expect(await listed(jobs, 'failed')).toHaveLength(598)
     const counts = await Promise.all([jobs.retry('all'), jobs.retry('all')])
     expect(counts[0] + counts[1]).toBe(598)
-    await settled(jobs)
+    await expectCounts(jobs)
     expect([done.length, new Set(done).size, done.includes(discarded.value as number)]).toEqual([
       599,
       599,
@@ -323,7 +312,7 @@ describe('failed jobs', () => {
     const key = Uint8Array.of(0xff)
     for (const value of ['not json', null]) await client.producer().send('work', { key, value })
     void jobs.work(job => job.reject(new Error('unknown customer')), quiet)
-    await settled(jobs, { failed: 3 })
+    await expectCounts(jobs, { failed: 3 })
     expect(await listed(jobs, 'failed')).toMatchObject([
       { value: 1, attempts: 1, error: { message: 'unknown customer' } },
       { value: undefined, bytes: expect.any(Uint8Array), attempts: 1 },
@@ -351,13 +340,13 @@ describe('transactions', () => {
     const handler = async (job: Job<number>): Promise<void> => {
       await client.transaction(async tx => {
         tx.put(totals, 'sum', ((await tx.get(totals, 'sum'))?.value ?? 0) + job.value)
-        tx.add(receipts, job.value, { delayMs: hour })
+        tx.add(receipts, job.value, { delayMs: hourMs })
         tx.ack(job, { result: -job.value })
         if (job.attempt === 1) throw new Error('not yet')
       })
     }
     void orders.work(handler, { ...quiet, concurrency: 5, backoffMs: 0 })
-    await settled(orders)
+    await expectCounts(orders)
     expect((await totals.get('sum'))?.value).toBe(210)
     expect(await orders.result('o2')).toBe(-2)
     expect(await receipts.counts()).toEqual({ ...none, scheduled: 20 })
@@ -387,7 +376,7 @@ describe('the topic', () => {
       const client = await newClient()
       const jobs = client.jobs<number>('work')
       await jobs.add(0)
-      await jobs.add(1, { id: 'a', delayMs: hour })
+      await jobs.add(1, { id: 'a', delayMs: hourMs })
       await client.admin().deleteTopic('work')
       await jobs.add(2, options)
       expect(await jobs.counts()).toEqual({ ...none, waiting: 1 })
