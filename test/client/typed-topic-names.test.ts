@@ -1,5 +1,8 @@
 // A typed topic is accepted wherever a name is.
 
+import { mkdtemp, readFile, rm } from 'node:fs/promises'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
 import { expect, it, onTestFinished } from 'vitest'
 import { startBroker } from '../../broker/index.ts'
 import { connect as connectTo, topic } from '../../client/index.ts'
@@ -18,7 +21,7 @@ it('in the topic and group calls of the admin client, and in the producer', asyn
   await admin.createTable(topic('c'))
   await admin.alterTopic(orders, { 'retention.ms': '100000' })
   await admin.createPartitions(orders, 2)
-  await client.producer().sendEncoded(orders, 0, encodeBatch([{ value: '1' }]))
+  await client.producer().sendEncoded(orders, 0, encodeBatch([{ value: '1' }], { now: Date.now() }))
   const expected = [{ topic: orders, partition: 0, offset: 1 as never }]
   await client
     .producer()
@@ -59,8 +62,10 @@ it('as a dead-letter topic', async () => {
 })
 
 it('in ACLs and token grants', async () => {
-  const token = 'a-test-token-that-is-long-enough-0123456789'
-  const broker = await startBroker({ loglet: 'memory', port: 0, adminToken: token })
+  const data = await mkdtemp(join(tmpdir(), 'logloom-typed-'))
+  onTestFinished(() => rm(data, { recursive: true }))
+  const broker = await startBroker({ data, port: 0, authentication: 'required' })
+  const token = (await readFile(join(data, 'admin.token'), 'utf8')).trim()
   const client = await connectTo(broker.url, { token })
   onTestFinished(() => client.close().then(() => broker.close()))
   const admin = client.admin()
