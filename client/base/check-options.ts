@@ -16,7 +16,12 @@ export interface KnownOptions<T = Record<string, unknown>> {
   readonly critical?: readonly string[]
   /** The lowercase names that other libraries use for these options. */
   readonly aliases?: Aliases
+  /** Options that the call lacks, and that must not be ignored because the result would differ. */
+  readonly unsupported?: Unsupported
 }
+
+/** Patterns of option names, each with the remedy. */
+export type Unsupported = readonly (readonly [names: RegExp, remedy: string])[]
 
 export const errorOrSkip = ['error', 'skip']
 
@@ -35,7 +40,7 @@ const retryOptions: KnownOptions<RetryOptions> = {
 
 /**
  * Warns once about each unknown option.
- * @throws INVALID_REQUEST if `options` is not an object, or a critical option is misspelled
+ * @throws INVALID_REQUEST if `options` is not an object, a critical option is misspelled, or one is unsupported
  */
 export function checkOptions(known: KnownOptions, options: unknown): void {
   const { call, names, critical = [], aliases } = known
@@ -48,6 +53,8 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
         checkChoice(call, name, (options as Record<string, unknown>)[name], allowed)
       continue
     }
+    if (known.unsupported)
+      rejectUnsupported(known.unsupported, `${call} has no option`, options, name)
     const suggestion = nearestName(name, Object.keys(names), aliases)
     const isMissing =
       suggestion !== undefined &&
@@ -59,6 +66,19 @@ export function checkOptions(known: KnownOptions, options: unknown): void {
       })
     warnOnce(call, name, () => unknownOption(call, name, suggestion))
   }
+}
+
+/** @throws INVALID_REQUEST that starts with `prefix` if `given[name]` is set and matches a pattern */
+export function rejectUnsupported(
+  unsupported: Unsupported,
+  prefix: string,
+  given: object,
+  name: string,
+): void {
+  const value = (given as Record<string, unknown>)[name]
+  if (value === undefined || value === null || value === false) return
+  const remedy = unsupported.find(([names]) => names.test(name.replace(/[._-]/g, '')))?.[1]
+  if (remedy !== undefined) throw invalidRequest(`${prefix} ${name}: ${remedy}`, { field: name })
 }
 
 /** Like {@link checkOptions}, for calls that take a handler. @throws INVALID_REQUEST if the handler is missing */

@@ -7,7 +7,12 @@ import { type TopicOrName, topicName, unwrapTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
 import { withoutUndefined } from '../base/values.ts'
 import { type DecodeOptions, decodeOptionNames, type ReadableTopic } from '../reader/decoder.ts'
-import type { OnInvalid, OnLost, ReadGap } from '../reader/read-options.ts'
+import {
+  type OnInvalid,
+  type OnLost,
+  type ReadGap,
+  unsupportedFilters,
+} from '../reader/read-options.ts'
 import { checkDeadLetterTopic } from './dead-letter.ts'
 
 /** The longest session timeout that brokers accept, in ms. */
@@ -87,6 +92,7 @@ export const consumerOptions: KnownOptions<ConsumerOptions> = {
     stalledAfterMs: true,
   },
   critical: ['groupId', 'topics'],
+  unsupported: [unsupportedFilters, [/^(partitions?|until|asof)$/i, 'use client.read']],
   aliases: { frombeginning: "autoOffsetReset: 'earliest'", from: 'autoOffsetReset' },
 }
 

@@ -9,6 +9,7 @@ import type { PartitionOffset, TopicPartition } from '../base/positions.ts'
 import type { OutgoingRecord } from '../base/records.ts'
 import type { PlainValue, Topic, WithTypedTopic } from '../base/topic.ts'
 import { numberOption } from '../base/validate-number.ts'
+import { unsupportedSendOptions } from './unsupported-options.ts'
 
 /** Chooses a partition in `[0, partitions)`; `key` is null for records without a key. */
 export type Partitioner = (topic: string, key: Uint8Array | null, partitions: number) => number
@@ -103,6 +104,8 @@ export interface SendOptions {
 export const sendOptions: KnownOptions<SendOptions> = {
   call: 'send',
   names: { partition: true, expect: true, signal: true },
+  critical: ['partition', 'expect'],
+  unsupported: unsupportedSendOptions,
 }
 
 /** A record and its destination, for {@link Producer.sendBatch}. */
@@ -128,6 +131,8 @@ export interface SendBatchOptions {
 export const sendBatchOptions: KnownOptions<SendBatchOptions> = {
   call: 'sendBatch',
   names: { atomic: [true, false], expect: true, commit: true, ack: true, signal: true },
+  critical: ['atomic', 'expect'],
+  unsupported: [...unsupportedSendOptions, [/^(partition|topic)$/, 'set it in each entry']],
 }
 
 export interface ProducerSettings {

@@ -7,8 +7,10 @@
 
 import type { LogloomError } from '../../wire/index.ts'
 import { nearestName, warnOnce } from '../../wire/text/did-you-mean.ts'
+import { rejectUnsupported } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { classTag } from '../base/values.ts'
+import { unsupportedRecordFields } from './unsupported-options.ts'
 
 const recordFields: Readonly<Record<string, true>> = {
   key: true,
@@ -57,6 +59,9 @@ export function checkRecord(record: unknown, allowPartition = false): void {
           warnOnce('record', name, () => partitionWarning)
         continue
       }
+      // A delivered record that is forwarded may have any other fields.
+      if (!('offset' in record))
+        rejectUnsupported(unsupportedRecordFields, 'a record has no field', record, name)
       warnOnce('record', name, () => {
         const suggestion = nearestName(name, Object.keys(recordFields), { header: 'headers' })
         const didYouMean = suggestion === undefined ? '' : `; did you mean ${suggestion}?`

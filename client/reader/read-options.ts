@@ -1,7 +1,7 @@
 // Reader options and their defaults.
 
 import type { LogloomError } from '../../wire/index.ts'
-import { errorOrSkip, type KnownOptions } from '../base/check-options.ts'
+import { errorOrSkip, type KnownOptions, type Unsupported } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { isResumeToken, parseResumeToken, type TopicPartition } from '../base/positions.ts'
 import { type OffsetSpec, toWirePosition } from '../base/start-position.ts'
@@ -74,6 +74,12 @@ export interface ReadOptions extends DecodeOptions {
   readonly onRetry?: (retry: ReadRetry) => void
 }
 
+/** Readers and consumers get every record of their partitions. */
+export const unsupportedFilters: Unsupported[number] = [
+  /^(keys?|(key)?prefix|filter|where|match|headers?)$/i,
+  'skip the other records in your code, or look up a key with table.get',
+]
+
 export const readOptions: KnownOptions<ReadOptions> = {
   call: 'read',
   names: {
@@ -91,13 +97,26 @@ export const readOptions: KnownOptions<ReadOptions> = {
     onGap: true,
     onRetry: true,
   },
+  critical: ['partition', 'from', 'asOf', 'until'],
   aliases: {
-    frombeginning: "from: 'beginning'",
     autooffsetreset: 'from',
     offset: 'from',
-    last: 'from: { last: N }',
+    since: 'from',
+    start: 'from',
     to: 'until',
+    end: 'until',
   },
+  unsupported: [
+    unsupportedFilters,
+    [/^frombeginning$/i, "use from: 'beginning'"],
+    [/^(last|tail)$/i, 'use from: { last: N }'],
+    [/^(after|timestamp|resumetoken)$/i, 'use from'],
+    [
+      /^(limit|count|max(records|messages))$/i,
+      'leave the loop with break, or use batches({ maxRecords })',
+    ],
+    [/^group(id)?$/i, 'use client.consumer or client.queue'],
+  ],
 }
 
 /** What to do with a record that cannot be decoded. */

@@ -234,22 +234,57 @@ describe('an unknown option', () => {
     for (let i = 0; i < 3; i++) one.producer({ compression: 'gzip' } as never)
     one.consumer({ groupId: 'g', topics: 't', fromBegining: true } as never)
     one.queue({ group: 'g', topics: 't', maxrecords: 1 } as never)
-    one.read('t', { fromBeginning: true } as never)
-    one.read('t', { form: 'beginning', last: 5 } as never)
-    await one.producer().send('t', { value: 1 }, { partitions: 0 } as never)
+    one.read('t', { maxbytes: 1, key: undefined } as never)
+    await one.producer().send('t', { value: 1 }, { singal: undefined } as never)
     await one.admin().listTopics({ timeout: 5 } as never)
     await one.producer().send('t', { value: 1, Key: 'a', header: {} } as never)
     expect(warnings()).toEqual([
       expect.stringMatching(/^producer has no option compression,.*compressionType\?/),
       expect.stringMatching(/^consumer has no option fromBegining,.*autoOffsetReset: 'earliest'\?/),
       expect.stringMatching(/^queue has no option maxrecords,.*maxRecords\?/),
-      expect.stringMatching(/^read has no option fromBeginning,.*from: 'beginning'\?/),
-      expect.stringMatching(/^read has no option form,.*from\?/),
-      expect.stringMatching(/^read has no option last,.*from: { last: N }\?/),
-      expect.stringMatching(/^send has no option partitions,.*partition\?/),
+      expect.stringMatching(/^read has no option maxbytes,.*maxBytes\?/),
+      expect.stringMatching(/^read has no option key,/),
+      expect.stringMatching(/^send has no option singal,.*signal\?/),
       expect.stringMatching(/^admin: listTopics has no option timeout,.*timeoutMs\?/),
       expect.stringMatching(/^a record has no field Key,.*key\?/),
     ])
+  })
+
+  it.each(['delayMs', 'delay', 'delay_seconds', 'at', 'runAt', 'deliverAfter', 'scheduledFor'])(
+    'fails every kind of write if it is %s',
+    async name => {
+      const one = await client()
+      const producer = one.producer({ onRejected: () => {} })
+      const extra = { [name]: 5 } as object
+      const record = { value: 1, ...extra }
+      const writes = [
+        () => producer.send('t', { value: 1 }, extra),
+        () => producer.send('t', record),
+        async () => producer.enqueue('t', { value: 1 }, extra),
+        () => producer.enqueue('t', record).acked,
+        () => producer.sendBatch([{ topic: 't', value: 1 }], extra),
+        () => producer.sendBatch([{ topic: 't', ...record }]),
+        () => producer.sendBatch([{ topic: 't', ...record }], { atomic: true }),
+        () => one.transaction(tx => tx.send('t', { value: 1 }, extra)),
+        () => one.transaction(tx => tx.send('t', record)),
+      ]
+      for (const write of writes)
+        await expect(write()).rejects.toThrow('client.jobs(topic).add(value, { delayMs })')
+      expect(await one.admin().listTopics()).toEqual([])
+    },
+  )
+
+  it.each([
+    [{ key: 'a' }, 'table.get'],
+    [{ limit: 5 }, 'break'],
+    [{ groupId: 'g' }, 'client.consumer'],
+    [{ fromBeginning: true }, "from: 'beginning'"],
+    [{ last: 5 }, 'from: { last: N }'],
+    [{ form: 'beginning' }, 'use from'],
+    [{ partitions: [0] }, 'use partition'],
+  ])('fails a read that would return other records: %j', async (options, remedy) => {
+    const one = await client()
+    expect(() => one.read('t', options as never)).toThrow(remedy)
   })
 
   it('fails the call if it is a misspelling of a required option', async () => {
