@@ -85,6 +85,8 @@ export class Connection {
   #lastError: LogloomError | undefined
   /** Consecutive token rejections. A token function gets a second try, since its token may just have expired. */
   #tokenRejections = 0
+  /** Ends the latest `throttled` status and cancels its timer. */
+  #endThrottle: (() => void) | undefined
   #throttledUntilMs = 0
 
   constructor(options: ConnectionOptions) {
@@ -214,6 +216,7 @@ export class Connection {
     for (const waiter of this.#waiters) waiter.reject(error)
     for (const listener of this.#listeners) listener(undefined)
     this.status.publish({ type: 'closed', ...(statusError ? { error: statusError } : {}) })
+    this.#endThrottle?.()
   }
 
   async #reconnectLoop(): Promise<void> {
@@ -332,7 +335,10 @@ export class Connection {
         this.#throttledUntilMs,
         this.clock.nowMs() + Math.min(throttleMs, timerMsMax),
       )
-    this.status.notify({ type: 'throttled', url, throttleMs })
+    const end = this.status.notify({ type: 'throttled', url, throttleMs })
+    this.#endThrottle?.()
+    const cancel = this.clock.schedule(throttleMs, end)
+    this.#endThrottle = () => (cancel(), end())
   }
 
   #recover(url: string, error: LogloomError, policy = false): void {

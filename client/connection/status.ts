@@ -9,7 +9,8 @@ import { Notifier } from '../base/notifier.ts'
 
 /**
  * The status of a client's connection. `recovering` carries the error that broke the connection; the client reconnects
- * automatically. `throttled` and `waiting` are notifications that leave the connection open.
+ * automatically. `throttled` and `waiting` are notifications that leave the connection open, and `open` follows when
+ * the last of them has ended.
  */
 export type ClientStatus =
   | { readonly type: 'connecting'; readonly url: string; readonly attempt: number }
@@ -26,7 +27,7 @@ export type ClientStatus =
       readonly throttleMs: number
     }
   | {
-      /** A reader, consumer or queue is waiting for a topic that does not exist yet. Each reports this once. */
+      /** A reader, consumer or queue is waiting for a topic that does not exist yet. */
       readonly type: 'waiting'
       readonly topic: string
       readonly error: LogloomError
@@ -45,10 +46,15 @@ interface StatusReader {
 /** Broadcasts statuses to any number of iterators. */
 export class StatusFeed {
   #current: ClientStatus
+  /** The status that was broadcast last. */
+  #latest: ClientStatus
+  /** The notifications that have not ended, oldest first. */
+  readonly #notifications = new Set<ClientStatus>()
   readonly #readers = new Set<StatusReader>()
 
   constructor(first: ClientStatus) {
     this.#current = first
+    this.#latest = first
   }
 
   get current(): ClientStatus {
@@ -61,12 +67,21 @@ export class StatusFeed {
     this.#broadcast(status)
   }
 
-  /** Broadcasts a notification without changing `current`. */
-  notify(status: ClientStatus): void {
+  /**
+   * Broadcasts a notification without changing `current`.
+   * @returns a function that ends it. If it is still the latest status, the one that it has replaced is sent again.
+   */
+  notify(status: ClientStatus): () => void {
     if (this.#current.type !== 'closed') this.#broadcast(status)
+    this.#notifications.add(status)
+    return () => {
+      this.#notifications.delete(status)
+      if (this.#latest === status) this.#broadcast([...this.#notifications].at(-1) ?? this.#current)
+    }
   }
 
   #broadcast(status: ClientStatus): void {
+    this.#latest = status
     for (const reader of this.#readers) {
       reader.pending.push(status)
       if (reader.pending.length > pendingStatusesMax) reader.pending.shift()

@@ -76,6 +76,8 @@ export class Consumer<V = string, K = string> {
   #member: GroupMember | undefined
   /** Topics with no assigned partition that have already been checked for existence. */
   readonly #checkedTopics = new Set<string>()
+  /** Aborts when closing begins. */
+  readonly #stop = new AbortController()
   readonly #committer: OffsetCommitter
   readonly #changed = new Notifier()
   readonly #stallCheck: StallCheck
@@ -399,6 +401,7 @@ export class Consumer<V = string, K = string> {
   async #close(hasTimeout: boolean): Promise<void> {
     const deadline = this.#closeDeadline
     this.#cancelTick?.()
+    this.#stop.abort()
     this.#changed.notify()
     for (const held of this.#held.values()) held.stop()
     // Let running handlers and the loop body finish.
@@ -515,7 +518,8 @@ export class Consumer<V = string, K = string> {
         try {
           await this.#connection.call('describeTopic', { topic, allowStale: true, brief: true })
         } catch (error) {
-          if (isMissingTopic(error)) reportMissingTopic(this.#connection, topic, error)
+          if (isMissingTopic(error))
+            reportMissingTopic(this.#connection, topic, error, this.#stop.signal)
         }
       }
     }

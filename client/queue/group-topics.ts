@@ -93,7 +93,7 @@ export class GroupTopics {
         if (!remaining.delete(missing)) return
         if (this.#late.has(missing)) continue
         this.#late.add(missing)
-        reportMissingTopic(this.#connection, missing, error)
+        reportMissingTopic(this.#connection, missing, error, signal)
       }
     }
   }

@@ -1,36 +1,56 @@
-// Reports a wait for a topic that does not exist yet: immediately in the client's status, and after a few seconds as a
-// warning, since the name may be misspelled.
+// Reports a wait for a topic that does not exist yet: in the client's status while it lasts, and after a few seconds as
+// a warning, since the name may be misspelled.
 
 import type { LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
-import { isMissingTopic } from '../base/failures.ts'
+import { sleep } from '../base/clock.ts'
+import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 
 /** Applications often start readers just before the topic is created. */
 const warnAfterMs = 5000
+const pollMs = 500
 
+/**
+ * Reports the wait until the topic exists or `signal` aborts. It polls for itself, because a group member that is
+ * assigned none of the new partitions does not learn of them.
+ * @param signal MUST abort when the caller closes
+ */
 export function reportMissingTopic(
   connection: Connection,
   topic: string,
   error: LogloomError,
+  signal: AbortSignal,
 ): void {
-  connection.status.notify({ type: 'waiting', topic, error })
-  const check = async (): Promise<void> => {
-    stop()
+  if (signal.aborted) return
+  const end = connection.status.notify({ type: 'waiting', topic, error })
+  void waitForTopic(connection, topic, signal).then(end)
+}
+
+/** Never rejects. */
+async function waitForTopic(
+  connection: Connection,
+  topic: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const { clock } = connection
+  const warnAtMs = clock.nowMs() + warnAfterMs
+  for (;;) {
+    await sleep(clock, pollMs, signal)
+    if (signal.aborted || connection.closedBy) return
     try {
-      await connection.call('describeTopic', { topic, allowStale: true, brief: true })
+      await connection.call('describeTopic', { topic, allowStale: true, brief: true }, { signal })
+      return
     } catch (cause) {
-      if (isMissingTopic(cause))
+      // The caller's own requests report other errors.
+      if (!isMissingTopic(cause) && !isTransient(cause)) return
+      if (isMissingTopic(cause) && clock.nowMs() >= warnAtMs) {
         warnOnce(
           'topic',
           topic,
           () => `topic ${topic} does not exist yet, so there is nothing to read`,
         )
+      }
     }
   }
-  const cancel = connection.clock.schedule(warnAfterMs, () => void check())
-  // The timer must not keep the process alive.
-  const stop = connection.onLink(link => {
-    if (link === undefined) cancel()
-  })
 }

@@ -306,7 +306,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Waits until the topic exists, then reads it from the beginning, since all its records are new. */
   async #waitFor(name: string, error: LogloomError): Promise<void> {
     const { clock, backoff } = this.#connection
-    reportMissingTopic(this.#connection, name, error)
+    reportMissingTopic(this.#connection, name, error, this.#stop.signal)
     let epochs: readonly PartitionEpoch[] | undefined
     for (let attempt = 0; epochs === undefined; attempt++) {
       await sleep(clock, fullJitterMs(attempt, backoff, clock), this.#stop.signal)

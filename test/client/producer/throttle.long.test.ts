@@ -80,6 +80,7 @@ describe('an exceeded quota', () => {
     const sent = Array.from({ length: 8 }, (_, i) => `${i}`.padEnd(9000, 'x'))
     await Promise.all(sent.map(value => producer.send('slow', { value }, { partition: 0 })))
     expect(await valuesIn(broker.url, 'slow')).toEqual(sent)
+    await expect.poll(() => seen.at(-1)?.type, { timeout: 60_000 }).toBe('open')
     await client.close()
     await watching
     const types = seen.map(({ type }) => type)

@@ -53,7 +53,34 @@ function endsWithClient(error: { readonly code: string }): void {
   if (error.code !== 'CONNECTION_CLOSED') throw error
 }
 
+it('the status is open again once the last waiting reader is closed', async () => {
+  const one = await client()
+  const statuses = one.status()
+  await statuses.next()
+  const readers = [one.read('a'), one.read('b')]
+  for (const reader of readers) {
+    void reader.batches().next()
+    await statuses.next()
+  }
+  await readers[1]?.close()
+  expect((await statuses.next()).value).toMatchObject({ type: 'waiting', topic: 'a' })
+  await readers[0]?.close()
+  expect((await statuses.next()).value).toMatchObject({ type: 'open' })
+})
+
 describe.each(Object.entries(ways))('a %s', (_, run) => {
+  it('ends the waiting status when the topic is created', async () => {
+    const one = await client()
+    const statuses = one.status()
+    await statuses.next()
+    const running = run(one, ['later'], []).catch(endsWithClient)
+    expect((await statuses.next()).value).toMatchObject({ type: 'waiting' })
+    await one.admin().createTopic('later')
+    expect((await statuses.next()).value).toMatchObject({ type: 'open' })
+    await one.close()
+    await running
+  })
+
   it('waits for a missing topic, reports it, and misses none of its records', async () => {
     const one = await client()
     await one.admin().createTopic('there')
