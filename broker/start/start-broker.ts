@@ -92,6 +92,14 @@ export function startBrokerWith(
   applications: readonly Application[],
   options: StartBrokerOptions,
 ): Promise<RunningBroker> {
+  // Bun replaces the package ws with its own, which lacks the socket that the gateway needs.
+  const { bun } = process.versions
+  if (bun !== undefined) {
+    const hint = 'run the broker with Node 20.19 or newer; the SDK, logloom/client, works in Bun'
+    return Promise.reject(
+      invalidConfig(`the broker cannot run in Bun ${bun}: it needs Node`, 'runtime', hint),
+    )
+  }
   const lastRun: LastRun = {}
   return startWithRestarts(
     (changed, onFatal) =>

@@ -2,9 +2,20 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { WebSocket } from 'ws'
+import { startBroker } from '../../broker/index.ts'
 import { useMemoryBroker } from './memory-broker.ts'
 
 const { client } = useMemoryBroker()
+
+it('does not start a broker', async () => {
+  process.versions['bun'] = '1.5.0'
+  const starting = startBroker({ loglet: 'memory', port: 0 })
+  delete process.versions['bun']
+  await expect(starting).rejects.toMatchObject({
+    code: 'INVALID_CONFIG',
+    message: 'the broker cannot run in Bun 1.5.0: it needs Node',
+  })
+})
 
 it('connects and writes without access to the socket', async () => {
   const { emit } = Object.getPrototypeOf(WebSocket.prototype) as { emit: WebSocket['emit'] }
