@@ -59,7 +59,8 @@ export function topic<T = unknown>(
 ): Topic<T>
 export function topic<T>(name: string, codec?: TopicCodec<T> | StandardSchema<T>): Topic<T> {
   checkTopicName(topicName(name))
-  if (codec === undefined) return { name, serialize: stringifyStrict, deserialize: parseJson }
+  if (codec === undefined)
+    return { name, serialize: stringifyStrict, deserialize: bytes => parseJson(bytes) as T }
   if ('~standard' in codec) {
     const deserialize = (bytes: Uint8Array): T => applySchema(name, codec, parseJson(bytes))
     schemaDeserializers.add(deserialize)
@@ -114,6 +115,6 @@ export function hasSchema({ deserialize }: Topic<unknown, never>): boolean {
 const schemaDeserializers = new WeakSet<object>()
 const decoder = new TextDecoder('utf-8', { fatal: true })
 
-function parseJson<T>(bytes: Uint8Array): T {
-  return JSON.parse(decoder.decode(bytes)) as T
+function parseJson(bytes: Uint8Array): unknown {
+  return JSON.parse(decoder.decode(bytes))
 }

@@ -22,7 +22,7 @@ interface Entry {
   lastUsedMs: number
 }
 
-/** Above this number of non-recurring routes, half of it is kept. The difference limits the rate of new producer IDs. */
+/** Above this number of non-recurring routes, half as many are kept. That limits the rate of new producer IDs. */
 const routesMax = 256
 /** As Kafka's `metadata.max.idle.ms`. */
 const idleMsMax = 300_000

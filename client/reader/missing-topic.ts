@@ -8,23 +8,25 @@ import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
 
 /** Applications often start readers just before the topic is created. */
-const warnAfterMs = 5000
-const pollMs = 500
+export const warnAfterMs = 5000
 
 /**
  * Reports the wait until the topic exists or `signal` aborts. It polls for itself, because a group member that is
  * assigned none of the new partitions does not learn of them.
  * @param signal MUST abort when the caller closes
+ * @returns a function that ends the status at once, for a caller that also polls and so passes a long `pollMs`
  */
 export function reportMissingTopic(
   connection: Connection,
   topic: string,
   error: LogloomError,
   signal: AbortSignal,
-): void {
-  if (signal.aborted) return
+  pollMs = 500,
+): () => void {
+  if (signal.aborted) return () => {}
   const end = connection.status.notify({ type: 'waiting', topic, error })
-  void waitForTopic(connection, topic, signal).then(end)
+  void waitForTopic(connection, topic, signal, pollMs).then(end)
+  return end
 }
 
 /** Never rejects. */
@@ -32,10 +34,10 @@ async function waitForTopic(
   connection: Connection,
   topic: string,
   signal: AbortSignal,
+  pollMs: number,
 ): Promise<void> {
   const { clock } = connection
-  const warnAtMs = clock.nowMs() + warnAfterMs
-  for (;;) {
+  for (let waitedMs = pollMs; ; waitedMs += pollMs) {
     await sleep(clock, pollMs, signal)
     if (signal.aborted || connection.closedBy) return
     try {
@@ -44,7 +46,7 @@ async function waitForTopic(
     } catch (cause) {
       // The caller's own requests report other errors.
       if (!isMissingTopic(cause) && !isTransient(cause)) return
-      if (isMissingTopic(cause) && clock.nowMs() >= warnAtMs) {
+      if (isMissingTopic(cause) && waitedMs >= warnAfterMs) {
         warnOnce(
           'topic',
           topic,

@@ -21,7 +21,7 @@ import { type WindowBounds, windowShare } from './adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from './batch-options.ts'
 import type { Decoder } from './decoder.ts'
 import { type Decoded, decodeBytesMax, decodeDelivery } from './delivery-decoder.ts'
-import { reportMissingTopic } from './missing-topic.ts'
+import { reportMissingTopic, warnAfterMs } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
 import { type ReadSettings, startOfPartition } from './read-options.ts'
 import { ReadPositions } from './read-positions.ts'
@@ -306,7 +306,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Waits until the topic exists, then reads it from the beginning, since all its records are new. */
   async #waitFor(name: string, error: LogloomError): Promise<void> {
     const { clock, backoff } = this.#connection
-    reportMissingTopic(this.#connection, name, error, this.#stop.signal)
+    const endStatus = reportMissingTopic(
+      this.#connection,
+      name,
+      error,
+      this.#stop.signal,
+      warnAfterMs,
+    )
     let epochs: readonly PartitionEpoch[] | undefined
     for (let attempt = 0; epochs === undefined; attempt++) {
       await sleep(clock, fullJitterMs(attempt, backoff, clock), this.#stop.signal)
@@ -316,6 +322,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         throw cause
       })
     }
+    endStatus()
     // The other topics may still be loading, and their feeds would replace this one's.
     await this.#starting
     if (this.#closed) return

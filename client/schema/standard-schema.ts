@@ -52,7 +52,7 @@ export function validate(
   return issues ? { issues: issues.map(toSchemaIssue) } : (result as Validation)
 }
 
-/** Like {@link validate}, for a value that the SDK has built and the schema may not expect. An exception is an issue. */
+/** Like {@link validate}, for a value that the schema may not expect. An exception becomes an issue. */
 export function tryValidate(
   topic: string,
   schema: StandardSchema<unknown>,

@@ -108,7 +108,7 @@ function describe(value: unknown): string {
   if (value === null || value === undefined || isSpecialNumber) {
     return Object.is(value, -0) ? '-0' : String(value)
   }
-  const name = (value as object).constructor?.name || classTag(value)
+  const name = value.constructor?.name || classTag(value)
   return `${/^[AEIO]/.test(name) ? 'an' : 'a'} ${name}`
 }
 

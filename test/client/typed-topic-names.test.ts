@@ -35,7 +35,7 @@ it('in the topic and group calls of the admin client, and in the producer', asyn
   consumer.seek(orders, 0, 1)
   consumer.resume(orders, 0)
   expect(consumer.position(orders, 0)).toBe(1)
-  await consumer.commit({ topic: orders, partition: 0, offset: 1 as never })
+  await consumer.commit({ topic: orders, partition: 0, offset: 1 })
   await consumer.close()
   expect((await admin.resetOffsets('g', { to: 'end', topics: [orders] })).offsets).toHaveLength(2)
   expect(await admin.listGroups({ topic: orders })).toHaveLength(1)

@@ -2,7 +2,7 @@
 
 import { deepStrictEqual } from 'node:assert'
 import { randomUUID } from 'node:crypto'
-import fc from 'fast-check'
+import * as fc from 'fast-check'
 import * as v from 'valibot'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
@@ -107,7 +107,7 @@ it.each(['zod', 'valibot'] as const)(
         return results.at(-1)
       }
       const schema: StandardSchema<unknown> = { '~standard': { version: 1, vendor, validate } }
-      const typed = topic<unknown>('t', schema)
+      const typed = topic('t', schema)
       let text: string
       try {
         text = typed.serialize(sample.value) as string

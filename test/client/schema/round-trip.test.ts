@@ -15,7 +15,7 @@ async function roundTrip(schema: Schema, value: unknown) {
     results.push(schema['~standard'].validate(given))
     return results.at(-1)
   }
-  const typed = topic<unknown>('t', { '~standard': { version: 1, vendor: 'test', validate } })
+  const typed = topic('t', { '~standard': { version: 1, vendor: 'test', validate } })
   const text = typed.serialize(value) as string
   const writtenMs = Date.now()
   await expect.poll(() => Date.now(), { interval: 1 }).toBeGreaterThan(writtenMs)
@@ -163,7 +163,7 @@ describe('a write fails and names the field', () => {
     ['a cycle', z.any(), cycle],
     ['a union that takes another branch', z.union([z.date(), z.string()]), new Date(0)],
   ])('for %s', (_, field, value) => {
-    const typed = topic<unknown>('t', z.object({ cents, id, field }))
+    const typed = topic('t', z.object({ cents, id, field }) as Schema)
     const error = {
       code: 'INVALID_REQUEST',
       details: expect.objectContaining({ field: expect.stringMatching(/^value\.field/) }),
@@ -180,7 +180,7 @@ describe('a write fails and names the field', () => {
     ['zod', z.object({ items: z.array(z.object({ sku: z.string() })) })],
     ['valibot', v.object({ items: v.array(v.object({ sku: v.string() })) })],
   ])('for a value that %s rejects', (_, schema) => {
-    expect(() => topic<unknown>('t', schema).serialize({ items: [{ sku: 1 }] })).toThrow(
+    expect(() => topic('t', schema).serialize({ items: [{ sku: 1 }] })).toThrow(
       expect.objectContaining({
         message: expect.stringContaining('value.items[0].sku: '),
         details: {
@@ -193,7 +193,7 @@ describe('a write fails and names the field', () => {
 })
 
 it('reports an exception in a zod transform without an unhandled rejection', () => {
-  expect(() => topic<unknown>('t', split).serialize(1)).toThrow(/has thrown an exception/)
+  expect(() => topic('t', split as Schema).serialize(1)).toThrow(/has thrown an exception/)
 })
 
 it('reads the output that 0.9.1 stored', () => {
