@@ -2,7 +2,6 @@
 // producer and the admin client.
 
 import type { Connection } from './connection/connection.ts'
-import { MetadataCache } from './connection/metadata-cache.ts'
 import { type ClientOptions, openConnection } from './connection/open-connection.ts'
 import type { ClientStatus } from './connection/status.ts'
 import { Readers, type ReadTopics } from './reader/read-topics.ts'
@@ -17,7 +16,7 @@ export class ReadClient {
   /** Use {@link connectReader} instead. */
   constructor(connection: Connection) {
     this.#connection = connection
-    this.#readers = new Readers(connection, new MetadataCache(connection))
+    this.#readers = new Readers(connection)
     this.read = this.#readers.read
   }
 

@@ -5,10 +5,9 @@
 // latest entries that no producer retains are kept.
 
 import { type Frame, type LogloomError, wireLimits } from '../../wire/index.ts'
-import type { PartitionEpoch } from '../../wire/responses/topics.ts'
 import { isMissingTopic, isTransient } from '../base/failures.ts'
 import type { CallOptions, Connection } from './connection.ts'
-import { epochsOf, isPartitionCount, partitionCount } from './validate-response.ts'
+import { isPartitionCount, partitionCount } from './validate-response.ts'
 
 const unretainedTopicsMax = 256
 
@@ -103,17 +102,9 @@ export class MetadataCache {
     return pending
   }
 
-  /** Bypasses the cache, because a reader must notice a deleted topic. @throws UNKNOWN_TOPIC */
-  async load(
-    topic: string,
-    o: CallOptions & { readonly allowStale: boolean },
-  ): Promise<readonly PartitionEpoch[]> {
-    const fields = { topic, allowStale: o.allowStale, brief: true }
-    const response = await this.#connection.call('describeTopic', fields, o)
-    const partitions = partitionCount(response)
-    // The response may be stale, and a partition count never decreases.
+  /** Takes note of a count that a reader has loaded. It may be stale, and a partition count never decreases. */
+  observePartitions(topic: string, partitions: number): void {
     if (partitions > (this.#counts.get(topic) ?? 0)) this.#setCount(topic, partitions)
-    return epochsOf(response) ?? [{ partitions, lsn: 0, ends: [] }]
   }
 
   /** Updates or drops an entry that an error has shown to be stale. */

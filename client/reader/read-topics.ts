@@ -56,10 +56,11 @@ export interface ReadTopics {
 /** The readers of one client. */
 export class Readers {
   readonly #connection: Connection
-  readonly #metadata: MetadataCache
+  readonly #metadata: MetadataCache | undefined
   readonly #open = new Set<Reader<never, never>>()
 
-  constructor(connection: Connection, metadata: MetadataCache) {
+  /** `metadata` is the cache of the client's producers, if it can have any. */
+  constructor(connection: Connection, metadata?: MetadataCache) {
     this.#connection = connection
     this.#metadata = metadata
   }

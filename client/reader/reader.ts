@@ -16,6 +16,7 @@ import type { Offset, Position, TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { epochOf, epochsAt, limitIn } from '../connection/epochs.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
+import { epochsOf, partitionCount } from '../connection/validate-response.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { type WindowBounds, windowShare } from './adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from './batch-options.ts'
@@ -51,7 +52,7 @@ interface WholeTopic {
  */
 export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   readonly #connection: Connection
-  readonly #metadata: MetadataCache
+  readonly #metadata: MetadataCache | undefined
   readonly #settings: ReadSettings
   readonly #decoders: ReadonlyMap<string, Decoder>
   readonly #signal: AbortSignal | undefined
@@ -87,7 +88,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Use {@link Client.read} instead. */
   constructor(
     connection: Connection,
-    metadata: MetadataCache,
+    metadata: MetadataCache | undefined,
     settings: ReadSettings,
     decoders: ReadonlyMap<string, Decoder>,
     o: {
@@ -346,8 +347,16 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   async #epochsOf(topic: string, allowStale: boolean): Promise<readonly PartitionEpoch[]> {
     const { asOf } = this.#settings
     // Waiting for a broker has no deadline.
-    const o = { signal: this.#stop.signal, timeoutMs: timerMsMax, allowStale }
-    const epochs = await this.#metadata.load(topic, o)
+    const o = { signal: this.#stop.signal, timeoutMs: timerMsMax }
+    // This bypasses the cache, because a reader must notice a deleted topic.
+    const response = await this.#connection.call(
+      'describeTopic',
+      { topic, allowStale, brief: true },
+      o,
+    )
+    const partitions = partitionCount(response)
+    this.#metadata?.observePartitions(topic, partitions)
+    const epochs = epochsOf(response) ?? [{ partitions, lsn: 0, ends: [] }]
     return asOf === undefined ? epochs : epochsAt(epochs, asOf)
   }
 

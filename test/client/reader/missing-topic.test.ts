@@ -2,7 +2,7 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
-import { MetadataCache } from '../../../client/connection/metadata-cache.ts'
+import { Connection } from '../../../client/connection/connection.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
@@ -173,17 +173,18 @@ it('reads a topic that is created while the metadata of another one is still loa
   const one = await client()
   await one.admin().createTopic('slow')
   const reported = waitedFor(one)
-  const { load } = MetadataCache.prototype as { load: MetadataCache['load'] }
+  const { call } = Connection.prototype as { call: Connection['call'] }
   let isFound = false
-  const spy = vi.spyOn(MetadataCache.prototype, 'load').mockImplementation(async function (
-    this: MetadataCache,
-    topic,
+  const spy = vi.spyOn(Connection.prototype, 'call').mockImplementation(async function (
+    this: Connection,
+    op,
+    fields,
     o,
   ) {
-    if (topic === 'slow') await until(() => isFound)
-    const epochs = await load.call(this, topic, o)
+    if (fields?.['topic'] === 'slow') await until(() => isFound)
+    const response = await call.call(this, op, fields, o)
     isFound = true
-    return epochs
+    return response
   })
   onTestFinished(() => spy.mockRestore())
   const first = one.read(['slow', 'later'])[Symbol.asyncIterator]().next()
