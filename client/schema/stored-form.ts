@@ -8,9 +8,10 @@
 // The schema is opaque, so each candidate is verified by validating it.
 
 import { classTag } from '../base/values.ts'
+import { isNearNow } from './current-time.ts'
 import { findDifferences } from './differences.ts'
 import { stringifyJson, toJson } from './json-values.ts'
-import { childAt, isPlainObject, type Path, replaceAt, valueAt } from './paths.ts'
+import { childAt, formatPath, isPlainObject, type Path, replaceAt, valueAt } from './paths.ts'
 import type { SchemaIssue, Validation } from './standard-schema.ts'
 
 /** A value before and after validation. */
@@ -56,7 +57,9 @@ export function findStoredForm(value: Validated): StoredForm {
       if (stringifyJson(repaired) === form.text) break
       form = verify(value, repaired)
     }
-    if (form.issues.length === 0) return withoutStrippedKeys(value, form)
+    if (form.issues.length > 0) continue
+    const issues = findUnstoredTimes(value, form)
+    return issues.length > 0 ? { ...form, issues } : withoutStrippedKeys(value, form)
   }
   return best as StoredForm
 }
@@ -91,7 +94,17 @@ export function findExtraKeys(a: unknown, b: unknown): ReadonlyMap<string, reado
 function verify({ output, validate }: Validated, json: unknown): StoredForm {
   const text = stringifyJson(json)
   const read = validate(JSON.parse(text))
-  if (read.issues) return { json, text, issues: read.issues }
+  if (read.issues) {
+    const issues = read.issues.map(issue => {
+      const { path } = issue
+      const written = valueAt(output, path)
+      const isLost = written !== undefined && valueAt(json, path) === undefined
+      return isLost
+        ? { path, message: `${describe(written)} cannot be represented in JSON` }
+        : issue
+    })
+    return { json, text, issues }
+  }
   const { value } = read
   const issues = findDifferences(output, value).map(path => {
     const [written, found] = [describe(valueAt(output, path)), describe(valueAt(value, path))]
@@ -131,6 +144,21 @@ function inputWithDefaults({ input, output }: Validated, path: Path): unknown {
   const validated = valueAt(output, path)
   const added = [...findExtraKeys(validated, json).values()].flat()
   return replaceAt(json, added, at => toJson(valueAt(validated, at)))
+}
+
+/** Finds defaults from a slow clock that could not be stored. They pass a verification, but change in later reads. */
+function findUnstoredTimes(value: Validated, { json }: StoredForm): readonly SchemaIssue[] {
+  const missing = [...findExtraKeys(value.output, json).values()].flat()
+  const times = missing.filter(path => isNearNow(valueAt(value.output, path)))
+  if (times.length === 0) return []
+  // The schema checks the key of a default, but not that of a value which it derives from other fields.
+  const { issues } = verify(
+    value,
+    replaceAt(json, times, () => probeValue),
+  )
+  const checked = new Set(issues.map(({ path }) => formatPath(path)))
+  const message = 'its default is the current time, which would change on each read; pass the value'
+  return times.filter(path => checked.has(formatPath(path))).map(path => ({ path, message }))
 }
 
 /** Removes the keys that the schema ignores. They can be secrets that the application expects it to strip. */

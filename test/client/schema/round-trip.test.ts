@@ -68,6 +68,12 @@ describe('a value reads back equal to the validated one', () => {
       /"id":"/,
     ],
     ['a fallback that hides a rejection', z.string().transform(Number).catch(-1), '7', '"7"'],
+    [
+      'the time under another key',
+      z.strictObject({ ms: z.number() }).transform(({ ms }) => ({ at: new Date(ms) })),
+      { ms: Date.now() },
+      /"ms":\d+/,
+    ],
     ['a coerced date', z.coerce.date(), new Date(0), '"1970-01-01T00:00:00.000Z"'],
     ['a date from a number', z.number().transform(ms => new Date(ms)), 5, '5'],
     ['a coerced bigint', z.coerce.bigint(), 2n ** 70n, '"1180591620717411303424"'],
@@ -152,6 +158,14 @@ describe('a write fails and names the field', () => {
     ['a date as a default', z.date().default(() => new Date()), undefined],
     ['a date that the schema does not restore', z.unknown(), new Date(0)],
     ['the time from a transform', z.string().transform(() => Date.now()), 'x'],
+    [
+      'the time in seconds as a default before a transform',
+      z
+        .number()
+        .default(() => Math.floor(Date.now() / 1000))
+        .transform(s => new Date(s * 1000)),
+      undefined,
+    ],
     ['a random transform', z.string().transform(() => randomUUID()), 'x'],
     ['a bigint', z.bigint(), 1n],
     ['a Map', z.map(z.string(), z.number()), new Map([['a', 1]])],
