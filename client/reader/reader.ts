@@ -16,12 +16,13 @@ import type { Offset, Position, TopicPartition } from '../base/positions.ts'
 import type { Connection } from '../connection/connection.ts'
 import { epochOf, epochsAt, limitIn } from '../connection/epochs.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
+import { epochsOf, partitionCount } from '../connection/validate-response.ts'
 import type { Tracing } from '../tracing/tracing.ts'
 import { type WindowBounds, windowShare } from './adaptive-window.ts'
 import { type BatchOptions, batchOptions, resolveMaxRecords } from './batch-options.ts'
 import type { Decoder } from './decoder.ts'
 import { type Decoded, decodeBytesMax, decodeDelivery } from './delivery-decoder.ts'
-import { reportMissingTopic } from './missing-topic.ts'
+import { reportMissingTopic, warnAfterMs } from './missing-topic.ts'
 import { type Delivery, PartitionFeed } from './partition-feed.ts'
 import { type ReadSettings, startOfPartition } from './read-options.ts'
 import { ReadPositions } from './read-positions.ts'
@@ -51,7 +52,7 @@ interface WholeTopic {
  */
 export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   readonly #connection: Connection
-  readonly #metadata: MetadataCache
+  readonly #metadata: MetadataCache | undefined
   readonly #settings: ReadSettings
   readonly #decoders: ReadonlyMap<string, Decoder>
   readonly #signal: AbortSignal | undefined
@@ -87,7 +88,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Use {@link Client.read} instead. */
   constructor(
     connection: Connection,
-    metadata: MetadataCache,
+    metadata: MetadataCache | undefined,
     settings: ReadSettings,
     decoders: ReadonlyMap<string, Decoder>,
     o: {
@@ -306,7 +307,13 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   /** Waits until the topic exists, then reads it from the beginning, since all its records are new. */
   async #waitFor(name: string, error: LogloomError): Promise<void> {
     const { clock, backoff } = this.#connection
-    reportMissingTopic(this.#connection, name, error)
+    const endStatus = reportMissingTopic(
+      this.#connection,
+      name,
+      error,
+      this.#stop.signal,
+      warnAfterMs,
+    )
     let epochs: readonly PartitionEpoch[] | undefined
     for (let attempt = 0; epochs === undefined; attempt++) {
       await sleep(clock, fullJitterMs(attempt, backoff, clock), this.#stop.signal)
@@ -316,6 +323,7 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
         throw cause
       })
     }
+    endStatus()
     // The other topics may still be loading, and their feeds would replace this one's.
     await this.#starting
     if (this.#closed) return
@@ -339,8 +347,16 @@ export class Reader<V, K = string> implements AsyncIterable<ReadRecord<V, K>> {
   async #epochsOf(topic: string, allowStale: boolean): Promise<readonly PartitionEpoch[]> {
     const { asOf } = this.#settings
     // Waiting for a broker has no deadline.
-    const o = { signal: this.#stop.signal, timeoutMs: timerMsMax, allowStale }
-    const epochs = await this.#metadata.load(topic, o)
+    const o = { signal: this.#stop.signal, timeoutMs: timerMsMax }
+    // This bypasses the cache, because a reader must notice a deleted topic.
+    const response = await this.#connection.call(
+      'describeTopic',
+      { topic, allowStale, brief: true },
+      o,
+    )
+    const partitions = partitionCount(response)
+    this.#metadata?.observePartitions(topic, partitions)
+    const epochs = epochsOf(response) ?? [{ partitions, lsn: 0, ends: [] }]
     return asOf === undefined ? epochs : epochsAt(epochs, asOf)
   }
 

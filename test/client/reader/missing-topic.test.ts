@@ -2,7 +2,7 @@
 
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { systemClock } from '../../../client/base/clock.ts'
-import { MetadataCache } from '../../../client/connection/metadata-cache.ts'
+import { Connection } from '../../../client/connection/connection.ts'
 import { type Client, connect } from '../../../client/index.ts'
 import { until } from '../../until.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
@@ -53,7 +53,34 @@ function endsWithClient(error: { readonly code: string }): void {
   if (error.code !== 'CONNECTION_CLOSED') throw error
 }
 
+it('the status is open again once the last waiting reader is closed', async () => {
+  const one = await client()
+  const statuses = one.status()
+  await statuses.next()
+  const readers = [one.read('a'), one.read('b')]
+  for (const reader of readers) {
+    void reader.batches().next()
+    await statuses.next()
+  }
+  await readers[1]?.close()
+  expect((await statuses.next()).value).toMatchObject({ type: 'waiting', topic: 'a' })
+  await readers[0]?.close()
+  expect((await statuses.next()).value).toMatchObject({ type: 'open' })
+})
+
 describe.each(Object.entries(ways))('a %s', (_, run) => {
+  it('ends the waiting status when the topic is created', async () => {
+    const one = await client()
+    const statuses = one.status()
+    await statuses.next()
+    const running = run(one, ['later'], []).catch(endsWithClient)
+    expect((await statuses.next()).value).toMatchObject({ type: 'waiting' })
+    await one.admin().createTopic('later')
+    expect((await statuses.next()).value).toMatchObject({ type: 'open' })
+    await one.close()
+    await running
+  })
+
   it('waits for a missing topic, reports it, and misses none of its records', async () => {
     const one = await client()
     await one.admin().createTopic('there')
@@ -146,17 +173,18 @@ it('reads a topic that is created while the metadata of another one is still loa
   const one = await client()
   await one.admin().createTopic('slow')
   const reported = waitedFor(one)
-  const { load } = MetadataCache.prototype as { load: MetadataCache['load'] }
+  const { call } = Connection.prototype as { call: Connection['call'] }
   let isFound = false
-  const spy = vi.spyOn(MetadataCache.prototype, 'load').mockImplementation(async function (
-    this: MetadataCache,
-    topic,
+  const spy = vi.spyOn(Connection.prototype, 'call').mockImplementation(async function (
+    this: Connection,
+    op,
+    fields,
     o,
   ) {
-    if (topic === 'slow') await until(() => isFound)
-    const epochs = await load.call(this, topic, o)
+    if (fields?.['topic'] === 'slow') await until(() => isFound)
+    const response = await call.call(this, op, fields, o)
     isFound = true
-    return epochs
+    return response
   })
   onTestFinished(() => spy.mockRestore())
   const first = one.read(['slow', 'later'])[Symbol.asyncIterator]().next()
