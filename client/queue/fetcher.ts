@@ -150,7 +150,7 @@ export class Fetcher {
     const link = await connection.waitForLink({ signal })
     const sentMs = clock.nowMs()
     const maxRecords = Math.min(this.#capacity(), recordsPerFetchMax)
-    if (maxRecords < 1) return
+    if (maxRecords < 1 || signal.aborted) return
     const polling = this.#pollingFields(sentMs)
     const fields = {
       group,

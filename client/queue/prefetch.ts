@@ -7,7 +7,7 @@ const horizonRoundTrips = 3
 /** Records that wait for this many horizons are released. */
 const waitHorizons = 5
 /** The limit per finished handler, so that one fast handler does not fill the buffer. */
-const recordsPerSample = 8
+const recordsPerSample = 32
 
 export class Prefetch {
   readonly #concurrency: number

@@ -305,6 +305,34 @@ tests:
             exp_annotations:
               summary: 'queue q dropped 10 records without a dead letter'
               runbook_url: docs/metrics.md#logloomqueuegivesup
+  - interval: 1m
+    input_series:
+      - series: 'logloom_share_group_dead_lettered_total{instance="a:1",group="q"}'
+        values: '0+1x20'
+    alert_rule_test:
+      - alertname: LogloomQueueDeadLetters
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'q'
+            exp_annotations:
+              summary: 'queue q dead-lettered 10 records'
+              runbook_url: docs/metrics.md#logloomqueuedeadletters
+  - interval: 1m
+    input_series:
+      - series: 'logloom_share_group_expired_total{instance="a:1",group="q"}'
+        values: '0+1x20'
+    alert_rule_test:
+      - alertname: LogloomQueueRecordsExpired
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              group: 'q'
+            exp_annotations:
+              summary: 'retention removed 10 unfinished records of queue q'
+              runbook_url: docs/metrics.md#logloomqueuerecordsexpired
   # A stopped broker is recognized in a job of any name, and other programs in that job are ignored.
   - interval: 1m
     input_series:
@@ -482,5 +510,11 @@ tests:
         eval_time: 25m
         exp_alerts: []
       - alertname: LogloomQueueGivesUp
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomQueueDeadLetters
+        eval_time: 25m
+        exp_alerts: []
+      - alertname: LogloomQueueRecordsExpired
         eval_time: 25m
         exp_alerts: []

@@ -198,3 +198,19 @@ groups:
         annotations:
           summary: 'queue {{ $labels.group }} dropped {{ $value }} records without a dead letter'
           runbook_url: docs/metrics.md#logloomqueuegivesup
+      - alert: LogloomQueueDeadLetters
+        expr: 'sum by (job, group) ((logloom_share_group_dead_lettered_total unless logloom_share_group_dead_lettered_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_dead_lettered_total[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'queue {{ $labels.group }} dead-lettered {{ $value }} records'
+          runbook_url: docs/metrics.md#logloomqueuedeadletters
+      - alert: LogloomQueueRecordsExpired
+        expr: 'sum by (job, group) ((logloom_share_group_expired_total unless logloom_share_group_expired_total offset 10m) and on (job, instance) logloom_transactions_open offset 10m or increase(logloom_share_group_expired_total[10m])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'retention removed {{ $value }} unfinished records of queue {{ $labels.group }}'
+          runbook_url: docs/metrics.md#logloomqueuerecordsexpired

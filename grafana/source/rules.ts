@@ -32,10 +32,14 @@ const restarts = onlyBrokers(
   'changes(process_start_time_seconds[10m])',
   `present_over_time(${openSegmentIndex}[10m])`,
 )
-const dropped = 'logloom_share_group_archived_total'
 const disk =
   '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}' +
   '{{ else }}the data disk on {{ $labels.instance }}{{ end }}'
+
+/** The increase of a queue's counter in 10 minutes, including its first sample. */
+function queueIncrease(counter: string): string {
+  return `sum by (job, group) (${newSeries(counter, '10m', stateReporter)} or increase(${counter}[10m]))`
+}
 
 /** Applies `of` to the free space of each directory. Older brokers report only their data directory. */
 function perDisk(of: (freeBytes: string) => string): string {
@@ -257,11 +261,27 @@ export const alerts: readonly Alert[] = [
   },
   {
     name: 'LogloomQueueGivesUp',
-    value: `sum by (job, group) (${newSeries(dropped, '10m', stateReporter)} or increase(${dropped}[10m]))`,
+    value: queueIncrease('logloom_share_group_archived_total'),
     condition: '> 0',
     for: '0m',
     severity: 'warning',
     summary: 'queue {{ $labels.group }} dropped {{ $value }} records without a dead letter',
+  },
+  {
+    name: 'LogloomQueueDeadLetters',
+    value: queueIncrease('logloom_share_group_dead_lettered_total'),
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'queue {{ $labels.group }} dead-lettered {{ $value }} records',
+  },
+  {
+    name: 'LogloomQueueRecordsExpired',
+    value: queueIncrease('logloom_share_group_expired_total'),
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'retention removed {{ $value }} unfinished records of queue {{ $labels.group }}',
   },
 ]
 

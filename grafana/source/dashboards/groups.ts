@@ -132,15 +132,23 @@ export const groups = baseDashboard(
     graph('Deliveries', 'All deliveries, and redeliveries.', 'ops', {
       '{{group}}': stateRate('logloom_share_group_delivered_total'),
       '{{group}} redelivered': stateRate('logloom_share_group_redelivered_total'),
-    })
-      .noValue(noQueues)
-      .span(12),
+    }).noValue(noQueues),
   )
   .withPanel(
     graph('Completed records', 'Acknowledged, or dropped without a dead letter.', 'ops', {
       '{{group}} acknowledged': stateRate('logloom_share_group_acknowledged_total'),
       '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
-    })
-      .noValue(noQueues)
-      .span(12),
+    }).noValue(noQueues),
+  )
+  .withPanel(
+    graph(
+      'Failed records',
+      'Dead-lettered, dropped, or removed by retention before they were finished.',
+      'ops',
+      {
+        '{{group}} dead letters': stateRate('logloom_share_group_dead_lettered_total'),
+        '{{group}} dropped': stateRate('logloom_share_group_archived_total'),
+        '{{group}} expired': stateRate('logloom_share_group_expired_total'),
+      },
+    ).noValue(noQueues),
   )

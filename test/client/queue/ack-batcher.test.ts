@@ -38,7 +38,13 @@ async function setUp(options: Partial<QueueOptions> = {}) {
     spy.mockRestore()
     await client.close({ timeoutMs: 0 })
   })
-  const queue = client.queue({ group: 'g', topics: 't', autoOffsetReset: 'earliest', ...options })
+  const queue = client.queue({
+    group: 'g',
+    topics: 't',
+    autoOffsetReset: 'earliest',
+    ...options,
+    maxRecords: 100,
+  })
   const jobs = queue[Symbol.asyncIterator]()
   const take = async () => (await jobs.next()).value as QueueRecord<string>
   /** Checks that `acked` is sent only when the linger ends. */

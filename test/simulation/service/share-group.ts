@@ -1,6 +1,7 @@
 // Workers of a queue, which accept, release, renew and abandon records. Each record must be accepted exactly once, and
 // never be delivered afterwards.
 
+import { isolations } from '../../../broker/state/share/commands.ts'
 import { check, checkFields } from './checks.ts'
 import { formats } from './readers.ts'
 import { nameOf, type RecordModel } from './record-model.ts'
@@ -20,6 +21,8 @@ export class ShareGroup {
   private readonly model: RecordModel
   private readonly topic: string
   private readonly accepted = new Set<string>()
+  /** Those of the accepted records that were acknowledged as dead letters. */
+  private readonly deadLetters: Location[] = []
 
   /** `topic` is the model's only one. */
   constructor(cluster: ServiceCluster, model: RecordModel, topic: string) {
@@ -51,7 +54,9 @@ export class ShareGroup {
     const client = new ServiceClient(cluster)
     const partitions = model.partitions.map(each => {
       const end = model.of(each).length
-      return { ...each, startOffset: end, acknowledged: end, held: 0, lag: 0, archived: 0 }
+      const deadLettered = this.deadLetters.filter(record => nameOf(record) === nameOf(each)).length
+      const counters = { acknowledged: end - deadLettered, deadLettered, archived: 0, expired: 0 }
+      return { ...each, startOffset: end, held: 0, lag: 0, ...counters }
     })
     checkFields('describeGroup', await client.read('describeGroup', { group }), {
       members: [],
@@ -77,7 +82,8 @@ export class ShareGroup {
     const finished = new Set(this.accepted)
     const maxRecords = 1 + rng.int(30)
     const options = { maxRecords, maxWaitMs: 100, recordLockDurationMs, format: rng.pick(formats) }
-    const response = await client.write('shareFetch', { group, memberId, ...options })
+    const isolation = isolations[maxRecords % (isolations.length + 1)]
+    const response = await client.write('shareFetch', { group, memberId, ...options, isolation })
     const records = response.records.flatMap(({ acquired, items, ...partition }) =>
       acquired.flatMap(([offset, count]) => {
         this.model.checkRead('shareFetch', partition, offset, offset + count, items)
@@ -88,6 +94,9 @@ export class ShareGroup {
       records.length <= maxRecords,
       `got ${records.length} records with maxRecords ${maxRecords}`,
     )
+    if ('suspect' in response) {
+      check(isolation === 'takeSuspect' && records.length <= 1, 'a suspect was not delivered alone')
+    }
     for (const key of records.map(keyOf))
       check(!finished.has(key), `the accepted ${key} was redelivered`)
     return records
@@ -116,9 +125,14 @@ export class ShareGroup {
     )
     if (action === 'leave') await client.write('leaveShareGroup', { group, memberId })
     else if (action === 'publish') {
-      const fields = { batches: [], ack: ack('accept') }
-      if (await client.tryCommand('publish', fields, ['INVALID_RECORD_STATE'])) this.accept(records)
-    } else if (action !== 'abandon') {
+      const isDeadLetter = records.length % 3 === 0
+      const fields = { batches: [], ack: ack(isDeadLetter ? 'deadLettered' : 'accept') }
+      if (!(await client.tryCommand('publish', fields, ['INVALID_RECORD_STATE']))) return
+      this.accept(records)
+      if (isDeadLetter) this.deadLetters.push(...records)
+    } else if (action === 'abandon') {
+      await client.command('shareAcknowledge', ack(records.length === 1 ? 'startAlone' : 'start'))
+    } else {
       const { refused } = await client.command('shareAcknowledge', ack(action))
       const expired = new Set(refused.flatMap(expand).map(keyOf))
       if (action === 'accept') this.accept(records.filter(record => !expired.has(keyOf(record))))
