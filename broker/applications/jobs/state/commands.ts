@@ -34,7 +34,7 @@ export type JobAction =
     }
   /** @returns true if the job was scheduled or waiting, and will not run */
   | (ById & { readonly type: 'cancel' })
-  /** @returns false if the job is cancelled */
+  /** @returns false if the job is cancelled, or another worker has finished it */
   | (ByRecord & { readonly type: 'start' })
   | (ByRecord & { readonly type: 'progress'; readonly progress: string })
   | (ByRecord & { readonly type: 'complete'; readonly result?: string; readonly error?: string })

@@ -78,8 +78,7 @@ export class Lifecycle {
         case 'cancel':
           return this.cancel(action, time)
         case 'start':
-          if (this.isCancelled(action.topicId, action.position)) return false
-          return this.update(action, row => ({ ...row, isStarted: true }))
+          return this.start(action)
         case 'progress':
           return this.update(action, row => ({ ...row, progress: action.progress }))
         default:
@@ -192,6 +191,15 @@ export class Lifecycle {
     return true
   }
 
+  /** A worker may have lost its lock, and the next one may have acknowledged the record and its cancellation. */
+  private start(action: Of<'start'>): boolean {
+    const { topicId, id, position } = action
+    if (this.isCancelled(topicId, position)) return false
+    const isGone = this.recordState(topicId, position) === 'gone'
+    if (isGone && !belongsTo(this.row(topicId, id), position)) return false
+    return this.update(action, row => ({ ...row, isStarted: true }))
+  }
+
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
     if (this.isCancelled(topicId, position))
@@ -216,7 +224,7 @@ export class Lifecycle {
     change: (row: JobRow) => JobRow,
   ): true {
     const row = this.row(topicId, id)
-    if (row?.position?.partition === position.partition && row.position.offset === position.offset)
+    if (row !== undefined && belongsTo(row, position))
       this.store.set(topicId, idKey(id), change(row))
     return true
   }
@@ -243,6 +251,10 @@ export class Lifecycle {
     const row: JobRow = { state: 'queued', keepMs, position, expiresAt }
     this.store.set(topicId, idKey(id), row)
   }
+}
+
+function belongsTo(row: JobRow | undefined, { partition, offset }: Position): boolean {
+  return row?.position?.partition === partition && row.position.offset === offset
 }
 
 function finished({ keepMs, progress }: JobRow, state: JobRow['state'], time: number): JobRow {

@@ -1,0 +1,33 @@
+// Requests of jobs that the SDK does not send, or sends only in a race.
+
+import { expect, it } from 'vitest'
+import { type Frame, RawClient } from '../../gateway/raw-client.ts'
+import { useSnapshotFixture } from '../../snapshot/fixture.ts'
+
+const fixture = useSnapshotFixture()
+const topic = 'work'
+const group = 'work.workers'
+const value = Buffer.from('v')
+
+async function start() {
+  const running = await fixture.broker({ loglet: 'memory' })
+  const client = await RawClient.connect(running.url)
+  fixture.open.push(client)
+  const { topicId } = await client.call('openJobs', { topic, worker: true })
+  const commit = async (action: Frame, more: Frame = {}): Promise<unknown> =>
+    (await client.call('commitJobs', { jobs: [{ topic, ...action }], ...more }))['jobs']
+  return { running, client, commit, topicId: topicId as number }
+}
+
+it('does not start a cancelled job for a worker that has lost it to another', async () => {
+  const { client, commit } = await start()
+  const record = { topic, partition: 0, offset: 0 }
+  await commit({ type: 'add', id: 'a', value })
+  await client.call('openShareGroup', { group, topics: [topic], autoOffsetReset: 'earliest' })
+  await client.call('shareFetch', { group, memberId: 'slow', recordLockDurationMs: 1 })
+  expect(await commit({ type: 'cancel', id: 'a' })).toEqual([true])
+  await client.call('shareFetch', { group, memberId: 'fast', maxWaitMs: 30_000 })
+  const ack = { group, memberId: 'fast', records: [{ ...record, type: 'accept' }] }
+  await commit({ type: 'complete', id: 'a', ...record }, { ack })
+  expect(await commit({ type: 'start', id: 'a', ...record })).toEqual([false])
+})
