@@ -50,6 +50,14 @@ export function parseRepeat(frame: Frame): JobRepeat {
 /** Like {@link nextRun}, for a client's input. @throws INVALID_REQUEST */
 export function firstRun(repeat: JobRepeat, now: number): number {
   if ('everyMs' in repeat) return now + repeat.everyMs
+  const first = checkedNextRun(repeat, now)
+  if (first !== undefined && first - now <= jobLimits.jobDelayMsMax) return first
+  throw invalidCron(repeat.cron, 'it matches no date in the next hundred years')
+}
+
+/** {@link nextRun} for an expression and a time zone that may be invalid. @throws INVALID_REQUEST */
+export function checkedNextRun(repeat: JobRepeat, after: number): number | undefined {
+  if ('everyMs' in repeat) return nextRun(repeat, after)
   const { cron, timeZone = 'UTC' } = repeat
   try {
     new Intl.DateTimeFormat('en', { timeZone }).resolvedOptions()
@@ -62,14 +70,11 @@ export function firstRun(repeat: JobRepeat, now: number): number {
       "use an IANA name, such as 'Europe/Berlin'",
     )
   }
-  let first: number | undefined
   try {
-    first = nextRun(repeat, now)
+    return nextRun(repeat, after)
   } catch (error) {
     throw invalidCron(cron, (error as Error).message.replace('CronPattern: ', ''))
   }
-  if (first !== undefined && first - now <= jobLimits.jobDelayMsMax) return first
-  throw invalidCron(cron, 'it matches no date in the next hundred years')
 }
 
 function invalidCron(cron: string, reason: string): LogloomError {

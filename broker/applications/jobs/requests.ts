@@ -39,7 +39,7 @@ export type RequestedAction =
   | (HeldJob & { readonly type: 'fail'; readonly error: string })
 
 const keepMsDefault = 86_400_000
-const errorLengthMax = 1024
+export const errorLengthMax = 1024
 const headersMax = 64
 /** The year 8900. A delay added to it still fits into a key. */
 export const timeMax = 2 ** 47 + 2 ** 46
@@ -153,7 +153,8 @@ function parseHeldJob(row: Frame): HeldJob {
   return { topic: str(row, 'topic'), id: parseId(row), position: parsePosition(row) }
 }
 
-function boundedText(frame: Frame, field: string, limit: keyof typeof jobLimits): string {
+/** @throws INVALID_REQUEST, LIMIT_EXCEEDED */
+export function boundedText(frame: Frame, field: string, limit: keyof typeof jobLimits): string {
   const text = str(frame, field)
   checkJobLimit(Buffer.byteLength(text), `bytes in a job's ${field}`, limit)
   return text

@@ -1,15 +1,26 @@
 // Restores one page of a topic's rows (state/snapshot.ts). An archive is not trusted, so each row is parsed and encoded
 // again.
 
+import { mapSliced } from '../../../wire/async/time-slice.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { array, bool, optMap, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import { type Frame, packFrame, unpackFrame } from '../../../wire/frames/frame.ts'
+import type { jobLimits } from '../../../wire/jobs.ts'
 import { mechanisms } from '../../security/principal.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { proposeOrThrow } from '../../service/propose.ts'
 import { commandOf } from '../../state/application.ts'
-import { parseRepeat } from './repeat.ts'
-import { invalid, optDuration, parseId, parsePosition, parseRecord, timeMax } from './requests.ts'
+import { checkedNextRun, parseRepeat } from './repeat.ts'
+import {
+  boundedText,
+  errorLengthMax,
+  invalid,
+  optDuration,
+  parseId,
+  parsePosition,
+  parseRecord,
+  timeMax,
+} from './requests.ts'
 import { jobState } from './state/machine.ts'
 import {
   cancellationKey,
@@ -25,10 +36,11 @@ import { pageRowsMax } from './state/snapshot.ts'
 export async function restorePage(context: GatewayContext, page: Frame): Promise<void> {
   const items = array(page, 'items')
   if (items.length > pageRowsMax) throw invalid('items', `a page has at most ${pageRowsMax} rows`)
-  const rows = items.map(item => {
+  // A cron expression takes milliseconds to check.
+  const rows = await mapSliced(items, item => {
     const [key, value] = Array.isArray(item) ? (item as readonly unknown[]) : []
     if (!(key instanceof Uint8Array && value instanceof Uint8Array)) throw malformed()
-    const [expectedKey, row] = parseRow(Buffer.from(key), unpackFrame(value))
+    const [expectedKey, row] = parseRow(Buffer.from(key), unpackRow(value))
     if (!expectedKey.equals(key)) throw malformed()
     return [key, packFrame(withoutUndefined(row))]
   })
@@ -37,6 +49,15 @@ export async function restorePage(context: GatewayContext, page: Frame): Promise
     context,
     commandOf(jobState, command, { rows: 2 * rows.length, isBulk: true }),
   )
+}
+
+/** BAD_FRAME would say that the request itself cannot be decoded. */
+function unpackRow(value: Uint8Array): Frame {
+  try {
+    return unpackFrame(value)
+  } catch (error) {
+    throw (error as LogloomError).code === 'BAD_FRAME' ? malformed() : error
+  }
 }
 
 /** @returns the row, and the key that it must have */
@@ -57,9 +78,11 @@ function parseRow(key: Buffer, row: Frame): readonly [Buffer, Frame] {
 function parseSchedule(row: Frame): Frame {
   const [repeat, owner] = [optMap(row, 'repeat'), optMap(row, 'owner')]
   if ((repeat === undefined) !== (owner === undefined)) throw malformed()
+  // The scheduler would fail at this row, and deliver none of the topic's jobs after it.
+  if (repeat !== undefined) checkedNextRun(parseRepeat(repeat), 0)
   return {
     ...parseRecord(row),
-    id: optStr(row, 'id') === undefined ? undefined : parseId(row),
+    id: (repeat ?? optStr(row, 'id')) === undefined ? undefined : parseId(row),
     repeat: repeat && parseRepeat(repeat),
     startAt: optTime(row, 'startAt'),
     owner: owner && {
@@ -81,9 +104,9 @@ function parseJobRow(row: Frame): Frame {
     failedOffset: optUint(row, 'failedOffset'),
     finishedAt: optTime(row, 'finishedAt'),
     expiresAt: optTime(row, 'expiresAt'),
-    progress: optStr(row, 'progress'),
-    result: optStr(row, 'result'),
-    error: optStr(row, 'error'),
+    progress: optText(row, 'progress', 'jobProgressBytesMax'),
+    result: optText(row, 'result', 'jobResultBytesMax'),
+    error: optStr(row, 'error')?.slice(0, errorLengthMax),
   }
 }
 
@@ -96,6 +119,10 @@ function optTime(row: Frame, field: string): number | undefined {
   const time = optUint(row, field)
   if (time !== undefined && time > timeMax) throw malformed()
   return time
+}
+
+function optText(row: Frame, field: string, limit: keyof typeof jobLimits): string | undefined {
+  return optStr(row, field) === undefined ? undefined : boundedText(row, field, limit)
 }
 
 function oneOf(values: readonly unknown[], value: unknown): unknown {

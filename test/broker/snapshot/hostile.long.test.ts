@@ -57,6 +57,13 @@ function withPart(type: Part[0], payload: Uint8Array): Part[] {
   return goodParts().map((part): Part => (part[0] === type ? [type, payload] : part))
 }
 
+/** The valid archive with a page of a topic's state. hostile-jobs.test.ts has pages with invalid rows. */
+const withTopicState = (page: Record<string, unknown>): Part[] =>
+  goodParts().toSpliced(-1, 0, [
+    'topicState',
+    packFrame({ application: 'jobs', items: [], ...page }),
+  ])
+
 const named = (name: string): Uint8Array => packPage([topicRow({ ...topic, topic: name })])
 const row = topicRow(topic) as Record<string, unknown>
 const topics = (change: Record<string, unknown>): Part[] =>
@@ -200,6 +207,9 @@ const hostile: Readonly<Record<string, () => Part[] | Promise<Part[]>>> = {
       ]),
     )
   },
+  'the state of a missing topic': () => withTopicState({ index: 1 }),
+  'the state of a topic without an index': () => withTopicState({ index: -1 }),
+  'the state of a topic without items': () => withTopicState({ index: 0, items: 7 }),
   'a batch that claims gigabytes': async () =>
     withPart('batches', batchesOf(0, 0, [[0, 1, 1500, await bomb()]])),
   'an item that ends early': () =>

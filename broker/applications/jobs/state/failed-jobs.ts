@@ -32,6 +32,15 @@ export function resolve(store: JobStore, topicId: number, offset: number): void 
   store.set(topicId, resolvedKey(from), { from, to: after?.to ?? offset + 1 })
 }
 
+/** Whether the range overlaps or touches a stored one. Such ranges would have been merged. */
+export function touchesResolved(
+  store: JobStore,
+  topicId: number,
+  { from, to }: ResolvedRange,
+): boolean {
+  return rangesUpTo(store, topicId, to, 1).some(range => range.to >= from)
+}
+
 /** The ranges that start at or before `offset`, the last one first. */
 function rangesUpTo(
   store: JobStore,

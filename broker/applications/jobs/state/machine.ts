@@ -3,6 +3,7 @@
 //
 // Apply cannot build records, so a command that adds one is the action of a publish, which brings the batch.
 
+import type { Frame } from '../../../../wire/frames/frame.ts'
 import type {
   ApplicationHost,
   ApplicationMachine,
@@ -23,10 +24,10 @@ import { jobsLevel } from '../../../state/feature-level.ts'
 import { isHidden, type TopicState } from '../../../state/topics/topics.ts'
 import { unpackTrusted } from '../../../state/trusted-frame.ts'
 import type { JobCommand, JobPublishCommand } from './commands.ts'
-import { nextUnresolved, resolve } from './failed-jobs.ts'
+import { nextUnresolved, resolve, touchesResolved } from './failed-jobs.ts'
 import { JobStore } from './job-store.ts'
 import { Lifecycle } from './lifecycle.ts'
-import { dueKey } from './rows.ts'
+import { dueKey, type ResolvedRange, sections } from './rows.ts'
 import { snapshotOf } from './snapshot.ts'
 import { checkJobTopicChange, oldestUnfinished } from './topic-rules.ts'
 
@@ -82,8 +83,7 @@ export class JobMachine implements ApplicationMachine {
       const more = this.lifecycle.expire(topicId, time, expiredRowsMax) === expiredRowsMax
       outcome = { ok: true, result: { more } }
     } else if (topic !== undefined && isHidden(topic))
-      for (const [key, value] of command.rows)
-        this.store.set(topicId, Buffer.from(key), unpackTrusted(value))
+      for (const [key, value] of command.rows) this.restore(topicId, key, unpackTrusted(value))
     this.store.flush()
     return outcome
   }
@@ -111,6 +111,13 @@ export class JobMachine implements ApplicationMachine {
 
   snapshot(): ApplicationSnapshot | undefined {
     return this.store.bytes === 0 ? undefined : snapshotOf(this.store)
+  }
+
+  /** Skips a range that was resent, or that would break the invariant of failed-jobs.ts. */
+  private restore(topicId: number, key: Uint8Array, row: Frame): void {
+    if (key[0] === sections.resolved && touchesResolved(this.store, topicId, row as ResolvedRange))
+      return
+    this.store.set(topicId, Buffer.from(key), row)
   }
 
   private change({ actions }: Of<'changeJobs'>, time: number): PreparedAction {
