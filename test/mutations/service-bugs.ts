@@ -68,6 +68,27 @@ export const serviceBugs: readonly PlantedBug[] = [
     scenario: 'snapshots',
   },
   {
+    name: 'jobs: a failed job can be retried twice',
+    file: 'broker/applications/jobs/state/machine.ts',
+    find: `nextUnresolved(this.store, failedTopicId, offset) !== offset`,
+    replace: `offset < 0`,
+    scenario: 'jobs',
+  },
+  {
+    name: 'jobs: retention does not wait for the first worker',
+    file: 'broker/applications/jobs/state/topic-rules.ts',
+    find: `?.topics.has(topic.id) !== true) return 0`,
+    replace: `?.topics.has(topic.id) !== true) return Infinity`,
+    scenario: 'jobs',
+  },
+  {
+    name: 'jobs: the scheduler appends jobs that are almost due',
+    file: 'broker/applications/jobs/scheduler.ts',
+    find: `dueKey({ dueAt: now + 1, sequence: 0 })`,
+    replace: `dueKey({ dueAt: now + 100, sequence: 0 })`,
+    scenario: 'jobs',
+  },
+  {
     name: 'verifiable: a lagging broker signs an old tree',
     file: 'broker/applications/verifiable/operations.ts',
     find: `looks like a rollback.

@@ -1,7 +1,7 @@
 // Counts the commands that any state machine accepts during a run, as the states "applied TYPE" and
 // "applied APPLICATION.TYPE".
 
-import type { ParsedCommand } from '../../broker/state/commands.ts'
+import type { ApplicationCommand, ParsedCommand } from '../../broker/state/commands.ts'
 import { StateMachine } from '../../broker/state/state-machine.ts'
 import type { RunResult } from './log-scenario.ts'
 
@@ -14,8 +14,8 @@ export async function withAppliedCommands(run: () => Promise<RunResult>): Promis
     const result = apply.call(this, lsn, entry)
     for (const [i, { command }] of entry.commands.entries()) {
       if (result.opened === undefined && result.applied[0]?.decisions[i]?.ok !== true) continue
-      const state = `applied ${qualifiedType(this, command)}`
-      counts.set(state, (counts.get(state) ?? 0) + 1)
+      for (const state of qualifiedTypes(this, command).map(type => `applied ${type}`))
+        counts.set(state, (counts.get(state) ?? 0) + 1)
     }
     return result
   }
@@ -27,8 +27,13 @@ export async function withAppliedCommands(run: () => Promise<RunResult>): Promis
   }
 }
 
-function qualifiedType(machine: StateMachine, command: ParsedCommand): string {
-  if (command.type !== 'application') return command.type
-  const { application, type } = machine.applications.specOf(command)
-  return `${application.name}.${type}`
+/** A publish with an action counts as both. */
+function qualifiedTypes(machine: StateMachine, command: ParsedCommand): readonly string[] {
+  const qualify = (own: Pick<ApplicationCommand, 'code'>): string => {
+    const { application, type } = machine.applications.specOf(own)
+    return `${application.name}.${type}`
+  }
+  if (command.type === 'application') return [qualify(command)]
+  const action = command.type === 'publish' ? command.action : undefined
+  return action === undefined ? [command.type] : [command.type, qualify(action)]
 }

@@ -171,7 +171,7 @@ export const otherSeeds: SeedTable = {
     states: [
       'at level 1',
       'at level 11',
-      'at level 21',
+      'at level 22',
       'level 2 UNSUPPORTED_VERSION',
       'level 20 UNSUPPORTED_VERSION',
       'replayed all levels',
@@ -312,6 +312,20 @@ export const commandSeeds: SeedTable = {
       'finishRestore RESTORE_INCOMPLETE',
       'restored a cleaned topic: retained',
       'restored a cleaned topic: table',
+    ],
+  },
+  jobs: {
+    seeds: 8,
+    states: [
+      'duplicate id',
+      'cancelled true',
+      'cancelled false',
+      'start rejected',
+      'commitJobs CONNECTION_CLOSED',
+      'commitJobs INVALID_RECORD_STATE',
+      'jobs were trimmed',
+      'row expired',
+      'switch',
     ],
   },
   verifiable: {

@@ -5,6 +5,7 @@
 // member's and never passes it, and that replaying the log across all levels results in the same state.
 
 import { applications } from '../../broker/applications/index.ts'
+import { jobState } from '../../broker/applications/jobs/state/machine.ts'
 import { leaseState } from '../../broker/applications/leases/state/lease-machine.ts'
 import { zookeeperState } from '../../broker/applications/zookeeper/state/machine.ts'
 import type { Broker } from '../../broker/broker.ts'
@@ -41,6 +42,7 @@ const probes: readonly (readonly [level: number, command: Command, rejection?: s
   [17, commandOf(leaseState, { type: 'renewLeases', ids: [] })],
   [18, { type: 'deleteGroup', group: 'g'.repeat(300) }, 'UNKNOWN_GROUP'],
   [20, commandOf(zookeeperState, { type: 'zkSweep' })],
+  [22, commandOf(jobState, { type: 'expireJobs', topicId: missingTopic })],
 ]
 
 export class RollingUpgrade {

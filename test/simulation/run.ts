@@ -12,6 +12,7 @@ import { brokerScenario, fullDiskScenario, intervalScenario } from './broker-sce
 import { brokersIntervalScenario, brokersScenario, upgradeScenario } from './brokers-scenario.ts'
 import { bucketScenario } from './bucket-scenario.ts'
 import { clusterScenario } from './cluster-scenario.ts'
+import { jobsScenario } from './jobs/jobs-scenario.ts'
 import { kafkaGroupsScenario, kafkaScenario } from './kafka/kafka-scenarios.ts'
 import { logScenario, movesScenario, type RunResult } from './log-scenario.ts'
 import { metaStoreScenario } from './metastore-scenario.ts'
@@ -46,6 +47,7 @@ export const scenarios: Readonly<Record<string, (seed: number) => Promise<RunRes
   admin: adminScenario,
   snapshots: snapshotsScenario,
   verifiable: verifiableScenario,
+  jobs: jobsScenario,
   cluster: clusterScenario,
   operator: operatorScenario,
   blocks: blocksScenario,

@@ -2,6 +2,7 @@
 
 import type { WireError } from '../../../wire/errors.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import type { JobDescription, JobEntry } from '../../../wire/jobs.ts'
 import type { Responses } from '../../../wire/responses/responses.ts'
 
 export interface TopicPartition {
@@ -51,6 +52,11 @@ interface Refined {
   fetchCheckpoint: SignedCheckpoint
   resetOrigin: SignedCheckpoint
   fetchTile: { data: Uint8Array }
+  commitJobs: Responses['publish'] & { jobs: boolean[] }
+  getJobs: { jobs: (JobDescription | null)[] }
+  listJobs: { jobs: JobEntry[]; cursor?: string }
+  retryJobs: { count: number }
+  discardJobs: { count: number }
 }
 
 export type Response<Op> = Op extends keyof Refined

@@ -89,17 +89,20 @@ async function trySnapshot(cluster: ServiceCluster): Promise<Archive | undefined
   return { position: asOf, nextProducerId, topics, partitions, pages }
 }
 
-/** Restores the topics under the names `RESTORE.TOPIC`. It is interrupted at random, and then resumed or dropped. */
+/** Restores the topics with `prefix` before their names. It is interrupted at random, and then resumed or dropped. */
 export async function restoreSnapshot(
   cluster: ServiceCluster,
-  archive: Archive,
+  original: Archive,
   restore: string,
+  prefix = `${restore}.`,
 ): Promise<void> {
   const { rng } = cluster
+  const topics = original.topics.map(row => ({ ...row, topic: prefix + row.topic }))
+  const archive = { ...original, topics }
   const mayDrop = rng.chance(0.5)
   const client = new ServiceClient(cluster, { waitsForOutcome: mayDrop })
   const finish = { restore, topics: archive.topics.length }
-  const topic = `${restore}.${archive.topics[0]?.topic}`
+  const topic = topics[0]?.topic
   for (let interruptions = mayDrop ? 1 : rng.int(3); interruptions > 0; interruptions--) {
     const isComplete = await sendTopics(client, archive, restore, 1 + rng.int(4))
     await client.expectRejection('describeTopic', { topic }, 'UNKNOWN_TOPIC')
@@ -129,7 +132,7 @@ async function sendTopics(
   requestsMax: number,
 ): Promise<boolean> {
   for (const [index, row] of archive.topics.entries()) {
-    const page = packPage([topicRow({ ...row, topic: `${restore}.${row.topic}` })])
+    const page = packPage([topicRow(row)])
     await client.write('restoreTopic', { restore, index, page })
   }
   const { topics } = await client.read('describeRestore', { restore })
