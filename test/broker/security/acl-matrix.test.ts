@@ -66,12 +66,14 @@ describe('listings', () => {
   it.each([
     ['listTopics', 'topics', 'topic', 'topic'],
     ['listTables', 'tables', 'topic', 'table'],
+    ['describeJobs', 'queues', 'topic', 'topic'],
     ['listGroups', 'groups', 'group', 'group'],
   ] as const)('%s: what may be described', async (op, list, resource, field) => {
     await matrix.admin.call('createTable', { table: 'shown', ifNotExists: true })
     const offsets = [{ topic: 'shown', partition: 0, offset: 0 }]
     await matrix.admin.call('commitOffsets', { group: 'seen', offsets })
-    const name = visible[resource]
+    await matrix.admin.call('openJobs', { topic: 'queue' })
+    const name = op === 'describeJobs' ? 'queue' : visible[resource]
     const listed = async (): Promise<boolean> =>
       ((await matrix.alice.call(op))[list] as Frame[]).some(each => each[field] === name)
     for (const [column, shown, rules] of columns) {

@@ -27,7 +27,7 @@ export interface Row {
   readonly needs: (names: Names) => readonly Need[]
   readonly fields: (names: Names) => Frame
   /** State that must exist in addition to the topics. */
-  readonly given?: 'offsets' | 'share' | 'table' | 'no topic'
+  readonly given?: 'offsets' | 'share' | 'table' | 'jobs' | 'no topic'
   /** Errors that an authorized request may fail with for other reasons. */
   readonly may?: readonly string[]
 }
@@ -48,6 +48,22 @@ const groupAndTopic =
     ['group', names.group, operation],
     ['topic', names.topic, 'read'],
   ]
+const topicAndFailed =
+  (operation: AclOperation, onFailed: AclOperation) =>
+  (names: Names): readonly Need[] => [
+    ['topic', names.topic, operation],
+    ['topic', `${names.topic}.failed`, onFailed],
+  ]
+const worker = (names: Names): readonly Need[] => [
+  ['topic', names.topic, 'read'],
+  ['group', `${names.topic}.workers`, 'read'],
+]
+const jobs =
+  (fields: Frame) =>
+  (names: Names): Frame => ({ topic: names.topic, ...fields })
+const jobAction =
+  (action: Frame) =>
+  (names: Names): Frame => ({ jobs: [{ topic: names.topic, id: 'a', ...action }] })
 const nothing = (): Frame => ({})
 const batch = rawBatch([{ value: 'v' }])
 const record = ({ topic: name }: Names): Frame => ({ topic: name, value: 'v' })
@@ -464,6 +480,74 @@ export const rows: readonly Row[] = [
     }),
     may: ['NOT_VERIFIABLE'],
   })),
+  { op: 'openJobs', needs: topic('describe'), fields: jobs({}) },
+  {
+    op: 'openJobs',
+    given: 'no topic',
+    needs: n => [
+      ['topic', n.topic, 'create'],
+      ['topic', n.topic, 'describe'],
+    ],
+    fields: jobs({}),
+  },
+  {
+    op: 'openJobs',
+    given: 'jobs',
+    needs: topicAndFailed('describe', 'write'),
+    fields: jobs({ worker: true }),
+  },
+  ...[
+    { type: 'add', value: batch },
+    { type: 'add', value: batch, delayMs: 3_600_000 },
+    { type: 'repeat', value: batch, everyMs: 3_600_000 },
+    { type: 'cancel' },
+  ].map(action => ({ op: 'commitJobs', needs: topic('write'), fields: jobAction(action) })),
+  ...[{ type: 'start' }, { type: 'progress', progress: '1' }, { type: 'complete' }].map(action => ({
+    op: 'commitJobs',
+    needs: worker,
+    fields: jobAction({ ...action, partition: 0, offset: 0 }),
+    // It lacks the acknowledgment.
+    may: action.type === 'complete' ? ['INVALID_REQUEST'] : [],
+  })),
+  {
+    op: 'commitJobs',
+    given: 'jobs',
+    needs: n => [...worker(n), ['topic', `${n.topic}.failed`, 'write']],
+    fields: n => ({
+      ...jobAction({ type: 'fail', error: 'e', partition: 0, offset: 0 })(n),
+      batches: [{ topic: `${n.topic}.failed`, partition: 0, batch }],
+    }),
+    may: ['INVALID_REQUEST'],
+  },
+  {
+    op: 'commitJobs',
+    given: 'table',
+    needs: n => [
+      ['topic', n.topic, 'write'],
+      ['topic', n.second, 'write'],
+    ],
+    fields: n => ({
+      tables: [{ table: n.topic, writes }],
+      jobs: [{ type: 'add', topic: n.second, value: batch }],
+    }),
+  },
+  { op: 'getJobs', needs: topic('read'), fields: jobs({ ids: ['a'] }) },
+  { op: 'describeJobs', needs: topic('describe'), fields: jobs({}) },
+  { op: 'listJobs', needs: topic('read'), fields: jobs({ state: 'scheduled' }) },
+  {
+    op: 'listJobs',
+    given: 'jobs',
+    needs: topicAndFailed('read', 'read'),
+    fields: jobs({ state: 'failed' }),
+  },
+  ...['retryJobs', 'discardJobs'].map(
+    (op): Row => ({
+      op,
+      given: 'jobs',
+      needs: topicAndFailed('write', 'read'),
+      fields: jobs({ all: true }),
+    }),
+  ),
   { op: 'grantLease', needs: none, fields: () => ({ ttlMs: 3_600_000 }) },
   { op: 'renewLease', needs: none, fields: () => ({ lease: 'x' }), may: ['LEASE_EXPIRED'] },
   { op: 'endLease', needs: none, fields: () => ({ lease: 'x' }) },

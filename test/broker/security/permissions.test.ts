@@ -295,6 +295,19 @@ describe('the audit log', () => {
     for (const line of lines('createToken')) expect(line['subject']).not.toContain('hash')
   })
 
+  it.each(['retryJobs', 'discardJobs'])('has the selection of %s', async op => {
+    await admin.call('openJobs', { topic: 'mails', worker: true })
+    const selections = [{ jobId: 'a' }, { from: 1, to: 3 }, { all: true }]
+    for (const selection of selections) await admin.call(op, { topic: 'mails', ...selection })
+    expect(
+      lines(op).map(({ subject, outcome }) => [JSON.parse(subject as string), outcome]),
+    ).toEqual([
+      [{ topic: 'mails', jobId: 'a', from: 0 }, 'ok'],
+      [{ topic: 'mails', from: 1, to: 3 }, 'ok'],
+      [{ topic: 'mails', from: 0 }, 'ok'],
+    ])
+  })
+
   it('does not report closing a connection that does not exist', async () => {
     const close = (connection: unknown): Promise<Frame> =>
       admin.call('closeConnection', { connection })
