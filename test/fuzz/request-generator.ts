@@ -246,6 +246,73 @@ const sqlFields: Readonly<Record<string, Field>> = {
 
 export const sqlOperations: readonly string[] = ['sql', 'sqlFetch', 'sqlClose']
 
+const queue = either(text('work'), text('work'), text('work', 'work.failed', 't'), topic)
+const jobId = either(text('a', 'b', 'c'), text('a', '', 'ü', '__proto__', 'x'.repeat(257)))
+const duration = number(0, 1, 10, 2000, 2 ** 41, 2 ** 47 + 2 ** 46, 2 ** 53 - 1)
+const newJob = {
+  topic: queue,
+  id: jobId,
+  value: bytes,
+  headers: mostlyNil(listOf(listOf(either(text('a', 'logloom.job.id'), bytes)))),
+  keepMs: mostlyNil(duration),
+}
+const jobAction = either(
+  mapOf({ type: text('add'), ...newJob, delayMs: mostlyNil(duration), at: mostlyNil(duration) }),
+  mapOf({ type: text('repeat'), ...newJob, everyMs: duration }),
+  mapOf({
+    type: text('repeat'),
+    ...newJob,
+    cron: text(
+      '* * * * * *',
+      '0 9 * * 1',
+      '0 0 30 2 *',
+      '*/0 * * * *',
+      '0 0 L * 5#5',
+      '@daily',
+      '',
+    ),
+    timeZone: mostlyNil(text('UTC', 'Europe/Berlin', '+01:00', '__proto__', '')),
+  }),
+  mapOf({
+    type: text('cancel', 'cancel', 'start', 'progress', 'complete', 'fail', 'other'),
+    topic: queue,
+    id: jobId,
+    partition,
+    offset,
+    progress: text('1', ''),
+    result: text('1', '{'),
+    error: text('e'),
+  }),
+)
+
+const jobFields: Readonly<Record<string, Field>> = {
+  topic: queue,
+  worker: flag,
+  jobs: listOf(jobAction),
+  ids: listOf(jobId),
+  maxWaitMs: fields['maxWaitMs'] as Field,
+  state: text('scheduled', 'waiting', 'running', 'failed', 'other'),
+  cursor: mostlyNil(
+    text('0-1', '1-0', '0-999999999999999', '211106232532992-211106232532992', '-'),
+  ),
+  limit: number(0, 1, 2, 501),
+  jobId: mostlyNil(jobId),
+  all: flag,
+  from: mostlyNil(offset),
+  to: mostlyNil(offset),
+  producer: mostlyNil(fields['producer'] as Field),
+}
+
+export const jobOperations: readonly string[] = [
+  'openJobs',
+  'commitJobs',
+  'getJobs',
+  'describeJobs',
+  'listJobs',
+  'retryJobs',
+  'discardJobs',
+]
+
 /** Usually as many batches as partitions are listed, since other requests are rejected by the parser. */
 function produceManyFields(random: FuzzRandom): Readonly<Record<string, Field>> {
   const counts = Array.from({ length: 1 + random.below(3) }, () => random.size(8))
@@ -288,15 +355,7 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
   if (generator?.random !== random) generator = new MsgpackGenerator(random, 5000)
   const absent = random.below(6)
   const operation = random.pick(operations)
-  const own = tableOperations.includes(operation)
-    ? tableFields
-    : sqlOperations.includes(operation)
-      ? sqlFields
-      : operation === 'produceMany'
-        ? produceManyFields(random)
-        : operation === 'subscribeMany'
-          ? subscribeManyFields
-          : fields
+  const own = fieldsOf(operation, random)
   const chosen = Object.keys(own).filter(() => random.below(40) >= absent)
   generator.begin()
   generator.map(chosen.length + 2)
@@ -309,6 +368,14 @@ export function requestFrom(random: FuzzRandom, operations: readonly string[]): 
     valueOf(own[name] as Field, generator, random)
   }
   return generator.end()
+}
+
+function fieldsOf(operation: string, random: FuzzRandom): Readonly<Record<string, Field>> {
+  if (tableOperations.includes(operation)) return tableFields
+  if (sqlOperations.includes(operation)) return sqlFields
+  if (jobOperations.includes(operation)) return jobFields
+  if (operation === 'produceMany') return produceManyFields(random)
+  return operation === 'subscribeMany' ? subscribeManyFields : fields
 }
 
 function valueOf(field: Field, to: MsgpackGenerator, random: FuzzRandom): void {

@@ -7,7 +7,10 @@ import { operations } from '../../../broker/gateway/operations.ts'
 import { type RunningBroker, startBroker } from '../../../broker/index.ts'
 import { itemHeader } from '../../../broker/snapshot/items.ts'
 import { groupRow, packPage, topicRow } from '../../../broker/snapshot/rows.ts'
+import { jobOperations } from '../../fuzz/request-generator.ts'
 import { type Frame, pack, RawClient, rawBatch, withCrc } from './raw-client.ts'
+
+const covered = [...operations.keys(), ...jobOperations]
 
 let broker: RunningBroker
 let client: RawClient
@@ -164,6 +167,13 @@ const valid: Readonly<Record<string, () => Frame>> = {
     password: { iterations: 4096, salt: Buffer.alloc(16), saltedPassword: Buffer.alloc(32) },
   }),
   listScramCredentials: () => ({}),
+  openJobs: () => ({ topic: 'bad' }),
+  commitJobs: () => ({ jobs: [{ type: 'cancel', topic: 'bad', id: 'a' }] }),
+  getJobs: () => ({ topic: 'bad', ids: ['a'] }),
+  describeJobs: () => ({}),
+  listJobs: () => ({ topic: 'bad', state: 'waiting' }),
+  retryJobs: () => ({ topic: 'bad', all: true }),
+  discardJobs: () => ({ topic: 'bad', all: true }),
   health: () => ({}),
   ping: () => ({}),
 }
@@ -243,13 +253,20 @@ const required: Readonly<Record<string, readonly string[]>> = {
   listClientQuotas: [],
   setScramCredential: ['principal', 'mechanism'],
   listScramCredentials: [],
+  openJobs: ['topic'],
+  commitJobs: ['jobs'],
+  getJobs: ['topic', 'ids'],
+  describeJobs: [],
+  listJobs: ['topic', 'state'],
+  retryJobs: ['topic', 'all'],
+  discardJobs: ['topic', 'all'],
   health: [],
   ping: [],
 }
 
 /** Optional fields, which must have the right type if present. */
 const optional: Readonly<Record<string, readonly string[]>> = {
-  produce: ['expect', 'acks', 'partitions'],
+  produce: ['expect', 'acks', 'partitions', 'autoCreate'],
   produceMany: ['acks'],
   publish: ['expect', 'acks', 'producer'],
   initProducer: ['producerId', 'producerEpoch'],
@@ -293,6 +310,13 @@ const optional: Readonly<Record<string, readonly string[]>> = {
   setQuota: ['quota', 'producer'],
   setClientQuota: ['quota', 'producer'],
   setScramCredential: ['password', 'producer'],
+  openJobs: ['worker'],
+  commitJobs: ['tables', 'batches', 'ack', 'producer'],
+  getJobs: ['maxWaitMs'],
+  describeJobs: ['topic'],
+  listJobs: ['cursor', 'limit'],
+  retryJobs: ['jobId', 'from', 'to'],
+  discardJobs: ['jobId', 'from', 'to'],
 }
 
 /** Values of many types, so that each field rejects some of them. */
@@ -305,6 +329,10 @@ const accepts: Readonly<Record<string, (value: unknown) => boolean>> = {
   codecs: v => Array.isArray(v),
   slots: v => Array.isArray(v),
   keepsDead: v => v === true,
+  autoCreate: v => v === true,
+  worker: v => v === true,
+  all: v => v === true,
+  'listJobs.cursor': () => false,
   // Authentication is off here.
   auth: v => typeof v === 'object' && !Array.isArray(v) && !(v instanceof Uint8Array),
   security: v => v === true,
@@ -334,11 +362,11 @@ function expectClear(error: Frame): void {
 
 describe('every operation', () => {
   it('is covered by the tables of this test', () => {
-    expect(Object.keys(valid).sort()).toEqual([...operations.keys()].sort())
-    expect(Object.keys(required).sort()).toEqual([...operations.keys()].sort())
+    expect(Object.keys(valid).sort()).toEqual(covered.toSorted())
+    expect(Object.keys(required).sort()).toEqual(covered.toSorted())
   })
 
-  for (const op of operations.keys()) {
+  for (const op of covered) {
     for (const field of required[op] ?? [])
       it(`${op} reports a missing ${field}`, async () => {
         for (const empty of [undefined, null]) {
@@ -555,6 +583,48 @@ describe('a request', () => {
     await client.call('leaveGroup', { group: 'c', memberId: 'm' })
   })
 
+  it('with one invalid change to jobs names its field, and adds no job', async () => {
+    const add = { type: 'add', topic: 'bad', id: 'a', value: Buffer.from('v') }
+    const repeat = { ...add, type: 'repeat' }
+    const held = { ...add, partition: 0, offset: 0 }
+    for (const [field, action] of [
+      ['type', { ...add, type: 'other' }],
+      ['id', { ...add, id: '' }],
+      ['value', { ...add, value: 'v' }],
+      ['headers', { ...add, headers: [['a', 'b']] }],
+      ['at', { ...add, at: 1, delayMs: 1 }],
+      ['at', { ...add, at: 2 ** 48 }],
+      ['delayMs', { ...add, delayMs: 2 ** 42 }],
+      ['keepMs', { ...add, keepMs: 2 ** 42 }],
+      ['cron', repeat],
+      ['cron', { ...repeat, cron: '0 0 30 2 *' }],
+      ['timeZone', { ...repeat, cron: '* * * * *', timeZone: 'Mars/Olympus' }],
+      ['everyMs', { ...repeat, everyMs: 9 }],
+      ['partition', { ...held, type: 'start', partition: 2 ** 31 }],
+      ['ack', { ...held, type: 'complete' }],
+      ['error', { ...held, type: 'fail' }],
+    ] as const) {
+      const error = await client.errorOf('commitJobs', { jobs: [add, action] })
+      expect(error, JSON.stringify(action)).toMatchObject({ code: 'INVALID_REQUEST', field })
+      expectClear(error)
+    }
+    for (const [op, fields, limit] of [
+      ['commitJobs', { jobs: Array(1001).fill(add) }, 1000],
+      ['commitJobs', { jobs: [add, { ...add, id: 'x'.repeat(257) }] }, 256],
+      ['commitJobs', { jobs: [add, { ...add, value: Buffer.alloc(262_145) }] }, 262_144],
+      [
+        'commitJobs',
+        { jobs: [add, { ...held, type: 'progress', progress: 'é'.repeat(513) }] },
+        1024,
+      ],
+      ['getJobs', { topic: 'bad', ids: Array(101).fill('a') }, 100],
+    ] as const)
+      expect(await client.errorOf(op, fields)).toMatchObject({ code: 'LIMIT_EXCEEDED', limit })
+    expect(await client.call('getJobs', { topic: 'bad', ids: ['a'] })).toMatchObject({
+      jobs: [null],
+    })
+  })
+
   it('with too many records gets LIMIT_EXCEEDED', async () => {
     const records = Array.from({ length: 1001 }, () => ({ topic: 'bad', value: 'v' }))
     expect(await client.errorOf('publish', { records })).toMatchObject({
@@ -654,7 +724,7 @@ describe('a thousand random messages', () => {
       produceMany: { topics: [{ topic: 'any', to: [0] }], batches: any },
       publish: { records: [{ topic: 'any', value: 'v' }] },
     }
-    const seeds = [...operations.keys()]
+    const seeds = covered
       .filter(op => !['deleteTopic', 'alterTopic', 'trimLog'].includes(op))
       .map(op => pack({ op, id: 1, ...(fields[op] ?? { ...valid[op]?.(), topic: 'any' }) }))
     let n = 0

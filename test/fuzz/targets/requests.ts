@@ -19,13 +19,13 @@ import { wireLimits } from '../../../wire/limits.ts'
 import { FakeSocket } from '../fake-socket.ts'
 import { FixtureHolder } from '../fixture-holder.ts'
 import { FuzzRandom } from '../random.ts'
-import { requestFrom, sqlOperations, tableOperations } from '../request-generator.ts'
+import { jobOperations, requestFrom, sqlOperations, tableOperations } from '../request-generator.ts'
 import { Finding, must, type Target } from '../target.ts'
 
 /** A switch costs as much as thousands of other requests. */
 const costly = ['switchLog', 'sealLog', 'moveSegment', 'trimLog', 'verifyLog']
 const removing = ['deleteTopic', 'deleteGroup', 'deleteRecords', 'resetOffsets']
-const often = [...operations.keys(), ...tableOperations, ...sqlOperations].filter(
+const often = [...operations.keys(), ...tableOperations, ...sqlOperations, ...jobOperations].filter(
   name => ![...costly, ...removing].includes(name),
 )
 const seedRandom = new FuzzRandom(1)
@@ -60,7 +60,7 @@ export const requests: Target = {
 function operationsFor(random: FuzzRandom): readonly string[] {
   if (random.oneIn(4000)) return costly
   if (random.oneIn(200)) return removing
-  return random.oneIn(5) ? ['lookup', 'commit'] : often
+  return random.oneIn(5) ? ['lookup', 'commit', 'commitJobs'] : often
 }
 
 process.on('unhandledRejection', error => {
@@ -129,6 +129,8 @@ class Fixture {
       { op: 'createTopic', topic: 'u', partitions: 1 },
       { op: 'createTable', table: 'table' },
       { op: 'produce', topic: 't', partition: 0, batch },
+      { op: 'openJobs', topic: 'work', worker: true },
+      { op: 'produce', topic: 'work.failed', partition: 0, batch },
       { op: 'initProducer' },
       { op: 'openShareGroup', group: 's', topics: ['t'], autoOffsetReset: 'earliest' },
       { op: 'joinGroup', group: 'g', memberId: 'm', topics: ['t', 'u'] },
