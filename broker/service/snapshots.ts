@@ -234,7 +234,7 @@ export async function restoreState(
     const parsed =
       kind === 'application'
         ? parseOrReject(() => parseApplicationPage(page))
-        : withTopicId(context, restore, page)
+        : await withTopicId(context, restore, page)
     const restorer = context.applications.restorers.get(parsed.application)
     if (restorer?.restorePage === undefined)
       throw invalid('page', `is for the unknown application ${parsed.application}`)
@@ -251,8 +251,10 @@ export async function restoreState(
   return { ...decision.result }
 }
 
-function withTopicId(context: GatewayContext, restore: string, page: Uint8Array) {
+async function withTopicId(context: GatewayContext, restore: string, page: Uint8Array) {
   const parsed = parseOrReject(() => parseTopicStatePage(page))
+  // A lagging broker may still have the topic of a dropped restore, for which the page would have no effect.
+  await context.broker.fresh()
   return { ...parsed, topicId: restoredTopic(context, restore, parsed.index).id }
 }
 
