@@ -18,6 +18,8 @@ const commits = {
   '0.8.1': '46418e04d06d3923adcdd6637b0378fdd3c1c175',
   '0.9.0': 'fc8862d792fd16bc1b0856821a90e3931724b2af',
   '0.9.1': '3a363f54b551efd5c4ce96c41b2f916fc52dd448',
+  // Not a numbered release, but users may run it, and it is the only one at this feature level.
+  'level 21': 'aed1e8aab80ff394d871ea0ae70ce1169b39ba36',
 } as const
 
 export const lastRelease = '0.9.1'
@@ -38,7 +40,7 @@ export async function withRelease<T>(
 
 /** Runs `work` with the newest release that has a lower feature level than this build. */
 export function withPreviousLevel<T>(work: (release: Release) => Promise<T>): Promise<T> {
-  return withRelease('0.9.1', work)
+  return withRelease('level 21', work)
 }
 
 function build(commit: string, folder: string): void {

@@ -17,6 +17,7 @@ import { startBucket } from '../broker/start/bucket.ts'
 import { until } from '../until.ts'
 import { Clients } from './clients.ts'
 import { groupGate } from './group-gates.ts'
+import { jobs } from './job-gates.ts'
 import { draining, kafkaNodeIds } from './operations-gates.ts'
 import type { Release } from './release.ts'
 import { lastRelease, withRelease } from './releases.ts'
@@ -28,13 +29,13 @@ import { verifiableTopics } from './verifiable-gates.ts'
 import { zookeeperSessions } from './zookeeper-gates.ts'
 
 export async function checkRollingUpgrade(
-  version: '0.2.0' | '0.6.0' | '0.7.0' | '0.8.1' | typeof lastRelease,
+  version: '0.2.0' | '0.6.0' | '0.7.0' | '0.8.1' | 'level 21' | typeof lastRelease,
 ): Promise<void> {
   await withRelease(version, before =>
     withDirectory(async directory => {
       const cluster = await ClusterOfProcesses.start(join(directory, 'cluster'), 3, {
         ...before,
-        zookeeper: version === lastRelease ? true : 'upgraded',
+        zookeeper: version === lastRelease || version === 'level 21' ? true : 'upgraded',
       })
       const client = await thisClient.connect(cluster.urls)
       const clients = new Clients(cluster.urls)
@@ -45,7 +46,13 @@ export async function checkRollingUpgrade(
           '0.6.0': [securityGate, groupGate, groupConfigs, shareConsumers, largeBatches],
           '0.7.0': [declaredColumns],
           '0.8.1': [verifiableTopics(directory), zookeeperSessions(cluster)],
-          [lastRelease]: [ungated(zookeeperSessions(cluster)), kafkaNodeIds(data), draining(data)],
+          [lastRelease]: [
+            ungated(zookeeperSessions(cluster)),
+            kafkaNodeIds(data),
+            draining(data),
+            jobs,
+          ],
+          'level 21': [jobs],
         }[version]
         await upgrade(before, cluster, client, clients, gates)
         const { faults, found } = await clients.end(client)
