@@ -141,7 +141,12 @@ export class Model {
         if (type !== undefined && report === 'gap')
           outcome.gaps.push({ partition, type, offset, next })
         if (report === 'warning')
-          outcome.warnings.push(`${this.topic}-${partition} [${offset}, ${next}) was ${type}`)
+          outcome.warnings.push(
+            // Only a queue warns about a trim.
+            type === 'trimmed'
+              ? `${this.topic}[${partition}] [${offset}, ${next}) unfinished`
+              : `${this.topic}-${partition} [${offset}, ${next}) was ${type}`,
+          )
         // Compaction keeps the last value of each key, unless it has passed the position.
         if (report === 'error' && (type !== 'compacted' || this.compactedTo > entries.length)) {
           outcome.error = 'OFFSET_TRIMMED'

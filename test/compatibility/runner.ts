@@ -206,8 +206,9 @@ class Run {
     batches: TestRecord[][],
   ): Promise<void> {
     await writer.write(broker, { topic: this.model.topic, partition, batches })
-    const records = batches.flat()
-    const written = writer.writesRows ? await this.withBrokerTime(broker, records) : records
+    const records = batches.flat().map(each => (writer.dropsKeys ? { ...each, key: null } : each))
+    const hasBrokerTime = writer.writesRows ?? writer.dropsKeys
+    const written = hasBrokerTime ? await this.withBrokerTime(broker, records) : records
     this.model.append(partition, written, writer.transaction)
   }
 

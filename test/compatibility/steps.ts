@@ -45,6 +45,11 @@ function compaction(name: string, removesTombstones: boolean): Step {
   }
 }
 
+export const compactions: readonly Step[] = [
+  compaction('compaction', false),
+  compaction('compaction that removes tombstones', true),
+]
+
 export const trim: Step = {
   name: 'trim',
   async run({ client }, topics) {
@@ -116,8 +121,7 @@ const powerCut: Step = {
 
 export const steps: readonly Step[] = [
   { name: 'nothing', run: async () => {} },
-  compaction('compaction', false),
-  compaction('compaction that removes tombstones', true),
+  ...compactions,
   trim,
   tiering,
   restore,

@@ -10,9 +10,9 @@ import { sdkReaders } from './readers/sdk.ts'
 import { sqlRowReader, sqlTopicReader } from './readers/sql.ts'
 import { type RecordKind, recordKinds } from './records.ts'
 import { regressions } from './regressions.ts'
-import { addedPartitions, type Step, steps, trim } from './steps.ts'
+import { addedPartitions, compactions, type Step, steps, trim } from './steps.ts'
 import { type TopicKind, topicKinds } from './topics.ts'
-import { kafkajsWriter, type Writer, writers } from './writers.ts'
+import { kafkajsWriter, scheduledWriter, type Writer, writers } from './writers.ts'
 
 /** One combination. */
 export type Case = readonly [Writer, Reader, Step, RecordKind, TopicKind]
@@ -52,7 +52,7 @@ const notForTables: readonly Row[] = [
   recordKinds.empty,
   recordKinds.expanding,
 ]
-const { binaryKeys, largest, text, tombstones } = recordKinds
+const { binaryKeys, farApart, largest, microseconds, text, tombstones, unordered } = recordKinds
 const keysAndValues: readonly Row[] = [binaryKeys, largest, text, tombstones]
 
 export const exclusions: readonly Exclusion[] = [
@@ -73,6 +73,17 @@ export const exclusions: readonly Exclusion[] = [
     others: Object.values(recordKinds).filter(kind => !keysAndValues.includes(kind)),
     reason: 'a put has no headers or timestamp',
   })),
+  {
+    row: scheduledWriter,
+    others: [topicKinds.table, ...rowReaders, sqlRowReader, ...compactions],
+    reason: 'a topic of jobs is not compacted',
+  },
+  {
+    row: scheduledWriter,
+    others: [addedPartitions, tombstones, unordered, farApart, microseconds],
+    reason: 'a job has a value, and the broker chooses its partition and timestamp',
+  },
+  { row: scheduledWriter, others: [largest], reason: 'jobBytesMax is below the probed sizes' },
   {
     row: recordKinds.nullHeaders,
     others: writers.filter(({ isKafka }) => !isKafka),

@@ -2,6 +2,8 @@
 
 import { type CompressionAlgorithmValue, Producer } from '@platformatic/kafka'
 import kafkajs from 'kafkajs'
+import { connected } from '../broker/snapshot/dump.ts'
+import { until } from '../until.ts'
 import { kafkajsOf, logloom, platformaticOptions, toJsonLine } from './clients.ts'
 import type { TransactionState } from './model.ts'
 import type { Row } from './pairwise.ts'
@@ -23,6 +25,8 @@ export interface Writer extends Row {
   readonly isKafka?: true
   /** It writes rows of a table: without headers, and with the broker's time. */
   readonly writesRows?: true
+  /** Its records have no key, and the broker's time. */
+  readonly dropsKeys?: true
   readonly compresses?: boolean
   /** A writer with the same record size limit, so that the limit is searched for only once. */
   readonly sameLimitAs?: Writer
@@ -181,6 +185,21 @@ const httpPut: Writer = {
   },
 }
 
+export const scheduledWriter: Writer = {
+  name: 'scheduled jobs',
+  dropsKeys: true,
+  async write({ client, running }, { batches, topic }) {
+    const jobs = batches
+      .flat()
+      .map(({ headers, value }) => ({ type: 'add', topic, value, headers, delayMs: 20 }))
+    await connected(running.url, connection => connection.call('commitJobs', { jobs }))
+    await until(async () => {
+      const queues = await client.admin().listJobQueues()
+      return !queues.some(queue => queue.topic === topic && queue.scheduled > 0)
+    })
+  },
+}
+
 /** Writes the records around those of a case. */
 export const sdkWriter = sdk('none')
 
@@ -192,6 +211,7 @@ export const writers: readonly Writer[] = [
   cli,
   tablePut,
   httpPut,
+  scheduledWriter,
   kafkajsWriter,
   ...(['none', 'gzip', 'snappy', 'lz4', 'zstd'] as const).flatMap(codec => {
     const plain = kafka(codec)

@@ -134,7 +134,7 @@ export const sdkReaders: readonly Reader[] = [
   {
     name: 'queue',
     follows: 'partitions',
-    reports: { lost: 'warning' },
+    reports: { lost: 'warning', trimmed: 'warning' },
     prepare: prepareQueue,
     read(read) {
       const queue = read.broker.client.queue({ group: read.topic, ...member(read) })
@@ -160,11 +160,19 @@ export const sdkReaders: readonly Reader[] = [
   {
     name: 'dead letters of a queue',
     follows: 'partitions',
-    reports: { lost: 'warning' },
+    reports: { lost: 'warning', trimmed: 'warning' },
     prepare: prepareQueue,
     read: read =>
       readDeadLetters(read, (deadLetter, fail) => {
-        const options = { group: read.topic, ...member(read), deadLetter, deliveryCountLimit: 1 }
+        // Each record fails on purpose, which would be a warning.
+        const onError = (): void => {}
+        const options = {
+          group: read.topic,
+          ...member(read),
+          deadLetter,
+          deliveryCountLimit: 1,
+          onError,
+        }
         const queue = read.broker.client.queue(options)
         return runUntilStopped(read, queue.run(fail), queue)
       }),
