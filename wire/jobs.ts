@@ -23,7 +23,8 @@ export const jobLimits = {
   jobBytesMax: 256 * kib,
   jobResultBytesMax: 64 * kib,
   jobProgressBytesMax: kib,
-  jobActionsMax: 1000,
+  /** Apply runs them without yielding, and each touches up to five rows. */
+  jobActionsMax: 250,
   jobIdsPerRequestMax: 100,
   /** A hundred years. */
   jobDelayMsMax: 3_155_760_000_000,

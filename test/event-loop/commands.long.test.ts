@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { runQuery } from '../../broker/applications/sql/query.ts'
 import { SqlSession } from '../../broker/applications/sql/session/session.ts'
 import { operations } from '../../broker/gateway/operations.ts'
+import { jobOperations } from '../fuzz/request-generator.ts'
 import { commands } from './commands.ts'
 import { longestIteration, machineMs, sampleMedian } from './loop-probe.ts'
 import { measure } from './measure.ts'
@@ -36,7 +37,7 @@ afterAll(async () => {
 
 describe('the largest request of each operation', () => {
   it('has a test case', () => {
-    expect(Object.keys(commands).sort()).toEqual([...operations.keys()].sort())
+    expect(Object.keys(commands).sort()).toEqual([...operations.keys(), ...jobOperations].sort())
   })
 
   it.each(Object.keys(commands))('%s lets others in between', async op => {

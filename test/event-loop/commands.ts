@@ -3,6 +3,7 @@
 
 import { encodeBatch, wireLimits } from '../../wire/index.ts'
 import type { Frame } from '../broker/gateway/raw-client.ts'
+import { jobCommands } from './job-commands.ts'
 import type { ThreadClient } from './thread-client.ts'
 import type { World } from './world.ts'
 
@@ -434,6 +435,7 @@ export const commands: Readonly<Record<string, readonly Case[]>> = {
       refused: 'any',
     },
   ],
+  ...jobCommands,
   health: plain,
   ping: plain,
 }

@@ -41,7 +41,8 @@ interface Page {
 }
 
 const pageJobsDefault = 100
-const pageJobsMax = 500
+/** A page is built without yielding. */
+const pageJobsMax = 200
 const pageBytes = 512 << 10
 const recordBytesMax = (1 << 20) + (64 << 10)
 
