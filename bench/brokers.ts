@@ -20,6 +20,7 @@ const machineUrl = new URL('emulate/machine.js', import.meta.url).href
 const disksUrl = new URL('emulate/disks.js', import.meta.url).href
 const linkUrl = new URL('emulate/link.js', import.meta.url).href
 const gaugesUrl = new URL('emulate/gauges.js', import.meta.url).href
+const liveHeapUrl = new URL('emulate/live-heap.js', import.meta.url).href
 
 export interface Server {
   readonly url: string
@@ -40,8 +41,11 @@ export interface Gauges {
 export interface BrokerOptions {
   /** By default, the broker's own default. */
   readonly loglet?: string
-  /** False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. */
-  readonly gauges?: boolean
+  /**
+   * False disables `Server.gauges`, whose 1 ms timer adds to the CPU time of a light load. With `live-heap`, there
+   * is no timer, and the only gauge is `heapBytes` after a full GC.
+   */
+  readonly gauges?: boolean | 'live-heap'
   readonly args?: readonly string[]
   /** Emulation; see machine.ts, disks.ts and link.ts in emulate/. */
   readonly env?: Readonly<Record<string, string>>
@@ -57,7 +61,7 @@ export async function startBroker(context: BenchContext, options: BrokerOptions)
   const { loglet, env = {}, args: extraArgs = [], checkout, gauges } = options
   const program = checkout === undefined ? cli : join(checkout, 'broker/cli/logloom.cjs')
   const args = loglet === undefined ? [] : ['--loglet', loglet]
-  return serve(context, data, env, [...args, ...extraArgs], { program, hasGauges: gauges ?? true })
+  return serve(context, data, env, [...args, ...extraArgs], { program, gauges: gauges ?? true })
 }
 
 /** Makes the broker commit its state now. A trim starts with a commit, and this one removes nothing. */
@@ -92,7 +96,10 @@ async function serve(
   data: string,
   env: Readonly<Record<string, string>>,
   args: readonly string[],
-  { program, hasGauges } = { program: cli, hasGauges: true },
+  { program, gauges: kind }: { program: string; gauges: boolean | 'live-heap' } = {
+    program: cli,
+    gauges: true,
+  },
 ): Promise<Server> {
   const gauges = `${data}-gauges.json`
   const process = await launchBroker({
@@ -102,7 +109,7 @@ async function serve(
     env: { ...nodeEnv, BENCH_GAUGES_FILE: gauges, ...env },
     preload: [
       withParent,
-      ...(hasGauges ? [gaugesUrl] : []),
+      ...(kind === false ? [] : [kind === true ? gaugesUrl : liveHeapUrl]),
       ...(Object.keys(env).length > 0 ? [machineUrl] : []),
       ...('BENCH_DISKS' in env ? [disksUrl] : []),
       ...('BENCH_LINK_MB' in env ? [linkUrl] : []),
@@ -169,7 +176,7 @@ export async function startCluster(
           }),
           ...args,
         ],
-        { program: cli, hasGauges: false },
+        { program: cli, gauges: false },
       ),
     ),
   )

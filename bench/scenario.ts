@@ -11,6 +11,7 @@ export const groups = [
   'java',
   'switch',
   'peers',
+  'jobs',
   'tables',
   'sql',
   'zookeeper',

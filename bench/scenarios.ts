@@ -1,6 +1,8 @@
 // All scenarios, in the order in which they run.
 
 import { switchDisks } from './disks/scenario.ts'
+import { scheduledJobs } from './jobs/scheduled.ts'
+import { jobThroughput } from './jobs/throughput.ts'
 import { kafka } from './kafka/scenario.ts'
 import { kafkaLoglet } from './kafka-loglet/scenario.ts'
 import { fanOut } from './limits/fan-out.ts'
@@ -61,6 +63,8 @@ export const scenarios: readonly Scenario[] = [
   fanOut,
   kafka,
   peers,
+  jobThroughput,
+  scheduledJobs,
   tableCalls,
   tableRows,
   tableWatchers,

@@ -74,6 +74,14 @@ export class Commands {
     return meter.take()
   }
 
+  /** See {@link Driver.work}. The jobs are events. */
+  async work(topic: string, jobs: number, concurrency: number): Promise<LoadResult> {
+    const meter = new Meter()
+    await this.#operation('work')(topic, jobs, concurrency, checkEvent)
+    meter.ack(jobs)
+    return meter.take()
+  }
+
   /** Joins a new consumer group, and waits until it has handled `records` events. It runs until `leave`. */
   async join(topic: string, records: number): Promise<LoadResult> {
     const meter = new Meter()

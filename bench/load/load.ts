@@ -7,7 +7,11 @@ import type { ProducerOptions } from '../../client/index.ts'
 export type Target =
   /** `checkout` is a built checkout whose SDK is used instead of this build's. */
   | { readonly driver: 'sdk'; readonly url: string; readonly checkout?: string | undefined }
-  | { readonly driver: 'kafka' | 'nats' | 'nats-websocket' | 'redis'; readonly url: string }
+  | {
+      readonly driver: 'kafka' | 'nats' | 'nats-websocket' | 'redis' | 'bullmq'
+      readonly url: string
+    }
+  | { readonly driver: 'jobs'; readonly url: string; readonly hasIds: boolean }
   | FramesTarget
 
 /** Receives pre-encoded produce requests, so that the client costs as little as possible. */

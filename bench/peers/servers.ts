@@ -44,23 +44,15 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
   },
 
   redis: async (context, durability) => {
-    const version = versionOf(REDIS_SERVER, /v=([\d.]+)/)
-    const port = await freePort()
     const fsync = durability === 'sync' ? 'always' : 'everysec'
-    const options: Readonly<Record<string, string>> = {
-      port: String(port),
-      bind: '127.0.0.1',
-      dir: context.directory('redis'),
+    const settings = {
       appendonly: 'yes',
       appendfsync: fsync,
       save: '',
       'auto-aof-rewrite-percentage': '0',
     }
-    const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value])
-    await startServer(context, REDIS_SERVER, flags, port)
     return {
-      url: `redis://127.0.0.1:${port}`,
-      version: `redis-server ${version}`,
+      ...(await startRedis(context, settings)),
       durability: `\`appendonly yes\`, \`appendfsync ${fsync}\``,
     }
   },
@@ -93,6 +85,24 @@ export const peerServers: Readonly<Record<PeerKind, Starter>> = {
       durability: settings.durability,
     }
   },
+}
+
+/** Starts Redis with its defaults, except for `settings`. @throws NotRunError */
+export async function startRedis(
+  context: BenchContext,
+  settings: Readonly<Record<string, string>>,
+): Promise<Omit<PeerServer, 'durability'>> {
+  const version = versionOf(REDIS_SERVER, /v=([\d.]+)/)
+  const port = await freePort()
+  const options = {
+    port: String(port),
+    bind: '127.0.0.1',
+    dir: context.directory('redis'),
+    ...settings,
+  }
+  const flags = Object.entries(options).flatMap(([name, value]) => [`--${name}`, value])
+  await startServer(context, REDIS_SERVER, flags, port)
+  return { url: `redis://127.0.0.1:${port}`, version: `redis-server ${version}` }
 }
 
 /** Starts NATS with JetStream, as one server or a cluster. @throws NotRunError */

@@ -17,6 +17,7 @@ const headings: Readonly<Record<Group, string>> = {
   java: "## Kafka's Java client on Logloom and on Kafka",
   switch: '## Switching the log under load',
   peers: '## Other brokers',
+  jobs: '## Jobs',
   tables: '## Tables',
   sql: '## SQL',
   zookeeper: '## ZooKeeper protocol',

@@ -9,6 +9,7 @@ import { directorySyncs } from './directory-sync.ts'
 import { diskFull } from './disk-full.ts'
 import { fsyncOrder, syncError } from './fsync-order.ts'
 import { groupsLoad } from './groups-load.ts'
+import { jobsChaos } from './jobs-chaos.ts'
 import { kafkaChaos, kafkaViolations } from './kafka-chaos.ts'
 import { kafkaPipelines } from './kafka-pipelines.ts'
 import { killNine } from './kill-nine.ts'
@@ -66,6 +67,15 @@ describe('partitions added under load', () => {
     expect(faultsOf(report)).toEqual([])
     expect(report.produced).toBeGreaterThan(5000)
     expect(report.inAddedShare).toBeGreaterThan(0.5)
+  })
+})
+
+describe('jobs whose workers and nodes are killed', () => {
+  it('have their effects once, or are listed as failed if they throw or crash', async () => {
+    const { faults, ...report } = await jobsChaos(6000, 2)
+    expect(Object.entries(faults).filter(([, count]) => count > 0)).toEqual([])
+    expect(report).toMatchObject({ completed: 5938, failed: 62 })
+    expect(report.crashesByJobs).toBeGreaterThanOrEqual(6)
   })
 })
 

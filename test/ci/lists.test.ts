@@ -13,8 +13,8 @@ const tests = sources.filter(file => file.endsWith('.test.ts'))
 
 /** Programs whose checks a test file calls, by that file. `npm run test:soak` has longer runs of them. */
 const calledByTests: Readonly<Record<string, string>> = {
-  'acceptance/acceptance': `add-partitions bounded groups-load kafka-chaos kafka-pipelines kill-nine queue-chaos
-    real-input retention-load`,
+  'acceptance/acceptance': `add-partitions bounded groups-load jobs-chaos kafka-chaos kafka-pipelines kill-nine
+    queue-chaos real-input retention-load`,
   'acceptance/zookeeper-chaos': 'zookeeper-chaos',
   'event-loop/commands': 'measure',
   'reliability/authentication': 'authentication',

@@ -20,6 +20,13 @@ export interface Driver {
    * @returns a function that leaves the group
    */
   join?(topic: string, handle: (value: unknown) => Promise<void>): Promise<() => Promise<void>>
+  /** Runs one worker until the server has recorded `jobs` jobs as completed. */
+  work?(
+    topic: string,
+    jobs: number,
+    concurrency: number,
+    handle: (value: unknown) => void,
+  ): Promise<void>
 }
 
 /** Creates and sends the records of one load. */
