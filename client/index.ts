@@ -11,6 +11,7 @@ export {
 } from '../wire/index.ts'
 export type {
   JobCounts,
+  JobEntry,
   JobFailure,
   JobQueueListing,
   JobRepeat,

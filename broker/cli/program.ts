@@ -23,6 +23,7 @@ import { addBenchCommand } from './bench/bench-command.ts'
 import { addCompletionCommand } from './completion/completion-command.ts'
 import { addConsumeCommand } from './consume/consume-command.ts'
 import { addDemoCommand } from './demo/demo-command.ts'
+import { addJobCommand } from './job/job-command.ts'
 import { addProduceCommand } from './produce/produce-command.ts'
 import { addProofCommand } from './proof/proof-command.ts'
 import { addSnapshotCommand } from './snapshot/snapshot-command.ts'
@@ -60,6 +61,7 @@ export function buildProgram(version: string, format: Format): Command {
   addProduceCommand(program)
   addConsumeCommand(program)
   addTableCommand(program)
+  addJobCommand(program)
   addSqlCommand(program)
   addProofCommand(program)
   addLogCommand(program)

@@ -5,7 +5,7 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
-import type { JobQueueListing } from '../../wire/jobs.ts'
+import type { JobEntry, JobQueueListing, ListedState } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type {
   BrokerDescription,
@@ -162,6 +162,28 @@ export class Admin {
   /** Lists the job queues with their counts. Use {@link Client.jobs} for the jobs themselves. */
   listJobQueues(options: AdminOptions = {}): Promise<readonly JobQueueListing[]> {
     return this.#list('describeJobs', 'queues', {}, options).catch(explainOldBroker)
+  }
+
+  /**
+   * Reads one page of undecoded jobs: at most `limit` (default 100, up to 500), and possibly none. Pass the response's
+   * `cursor` for the next page; the last page has none. To iterate over all jobs, use {@link Client.jobs}.
+   * @throws UNKNOWN_TOPIC
+   */
+  listJobs(
+    topic: TopicOrName,
+    {
+      state,
+      cursor,
+      limit,
+      ...options
+    }: AdminOptions & {
+      readonly state: ListedState
+      readonly cursor?: string | undefined
+      readonly limit?: number
+    },
+  ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
+    const fields = withoutUndefined({ topic: unwrapTopic(topic), state, cursor, limit })
+    return this.#query('listJobs', fields, options).catch(explainOldBroker)
   }
 
   /** Deletes a topic and its records. @throws UNKNOWN_TOPIC */

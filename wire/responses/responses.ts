@@ -2,7 +2,7 @@
 // and the admin client passes them on, so the compiler rejects a field on which the two disagree.
 
 import type { Frame } from '../frames/frame.ts'
-import type { JobQueueListing } from '../jobs.ts'
+import type { JobEntry, JobQueueListing } from '../jobs.ts'
 import type { LoadDescription } from '../load-history.ts'
 import type { DecodedFields } from '../schemas.ts'
 import type { SearchPage } from '../search.ts'
@@ -78,6 +78,7 @@ export interface Responses {
   listOffsets: { offsets: readonly { partition: number; offset: Offset }[] }
   createTable: CreatedTable
   describeJobs: { queues: readonly JobQueueListing[] }
+  listJobs: { jobs: readonly JobEntry[]; cursor?: string }
   listTables: { tables: readonly TableListing[] }
 
   joinGroup: Frame & { group: string; memberId: string }

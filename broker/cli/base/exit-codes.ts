@@ -6,9 +6,9 @@ export const exitCodes = {
   ok: 0,
   error: 1,
   usage: 2,
-  /** `table get`: no such row. */
-  noRow: 3,
-  /** `table put` and `remove`: the condition is false. */
+  /** `table get`: no such row. `job`: no such job. */
+  notFound: 3,
+  /** `table put` and `remove`: the condition is false. `job`: the job is in another state. */
   conflict: 4,
   /** `health`: a broker is unhealthy or unreachable. */
   unhealthy: 10,
@@ -30,7 +30,8 @@ export class UsageError extends Error {
 }
 
 const byErrorCode: Readonly<Record<string, number>> = {
-  UNKNOWN_ROW: exitCodes.noRow,
+  UNKNOWN_ROW: exitCodes.notFound,
+  UNKNOWN_JOB: exitCodes.notFound,
   CONFLICT: exitCodes.conflict,
   TIMEOUT: exitCodes.timeout,
 }

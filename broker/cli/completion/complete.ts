@@ -15,7 +15,7 @@ import { wordsOf } from './shell-words.ts'
 const timeoutMs = 1000
 const candidatesMax = 1000
 
-type Kind = 'topics' | 'tables' | 'groups' | 'profiles' | 'files' | readonly string[]
+type Kind = 'topics' | 'tables' | 'jobQueues' | 'groups' | 'profiles' | 'files' | readonly string[]
 type Candidate = readonly [value: string, description?: string | undefined]
 
 const offsetKeywords = ['beginning', 'end']
@@ -157,13 +157,14 @@ function optionOf(command: Command, flag: string): Option | undefined {
 
 function kindOfOption({ argChoices, flags, long = '' }: Option): Kind {
   if (flags.endsWith('<file>')) return 'files'
-  if (flags.endsWith('<key>')) return []
+  if (flags.endsWith('<key>') || flags === '--offset <n>') return []
   return argChoices ?? optionKinds[long] ?? (long.endsWith('-file') ? 'files' : [])
 }
 
 function kindOfArgument(command: Command, argument: Argument): Kind {
   const name = argument.name()
   if (creatingCommands.has(command.name()) && (name === 'name' || name === 'table')) return []
+  if (name === 'topic' && command.parent?.name() === 'job') return 'jobQueues'
   return (name === 'name' ? nameKinds[command.parent?.name() ?? ''] : argumentKinds[name]) ?? []
 }
 
@@ -178,6 +179,10 @@ async function valuesOf(program: Command, kind: Kind): Promise<readonly Candidat
   if (kind === 'tables')
     return queryBroker(program, async client =>
       (await client.admin().listTables()).map(({ table }) => [table]),
+    )
+  if (kind === 'jobQueues')
+    return queryBroker(program, async client =>
+      (await client.admin().listJobQueues()).map(({ topic }) => [topic]),
     )
   if (kind === 'groups')
     return queryBroker(program, async client =>

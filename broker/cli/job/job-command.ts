@@ -1,0 +1,91 @@
+// Declares `logloom job …`. The implementations in inspect.ts and change.ts are loaded on demand.
+
+import { type Command, Option } from 'commander'
+import { listedStates } from '../../../wire/jobs.ts'
+import { examples, globalsOf, integer } from '../base/options.ts'
+
+const offsetHelp = 'select a failed job by its offset in `job list --state failed`'
+const jsonValuesHelp = 'with --format json, embed JSON values instead of quoting them'
+
+export function addJobCommand(program: Command): void {
+  const job = program.command('job').description('inspect background jobs, and retry failed ones')
+  const add = (usage: string, description: string, ...lines: readonly string[]): Command =>
+    job
+      .command(usage)
+      .description(description)
+      .addHelpText('after', examples(...lines.map(line => `logloom job ${line}`)))
+  const inspect = () => import('./inspect.ts')
+  const change = () => import('./change.ts')
+  add('queues', 'list job queues with their counts', 'queues', 'queues --format json').action(
+    async (_, command: Command) => (await inspect()).listQueues(globalsOf(command)),
+  )
+  add(
+    'list <topic>',
+    'list the jobs in one state, the oldest or next one first',
+    'list emails --state failed',
+    'list emails --state scheduled --limit 10 --format json',
+  )
+    .addOption(
+      new Option('--state <state>', 'state of the jobs')
+        .choices(listedStates)
+        .makeOptionMandatory(),
+    )
+    .option('--limit <n>', 'stop after this many jobs', integer(1), 100)
+    .option('--json-values', jsonValuesHelp)
+    .action(async (topic: string, _, command: Command) =>
+      (await inspect()).listJobs(topic, command.optsWithGlobals()),
+    )
+  add(
+    'describe <topic> [id]',
+    "show a job's state, value, progress, result, error and stack",
+    'describe emails welcome-7',
+    'describe emails --offset 12',
+  )
+    .option('--offset <n>', offsetHelp, integer(0))
+    .option('--json-values', jsonValuesHelp)
+    .action(async (topic: string, id: string | undefined, _, command: Command) =>
+      (await inspect()).describeJob(topic, id, command.optsWithGlobals()),
+    )
+  add(
+    'retry <topic> [id]',
+    'move failed jobs back to the queue, with all their attempts',
+    'retry emails welcome-7',
+    'retry emails --offset 12',
+    'retry emails --all',
+  )
+    .option('--offset <n>', offsetHelp, integer(0))
+    .option('--all', 'select all failed jobs')
+    .action(async (topic: string, id: string | undefined, _, command: Command) =>
+      (await change()).resolve('retry', topic, id, command.optsWithGlobals()),
+    )
+  add(
+    'discard <topic> [id]',
+    'remove failed jobs, which then cannot be retried',
+    'discard emails --offset 12',
+    'discard emails --all --yes',
+  )
+    .option('--offset <n>', offsetHelp, integer(0))
+    .option('--all', 'select all failed jobs; asks for confirmation')
+    .option('--yes', 'with --all, do not ask for confirmation')
+    .action(async (topic: string, id: string | undefined, _, command: Command) =>
+      (await change()).resolve('discard', topic, id, command.optsWithGlobals()),
+    )
+  add(
+    'cancel <topic> <id>',
+    'cancel a scheduled, repeating or waiting job; exits with 4 in any other state',
+    'cancel emails welcome-7',
+  ).action(async (topic: string, id: string, _, command: Command) =>
+    (await change()).cancel(topic, id, globalsOf(command)),
+  )
+  add(
+    'pause <topic>',
+    'stop workers from getting further jobs; jobs can still be added',
+    'pause emails',
+  ).action(async (topic: string, _, command: Command) =>
+    (await change()).setPaused(topic, true, globalsOf(command)),
+  )
+  add('resume <topic>', 'let workers get jobs again', 'resume emails').action(
+    async (topic: string, _, command: Command) =>
+      (await change()).setPaused(topic, false, globalsOf(command)),
+  )
+}
