@@ -3,6 +3,7 @@
 
 import type { Client } from '../../client/index.ts'
 import { fill, h, refill } from './dom.ts'
+import { jobsView } from './jobs/page.ts'
 import { currentPath, href } from './route.ts'
 import { isSignedIn, signIn, signOut, signOutIfRejected } from './sign-in.ts'
 import { sqlView } from './sql/page.ts'
@@ -21,6 +22,7 @@ const views: Readonly<Record<string, { readonly title: string; readonly show: Vi
   overview: { title: 'Overview', show: overviewView },
   topics: { title: 'Topics', show: topicsView },
   tables: { title: 'Tables', show: tablesView },
+  jobs: { title: 'Jobs', show: jobsView },
   sql: { title: 'SQL', show: sqlView },
   groups: { title: 'Groups', show: groupsView },
   brokers: { title: 'Brokers', show: brokersView },

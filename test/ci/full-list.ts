@@ -34,7 +34,7 @@ const fixedParts: TestList = {
         bench/bench bench/trial clock completion/completion consume/consume-range
         consume/queue demo/demo demo/storage help npm-scripts produce-consume
         produce/produce-input produce/text-files sql/files sql/sql start/dev start/hangup
-        start/start start/start-help table/table`,
+        start/start start/start-help table/table job/job`,
       docs: 'sessions',
       examples: 'kubernetes tables',
     }),
@@ -86,8 +86,8 @@ const fixedParts: TestList = {
   },
   clients: {
     files: longFiles({
-      browser: `console-admin console-format console-log console-proxy console-records console-sql
-        console-tables event-source kafka-codecs rejected-origin sign-in watch`,
+      browser: `console-admin console-format console-jobs console-log console-proxy console-records
+        console-sql console-tables event-source kafka-codecs rejected-origin sign-in watch`,
       client: `connection/large-messages producer/add-partitions producer/throttle
         reader/lost-records sql/query table/reconnect`,
       compatibility: 'compatibility verifiable',

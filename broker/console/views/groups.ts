@@ -9,9 +9,11 @@ import type {
   SharePartitionDescription,
 } from '../../../client/index.ts'
 import { LogloomError } from '../../../wire/errors.ts'
+import { workersGroupName } from '../../../wire/jobs.ts'
 import { type Column, numberColumn, pagedTable, textColumn } from '../data-table.ts'
 import { badge, card, fill, h, heading, panel, refill, tiles } from '../dom.ts'
 import { count, seconds, sum } from '../format.ts'
+import { jobQueueLink } from '../jobs/queue-link.ts'
 import { linkColumn } from '../route.ts'
 import { polled, type View, type ViewContext } from '../view.ts'
 import { groupActions } from './group-actions.ts'
@@ -26,7 +28,11 @@ export const groupsView: View = (context, path) => {
   const name = path.join('/')
   fill(
     context.main,
-    heading(['Group ', h('code', {}, name)], ...groupActions(context, name)),
+    heading(
+      ['Group ', h('code', {}, name)],
+      jobQueueLink(context, queue => name === workersGroupName(queue)),
+      ...groupActions(context, name),
+    ),
     groupDetails(context, name),
   )
 }

@@ -1,8 +1,10 @@
 // The Topic view: a summary, and tabs for the records, partitions, settings, groups and ACLs.
 
 import type { TopicDescription } from '../../../client/index.ts'
+import { failedTopicName } from '../../../wire/jobs.ts'
 import { fill, h, heading, refill, tiles } from '../dom.ts'
 import { bytes, count, dateTime, sum } from '../format.ts'
+import { jobQueueLink } from '../jobs/queue-link.ts'
 import { RecordBrowser } from '../records/browser.ts'
 import { href, queryLink, tabs } from '../route.ts'
 import { repeat, type View } from '../view.ts'
@@ -21,7 +23,12 @@ export const topicView: View = (view, [topic = '', tab]) => {
   context.watch(description => refill(summary, ...summaryOf(description)))
   fill(
     view.main,
-    heading(['Topic ', h('code', {}, topic)], queryLink(topic), produceButton(view, topic)),
+    heading(
+      ['Topic ', h('code', {}, topic)],
+      jobQueueLink(view, queue => topic === queue || topic === failedTopicName(queue)),
+      queryLink(topic),
+      produceButton(view, topic),
+    ),
     errors,
     summary,
     ...tabs(['topics', topic], tab, {

@@ -1,0 +1,94 @@
+// The buttons that change a job queue: retry, discard, cancel, pause and resume.
+
+import type { JobEntry, JobQueueListing } from '../../../client/index.ts'
+import { type Child, h } from '../dom.ts'
+import { counted } from '../format.ts'
+import { actionButton, type DialogAction } from '../forms.ts'
+import type { ViewContext } from '../view.ts'
+import { jobName, shortText } from './job-text.ts'
+
+export interface QueueContext extends ViewContext {
+  readonly topic: string
+}
+
+const resolutions = {
+  retry: { label: 'Retry', done: 'Retried', effect: 'back to the queue, with all attempts.' },
+  discard: { label: 'Discard', done: 'Discarded', effect: 'from the list. It cannot be undone.' },
+} as const
+type Resolution = keyof typeof resolutions
+
+/** Retries or discards one failed job. */
+export function resolveButton(context: QueueContext, verb: Resolution, job: JobEntry): HTMLElement {
+  const { label, done } = resolutions[verb]
+  const name = jobName('failed', job)
+  const describe = (): DialogAction => ({
+    title: `${label} the job?`,
+    submit: label,
+    body: [effectOf(verb, h('code', {}, shortText(name)))],
+    run: async () => {
+      if ((await context.client.jobs(context.topic)[verb](job)) > 0) return `${done} 1 job.`
+      throw new Error('This job is no longer listed as failed, so nothing has changed.')
+    },
+  })
+  return actionButton(context, label, describe, { subject: name })
+}
+
+/** Retry all and Discard all, if there are failed jobs. */
+export function failedJobsButtons(
+  context: QueueContext,
+  { topic, failed }: JobQueueListing,
+): readonly HTMLElement[] {
+  const button = (verb: Resolution): HTMLElement => {
+    const { label, done } = resolutions[verb]
+    return actionButton(context, `${label} all`, () => ({
+      title: `${label} all failed jobs?`,
+      submit: `${label} all`,
+      body: [effectOf(verb, `all failed jobs (currently ${counted(failed, 'job')})`)],
+      ...(verb === 'discard' && { typed: topic }),
+      run: async () => `${done} ${counted(await context.client.jobs(topic)[verb]('all'), 'job')}.`,
+    }))
+  }
+  return failed === 0 ? [] : [button('retry'), button('discard')]
+}
+
+export function cancelButton(context: QueueContext, id: string): HTMLElement {
+  const describe = (): DialogAction => ({
+    title: 'Cancel the job?',
+    submit: 'Cancel the job',
+    body: [h('p', {}, h('code', {}, shortText(id)), ' will not run, unless it is added again.')],
+    run: async () => {
+      if (await context.client.jobs(context.topic).cancel(id)) return 'Cancelled 1 job.'
+      throw new Error('This job has started, finished or been cancelled, so nothing has changed.')
+    },
+  })
+  return actionButton(context, 'Cancel', describe, { subject: id })
+}
+
+export function pauseButton(
+  context: QueueContext,
+  { topic, paused }: JobQueueListing,
+): HTMLElement {
+  const label = paused ? 'Resume' : 'Pause'
+  const effect = paused
+    ? 'Workers will get jobs again.'
+    : 'Workers will finish the jobs that they have, and get no more. Jobs can still be added.'
+  return actionButton(context, label, () => ({
+    title: `${label} ${topic}?`,
+    submit: label,
+    body: [h('p', {}, effect)],
+    run: async () => {
+      const jobs = context.client.jobs(topic)
+      await (paused ? jobs.resume() : jobs.pause())
+      return `${label}d ${topic}.`
+    },
+  }))
+}
+
+const effectOf = (verb: Resolution, jobs: Child): HTMLElement =>
+  h(
+    'p',
+    {},
+    verb === 'retry' ? 'This moves ' : 'This removes ',
+    jobs,
+    ` ${resolutions[verb].effect}`,
+  )
