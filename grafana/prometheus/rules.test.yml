@@ -342,6 +342,126 @@ tests:
       - alertname: LogloomReconfigurationLoop
         eval_time: 15m
         exp_alerts: []
+  # Failed jobs count until they are retried or discarded, also across a failover.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="mail",state="failed"}'
+        values: '3x7 stale'
+      - series: 'logloom_jobs{job="one",instance="b:1",topic="mail",state="failed"}'
+        values: '_x8 3x5'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="retried",state="failed"}'
+        values: '3x7 0x5'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="retried",state="waiting"}'
+        values: '3x12'
+    alert_rule_test:
+      - alertname: LogloomJobsFailed
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+              topic: mail
+            exp_annotations:
+              summary: 'job queue mail has 3 failed jobs'
+              runbook_url: docs/metrics.md#logloomjobsfailed
+  # Waiting jobs are fine while one runs, quick ones are delivered, or the queue is paused.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="stuck",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="new",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="slow",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="quick.v2",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="paused",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="_other",state="waiting"}'
+        values: '7x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="stuck",state="running"}'
+        values: '0x20'
+      - series: 'logloom_share_group_delivered_total{job="one",instance="a:1",group="stuck.workers"}'
+        values: '5x20'
+      - series: 'logloom_jobs_paused{job="one",instance="a:1",topic="stuck"}'
+        values: '0x20'
+      - series: 'logloom_jobs{job="one",instance="a:1",topic="slow",state="running"}'
+        values: '1x20'
+      - series: 'logloom_share_group_delivered_total{job="one",instance="a:1",group="quick.v2.workers"}'
+        values: '0+1x20'
+      - series: 'logloom_jobs_paused{job="one",instance="a:1",topic="paused"}'
+        values: '1x20'
+    alert_rule_test:
+      - alertname: LogloomJobsNotRunning
+        eval_time: 15m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+              topic: stuck
+            exp_annotations:
+              summary: '7 jobs are waiting in stuck, but none is running'
+              runbook_url: docs/metrics.md#logloomjobsnotrunning
+          - exp_labels:
+              severity: warning
+              job: one
+              topic: new
+            exp_annotations:
+              summary: '7 jobs are waiting in new, but none is running'
+              runbook_url: docs/metrics.md#logloomjobsnotrunning
+  # A short delay is normal when many jobs are due at once.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_jobs_overdue_seconds{job="one",instance="a:1"}'
+        values: '0+60x10'
+      - series: 'logloom_jobs_overdue_seconds{job="two",instance="b:1"}'
+        values: '5x10'
+    alert_rule_test:
+      - alertname: LogloomJobsOverdue
+        eval_time: 5m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+            exp_annotations:
+              summary: 'a scheduled job was due 5m 0s ago and is not in its queue'
+              runbook_url: docs/metrics.md#logloomjobsoverdue
+  # Only the cluster above 90% is reported.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_jobs_usage_ratio{job="one",instance="a:1"}'
+        values: '0.95x10'
+      - series: 'logloom_jobs_usage_ratio{job="two",instance="b:1"}'
+        values: '0.8x10'
+    alert_rule_test:
+      - alertname: LogloomJobsNearLimit
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+            exp_annotations:
+              summary: 'jobs use 95% of jobsBytesMax'
+              runbook_url: docs/metrics.md#logloomjobsnearlimit
+  # One denied run is enough, but missed runs do not count.
+  - interval: 1m
+    input_series:
+      - series: 'logloom_jobs_skipped_total{job="one",instance="a:1",reason="denied"}'
+        values: '0x5 1x30'
+      - series: 'logloom_jobs_skipped_total{job="two",instance="b:1",reason="denied"}'
+        values: '0x35'
+      - series: 'logloom_jobs_skipped_total{job="two",instance="b:1",reason="missed"}'
+        values: '0+1x35'
+    alert_rule_test:
+      - alertname: LogloomJobsDenied
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              job: one
+            exp_annotations:
+              summary: 'a repeating job was skipped, because its owner may not write to the topic'
+              runbook_url: docs/metrics.md#logloomjobsdenied
   # A queue's first sample counts, unless its series only moved to another broker.
   - interval: 1m
     input_series:

@@ -166,6 +166,46 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} could not read back an acked canary record'
           runbook_url: docs/metrics.md#logloomcanarylost
+      - alert: LogloomJobsFailed
+        expr: 'max by (job, topic) (logloom_jobs{state="failed"}) > 0'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'job queue {{ $labels.topic }} has {{ $value }} failed jobs'
+          runbook_url: docs/metrics.md#logloomjobsfailed
+      - alert: LogloomJobsNotRunning
+        expr: 'max by (job, topic) (logloom_jobs{state="waiting", topic!="_other"}) > 0 unless on (job, topic) (max by (job, topic) (logloom_jobs{state="running"}) > 0 or label_replace(increase(logloom_share_group_delivered_total{group=~".+[.]workers"}[5m]), "topic", "$1", "group", "(.+)[.]workers") > 0 or logloom_jobs_paused > 0)'
+        for: 10m
+        labels:
+          severity: warning
+        annotations:
+          summary: '{{ $value }} jobs are waiting in {{ $labels.topic }}, but none is running'
+          runbook_url: docs/metrics.md#logloomjobsnotrunning
+      - alert: LogloomJobsOverdue
+        expr: 'max by (job) (logloom_jobs_overdue_seconds) > 60'
+        for: 2m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a scheduled job was due {{ $value | humanizeDuration }} ago and is not in its queue'
+          runbook_url: docs/metrics.md#logloomjobsoverdue
+      - alert: LogloomJobsNearLimit
+        expr: 'max by (job) (logloom_jobs_usage_ratio) > 0.9'
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'jobs use {{ $value | humanizePercentage }} of jobsBytesMax'
+          runbook_url: docs/metrics.md#logloomjobsnearlimit
+      - alert: LogloomJobsDenied
+        expr: 'sum by (job) (increase(logloom_jobs_skipped_total{reason="denied"}[1h])) > 0'
+        for: 0m
+        labels:
+          severity: warning
+        annotations:
+          summary: 'a repeating job was skipped, because its owner may not write to the topic'
+          runbook_url: docs/metrics.md#logloomjobsdenied
       - alert: LogloomLagSecondsHigh
         expr: 'max by (job, group, topic) (logloom_consumer_group_lag_seconds) > 300'
         for: 5m

@@ -37,6 +37,14 @@ const disk =
   '{{ with $labels.path }}the disk of {{ . }} on node {{ $labels.node }}' +
   '{{ else }}the data disk on {{ $labels.instance }}{{ end }}'
 
+const jobsIn = (state: string, matchers = ''): string =>
+  `max by (job, topic) (logloom_jobs{state="${state}"${matchers}})`
+/** Quick jobs can start and finish between two scrapes, so deliveries to the workers also count as activity. */
+const jobDeliveries =
+  'label_replace(increase(logloom_share_group_delivered_total{group=~".+[.]workers"}[5m]), ' +
+  '"topic", "$1", "group", "(.+)[.]workers")'
+const activeOrPaused = `(${jobsIn('running')} > 0 or ${jobDeliveries} > 0 or logloom_jobs_paused > 0)`
+
 /** Applies `of` to the free space of each directory. Older brokers report only their data directory. */
 function perDisk(of: (freeBytes: string) => string): string {
   return `(${of('logloom_log_dir_free_bytes')} or on (job, instance) ${of('logloom_storage_disk_free_bytes')})`
@@ -227,6 +235,46 @@ export const alerts: readonly Alert[] = [
     for: '0m',
     severity: 'critical',
     summary: '{{ $labels.instance }} could not read back an acked canary record',
+  },
+  {
+    name: 'LogloomJobsFailed',
+    value: jobsIn('failed'),
+    condition: '> 0',
+    for: '5m',
+    severity: 'warning',
+    summary: 'job queue {{ $labels.topic }} has {{ $value }} failed jobs',
+  },
+  {
+    name: 'LogloomJobsNotRunning',
+    value: jobsIn('waiting', ', topic!="_other"'),
+    condition: `> 0 unless on (job, topic) ${activeOrPaused}`,
+    for: '10m',
+    severity: 'warning',
+    summary: '{{ $value }} jobs are waiting in {{ $labels.topic }}, but none is running',
+  },
+  {
+    name: 'LogloomJobsOverdue',
+    value: 'max by (job) (logloom_jobs_overdue_seconds)',
+    condition: '> 60',
+    for: '2m',
+    severity: 'warning',
+    summary: 'a scheduled job was due {{ $value | humanizeDuration }} ago and is not in its queue',
+  },
+  {
+    name: 'LogloomJobsNearLimit',
+    value: 'max by (job) (logloom_jobs_usage_ratio)',
+    condition: '> 0.9',
+    for: '5m',
+    severity: 'warning',
+    summary: 'jobs use {{ $value | humanizePercentage }} of jobsBytesMax',
+  },
+  {
+    name: 'LogloomJobsDenied',
+    value: 'sum by (job) (increase(logloom_jobs_skipped_total{reason="denied"}[1h]))',
+    condition: '> 0',
+    for: '0m',
+    severity: 'warning',
+    summary: 'a repeating job was skipped, because its owner may not write to the topic',
   },
   {
     name: 'LogloomLagSecondsHigh',

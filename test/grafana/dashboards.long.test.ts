@@ -256,7 +256,7 @@ async function useKafka(urls: readonly string[]): Promise<() => Promise<void>> {
   }
 }
 
-/** Runs producers, a group, a queue, a reader, a table and a Kafka client. @returns an idempotent stop function */
+/** Runs producers, a group, a queue, jobs, a reader, a table and a Kafka client. @returns an idempotent stop */
 async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   const client = await connect(urls)
   const admin = client.admin()
@@ -294,15 +294,18 @@ async function load(urls: readonly string[]): Promise<() => Promise<void>> {
   const queueing = queue.run(async record => {
     if (record.offset % 50 === 0 && record.deliveryCount === 1) throw new Error('once more')
   })
+  const jobs = client.jobs('ticks')
+  await jobs.repeat('tick', {}, { everyMs: 200 })
+  const working = jobs.work(() => {})
   const reader = client.read('keyed', { from: 'beginning' })
   const reading = (async () => {
     for await (const _ of reader) if (!goesOn()) return
   })()
   // A waiting reader rejects when its client closes, so attach the handlers now.
-  const ended = Promise.allSettled([consuming, queueing, reading])
+  const ended = Promise.allSettled([consuming, queueing, working, reading])
   const stop = async (): Promise<void> => {
     await Promise.all(producers)
-    await Promise.all([group.close(), queue.close(), leaveKafka()])
+    await Promise.all([group.close(), queue.close(), jobs.close(), leaveKafka()])
     await client.close()
     await ended
   }

@@ -1,6 +1,6 @@
 // Job metrics (docs/metrics.md). All brokers have the same state, so only the job leader reports the counts.
 
-import { listedStates } from '../../../wire/jobs.ts'
+import { listedStates, pausedConfigKey } from '../../../wire/jobs.ts'
 import { cappedSeries, type MetricRegistry } from '../../load/metric-registry.ts'
 import { latencyBuckets } from '../../load/stats.ts'
 import type { GatewayContext } from '../../service/context.ts'
@@ -14,9 +14,12 @@ export function jobMetrics(
   scheduler: Scheduler,
 ): void {
   const { store } = broker.machineOf(jobState)
+  const reportedTopics = () => (broker.isOldest ? [...jobTopics(broker)] : [])
   registry.gauge('logloom_jobs', 'Jobs by state', ['topic', 'state'], function* () {
-    const topics = broker.isOldest ? [...jobTopics(broker)] : []
-    const queues = topics.map(topic => ({ name: topic.name, ...describeQueue(broker, topic) }))
+    const queues = reportedTopics().map(topic => ({
+      name: topic.name,
+      ...describeQueue(broker, topic),
+    }))
     for (const state of listedStates)
       for (const [labels, count] of cappedSeries(
         'topic',
@@ -26,6 +29,11 @@ export function jobMetrics(
       ))
         yield [{ ...labels, state }, count]
   })
+  registry.gauge('logloom_jobs_paused', '1 while a job queue is paused', ['topic'], () =>
+    cappedSeries('topic', reportedTopics(), settings.metricsTopicsMax, ({ config }) =>
+      Number(config[pausedConfigKey] === 'true'),
+    ),
+  )
   registry.scalarGauge(
     'logloom_jobs_usage_ratio',
     'Size of the scheduled jobs and the rows of jobs as a fraction of jobsBytesMax',

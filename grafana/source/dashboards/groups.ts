@@ -1,9 +1,18 @@
-// The dashboard for consumer groups, transactions and queues.
+// The dashboard for consumer groups, transactions, jobs and queues.
 
 import { RowBuilder } from '@grafana/grafana-foundation-sdk/dashboard'
 import { baseDashboard, labelFilter, topicFilter } from '../base-dashboard.ts'
 import { eventGraph, graph, table } from '../presets.ts'
 import { aggregate, ofCluster, rateFromZero, stateReporter } from '../queries.ts'
+import {
+  failedJobs,
+  jobLateness,
+  jobQueues,
+  jobUsage,
+  scheduledJobs,
+  skippedRuns,
+  unfinishedJobs,
+} from './jobs.ts'
 
 const selected = 'group=~"$group"'
 // Replicated state moves to another broker in a failover. These queries drop `instance`, so that its lines continue.
@@ -25,7 +34,7 @@ const noQueues = 'No queues'
 export const groups = baseDashboard(
   'logloom-groups',
   'Consumer groups',
-  'Lag, membership, transactions and queues.',
+  'Lag, membership, transactions, jobs and queues.',
 )
   .withVariable(labelFilter('group', members))
   .withVariable(topicFilter())
@@ -111,6 +120,15 @@ export const groups = baseDashboard(
       .noValue('No open transactions')
       .span(12),
   )
+
+  .withRow(new RowBuilder('Jobs'))
+  .withPanel(jobQueues)
+  .withPanel(unfinishedJobs)
+  .withPanel(failedJobs)
+  .withPanel(scheduledJobs)
+  .withPanel(jobLateness)
+  .withPanel(skippedRuns)
+  .withPanel(jobUsage)
 
   .withRow(new RowBuilder('Queues (share groups)'))
   .withPanel(
