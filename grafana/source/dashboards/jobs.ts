@@ -65,4 +65,4 @@ export const jobUsage = usageGraph(
   'Scheduled jobs and the rows of jobs with an id, as a fraction of jobsBytesMax.',
   0.9,
   { used: aggregate('max', ofCluster('logloom_jobs_usage_ratio')) },
-)
+).axisSoftMax(1)
