@@ -99,21 +99,16 @@ function columnsOf(context: QueueContext, state: ListedState): readonly Column<J
     cell: job => h('code', {}, shortText(valueText(job), valueLengthMax)),
   }
   const cancel = actionsColumn<JobEntry>(({ id }) => id !== undefined && cancelButton(context, id))
-  switch (state) {
-    case 'scheduled':
-      return [name, time('Due'), { title: 'Repeats', cell: repeatCell }, value, cancel]
-    case 'waiting':
-      return [name, time('Queued'), attempts, value, cancel]
-    case 'running':
-      return [name, time('Queued'), attempts, value]
-    case 'failed': {
-      const resolve = actionsColumn<JobEntry>(
-        job => resolveButton(context, 'retry', job),
-        job => resolveButton(context, 'discard', job),
-      )
-      return [name, { title: 'Error', cell: errorCell }, value, time('Failed'), attempts, resolve]
-    }
-  }
+  const resolve = actionsColumn<JobEntry>(
+    job => resolveButton(context, 'retry', job),
+    job => resolveButton(context, 'discard', job),
+  )
+  return {
+    scheduled: [name, time('Due'), { title: 'Repeats', cell: repeatCell }, value, cancel],
+    waiting: [name, time('Queued'), attempts, value, cancel],
+    running: [name, time('Queued'), attempts, value],
+    failed: [name, { title: 'Error', cell: errorCell }, value, time('Failed'), attempts, resolve],
+  }[state]
 }
 
 function repeatCell(job: JobEntry): HTMLElement {
