@@ -39,7 +39,7 @@ export function resolve(
       throw await explainUnchanged(
         jobs,
         selected,
-        `only a job in \`job list --state failed\` can be ${done}`,
+        `only a failed job that was not discarded can be ${done}`,
       )
     const text = `${done} ${pluralize(count, 'job')} of ${topic}\n`
     await writeResult(o.format, { topic, [done]: count }, text)

@@ -88,7 +88,7 @@ async function findJob(
     const entry = await findEntry(client, topic, 'failed', job => (job.offset ?? 0) >= offset)
     if (entry?.offset !== offset) return undefined
     const status = entry.id ? await client.jobs(topic).get(entry.id) : undefined
-    // The id may have expired and been added again.
+    // The record of another producer may have the id of an unrelated job.
     const own = status?.state === 'failed' ? statusFields(status) : {}
     return { topic, ...own, state: 'failed', ...entry }
   }

@@ -48,7 +48,7 @@ export function unknownJob(topic: string, job: OneJob): LogloomError {
   const kind = 'id' in job ? 'job' : 'failed job'
   const hint =
     'id' in job
-      ? `see \`logloom job list ${topic}\`; an id expires after keepMs, but --offset still selects a failed job`
+      ? `see \`logloom job list ${topic} --state STATE\`; the id of a finished job expires after keepMs`
       : `see \`logloom job list ${topic} --state failed\`; it may have been retried or discarded`
   const message = `${topic} has no ${kind} ${formatSelection(job)}`
   return new LogloomError('UNKNOWN_JOB', message, { topic, ...job }, { hint })
