@@ -5,7 +5,7 @@
 // reported as such. Responses are passed through uninterpreted.
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
-import type { JobEntry, JobQueueListing, ListedState } from '../../wire/jobs.ts'
+import type { JobEntry, JobQueueListing } from '../../wire/jobs.ts'
 import type { LoadDescription } from '../../wire/load-history.ts'
 import type {
   BrokerDescription,
@@ -68,6 +68,7 @@ import {
 import { withoutUndefined } from '../base/values.ts'
 import type { Connection } from '../connection/connection.ts'
 import { explainOldBroker } from '../jobs/job-client.ts'
+import type { ListJobsOptions } from '../jobs/job-options.ts'
 import { CommandLane } from '../producer/command-lane.ts'
 import { ProducerIdSource } from '../producer/producer-id.ts'
 import { explainUnknownOp } from '../table/lookup.ts'
@@ -171,18 +172,16 @@ export class Admin {
    */
   listJobs(
     topic: TopicOrName,
-    {
+    { state, cursor, limit, id, offset, ...options }: AdminOptions & ListJobsOptions,
+  ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
+    const fields = withoutUndefined({
+      topic: unwrapTopic(topic),
       state,
       cursor,
       limit,
-      ...options
-    }: AdminOptions & {
-      readonly state: ListedState
-      readonly cursor?: string | undefined
-      readonly limit?: number
-    },
-  ): Promise<{ readonly jobs: readonly JobEntry[]; readonly cursor?: string }> {
-    const fields = withoutUndefined({ topic: unwrapTopic(topic), state, cursor, limit })
+      jobId: id,
+      offset,
+    })
     return this.#query('listJobs', fields, options).catch(explainOldBroker)
   }
 

@@ -1,7 +1,7 @@
 // The options of jobs, and their conversion to the actions of `commitJobs` (protocol.md 17.2).
 
 import type { Frame } from '../../wire/index.ts'
-import { type JobRepeat, jobLimits } from '../../wire/jobs.ts'
+import { type JobRepeat, jobLimits, type ListedState } from '../../wire/jobs.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -36,6 +36,17 @@ export interface WorkOptions {
   readonly onError?: (error: unknown, info: QueueErrorInfo) => unknown
   /** Stops this worker gracefully. */
   readonly signal?: AbortSignal
+}
+
+export interface ListJobsOptions {
+  readonly state: ListedState
+  /** From the previous page. */
+  readonly cursor?: string | undefined
+  readonly limit?: number
+  /** Starts the page at the job with this id, instead of the cursor. */
+  readonly id?: string
+  /** Starts the page at the failed job with this offset, instead of the cursor. */
+  readonly offset?: number
 }
 
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */

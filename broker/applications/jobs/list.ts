@@ -19,7 +19,7 @@ import type { TopicState } from '../../state/topics/topics.ts'
 import { unpackTrusted } from '../../state/trusted-frame.ts'
 import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './counts.ts'
 import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
-import { invalid, timeMax } from './requests.ts'
+import { invalid, parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
 import { nextUnresolved } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
@@ -33,6 +33,8 @@ interface ListJobsRequest {
   readonly state: ListedState
   readonly cursor: Cursor
   readonly limit: number
+  /** Starts at this job instead of the cursor. */
+  readonly jobId: string | undefined
 }
 
 interface Page {
@@ -88,7 +90,9 @@ export const listJobsOperation: FrameOperation<ListJobsRequest, Caller> = {
       waiting: listQueued,
       running: listQueued,
     }
-    const { jobs, next } = await list[request.state](context, topic, request)
+    const cursor = startOf(context, topic, request)
+    if (cursor === undefined) return { jobs: [] }
+    const { jobs, next } = await list[request.state](context, topic, { ...request, cursor })
     for (const { value } of jobs) call.readBytes += value?.length ?? 0
     return next === undefined ? { jobs } : { jobs, cursor: next.join('-') }
   },
@@ -102,7 +106,31 @@ function parseListJobs(frame: Frame): ListJobsRequest {
   if (!(cursor[0] <= timeMax && (state !== 'scheduled' || cursor[1] <= timeMax)))
     throw invalid('cursor', 'use the cursor of the previous page')
   const limit = Math.min(Math.max(optUint(frame, 'limit') ?? pageJobsDefault, 1), pageJobsMax)
-  return { topic: str(frame, 'topic'), state, cursor, limit }
+  const jobId = optStr(frame, 'jobId') === undefined ? undefined : parseId(frame, 'jobId')
+  const offset = optUint(frame, 'offset')
+  if (offset !== undefined && state !== 'failed')
+    throw invalid('offset', 'it applies only to failed jobs')
+  return {
+    topic: str(frame, 'topic'),
+    state,
+    cursor: offset === undefined ? cursor : [0, offset],
+    limit,
+    jobId,
+  }
+}
+
+/** Undefined if the job with `jobId` is not in the requested list. */
+function startOf(
+  { broker }: GatewayContext,
+  topic: TopicState,
+  { state, cursor, jobId }: ListJobsRequest,
+): Cursor | undefined {
+  if (jobId === undefined) return cursor
+  const { slot, position, failedOffset } =
+    broker.machineOf(jobState).lifecycle.row(topic.id, jobId) ?? {}
+  if (state === 'scheduled') return slot && [slot.dueAt, slot.sequence]
+  if (state === 'failed') return failedOffset === undefined ? undefined : [0, failedOffset]
+  return position && [position.partition, position.offset]
 }
 
 function listScheduled(context: GatewayContext, topic: TopicState, request: ListJobsRequest): Page {

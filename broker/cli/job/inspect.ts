@@ -85,8 +85,8 @@ async function findJob(
 ): Promise<JobDetails | undefined> {
   if ('offset' in selected) {
     const { offset } = selected
-    const entry = await findEntry(client, topic, 'failed', job => (job.offset ?? 0) >= offset)
-    if (entry?.offset !== offset) return undefined
+    const entry = await findEntry(client, topic, 'failed', selected)
+    if (entry === undefined) return undefined
     const status = entry.id ? await client.jobs(topic).get(entry.id) : undefined
     // The record of another producer may have the id of an unrelated job.
     const own = status?.state === 'failed' ? statusFields(status) : {}
@@ -96,7 +96,9 @@ async function findJob(
   const status = await client.jobs(topic).get(id)
   if (status === undefined) return undefined
   const state = listedStates.find(each => each === status.state)
-  const entry = state && (await findEntry(client, topic, state, job => job.id === id))
+  let entry = state && (await findEntry(client, topic, state, selected))
+  // A prefetched job is listed as running before it has started.
+  if (state === 'waiting') entry ??= await findEntry(client, topic, 'running', selected)
   return { topic, id, ...statusFields(status), ...entry }
 }
 
@@ -112,13 +114,12 @@ async function findEntry(
   client: Client,
   topic: string,
   state: ListedState,
-  matches: (job: JobEntry) => boolean,
+  selected: OneJob,
 ): Promise<JobEntry | undefined> {
-  for await (const jobs of pages(client, topic, state, Number.MAX_SAFE_INTEGER)) {
-    const found = jobs.find(matches)
-    if (found !== undefined) return found
-  }
-  return undefined
+  const { jobs } = await client.admin().listJobs(topic, { state, limit: 1, ...selected })
+  return jobs.find(({ id, offset }) =>
+    'id' in selected ? id === selected.id : offset === selected.offset,
+  )
 }
 
 async function* pages(
