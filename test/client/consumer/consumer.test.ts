@@ -319,6 +319,7 @@ describe('a consumer', () => {
       `__dlq.errors.offset=${offset}`,
       '__dlq.errors.group=g',
       `__dlq.errors.message=${message}`,
+      expect.stringMatching(/^__dlq\.errors\.stack=\w*Error: .*\n +at /),
     ]
 
     it('copies a failed record unchanged with its origin, and commits it', async () => {

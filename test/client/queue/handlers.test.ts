@@ -5,6 +5,7 @@ import { describe, expect, it, vi } from 'vitest'
 import { jobsLevel } from '../../../broker/state/feature-level.ts'
 import type { QueueErrorInfo, QueueOptions, QueueRecord, ReadGap } from '../../../client/index.ts'
 import { isolationTimeoutMs } from '../../../client/queue/isolation.ts'
+import { pausedConfigKey } from '../../../wire/jobs.ts'
 import { until } from '../../until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { collectWarnings } from '../warnings.ts'
@@ -313,6 +314,22 @@ it('counts and reports the records that were trimmed before they were finished',
   await until(() => share()?.acknowledged === 5)
   expect(gaps).toEqual([{ topic: 't', partition: 0, type: 'trimmed', offset: 0, next: 6 }])
   expect(await described()).toMatchObject([{ expired: 5, archived: 0, deadLettered: 0, lag: 0 }])
+  await queue.close()
+  await running
+})
+
+it('writes nothing to the log for a paused topic, and resumes', async () => {
+  await produce(['job'])
+  const state = broker().broker
+  await state.propose({ type: 'alterTopic', topicId: 1, config: { [pausedConfigKey]: 'true' } })
+  const propose = vi.spyOn(state, 'propose')
+  const waiting = vi.spyOn(state, 'onShareGroup')
+  const queue = (await client()).queue(options())
+  const running = queue.run(() => {})
+  await until(() => waiting.mock.calls.length > 0)
+  expect(propose.mock.calls.filter(([{ type }]) => type === 'acquireRecords')).toEqual([])
+  await state.propose({ type: 'alterTopic', topicId: 1, config: {}, unset: [pausedConfigKey] })
+  await until(() => share()?.acknowledged === 1)
   await queue.close()
   await running
 })
