@@ -118,7 +118,7 @@ export class Fetcher {
   #hasWork(): boolean {
     const { dispatcher, isolation, records, settings, signal } = this.#options
     if (records.needsRelease || signal.aborted) return true
-    if (isolation.isBlocked) return false
+    if (!isolation.allowsFetch) return false
     const capacity = this.#capacity()
     if (capacity < 1) return false
     if (settings.maxRecords !== undefined) return capacity >= Math.floor(settings.maxRecords / 2)

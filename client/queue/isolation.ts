@@ -36,6 +36,7 @@ export class Isolation {
   #idle: AbortController | undefined
   /** The number of suspects that are running or waiting. */
   #suspects = 0
+  #isEnding = false
   #lastRun: Promise<void> = Promise.resolve()
   #series = { startMs: 0, lastMs: Number.NEGATIVE_INFINITY, timedOutLocks: 0 }
 
@@ -54,6 +55,11 @@ export class Isolation {
     return this.#suspects > 0
   }
 
+  /** Also true while the last suspect's outcome is being stored, which saves a round trip per suspect. */
+  get allowsFetch(): boolean {
+    return this.#suspects === Number(this.#isEnding)
+  }
+
   get isBusy(): boolean {
     return this.#active > 0
   }
@@ -67,7 +73,7 @@ export class Isolation {
     if (--this.#active === 0) this.#idle?.abort()
   }
 
-  /** Calls `listener` when other records may start again. @returns a function that unsubscribes */
+  /** Calls `listener` when other records may be fetched or started again. @returns a function that unsubscribes */
   onUnblocked(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
@@ -82,8 +88,10 @@ export class Isolation {
     this.#suspects++
     this.#lastRun = this.#lastRun.then(async () => {
       await this.#run(suspect)
+      this.#isEnding = false
       this.#series.lastMs = this.#clock.nowMs()
-      if (--this.#suspects === 0) for (const listener of this.#listeners) listener()
+      this.#suspects--
+      this.#notify()
     })
   }
 
@@ -102,8 +110,14 @@ export class Isolation {
       await this.#waitUntilIdle(isolationTimeoutMs * factor)
     }
     if (this.isBusy) series.timedOutLocks = Math.max(series.timedOutLocks, expiredLocks)
-    if (canRunAlone) await suspect.endAlone()
-    else suspect.startShared()
+    if (!canRunAlone) return suspect.startShared()
+    this.#isEnding = true
+    this.#notify()
+    await suspect.endAlone()
+  }
+
+  #notify(): void {
+    if (this.allowsFetch) for (const listener of this.#listeners) listener()
   }
 
   async #waitUntilIdle(timeoutMs: number, signal?: AbortSignal): Promise<void> {

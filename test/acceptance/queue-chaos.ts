@@ -162,6 +162,7 @@ async function worker(urls: readonly string[]): Promise<void> {
       topics: 'tasks',
       autoOffsetReset: 'earliest',
       deadLetter: 'dead',
+      onError: () => {},
       recordLockDurationMs,
       deliveryCountLimit,
       maxRecords: 50,

@@ -153,5 +153,5 @@ it.each([
   const letters: unknown[] = []
   for await (const { value } of one.read('dead', { from: 'beginning', until: 'end' }))
     letters.push(value)
-  expect(letters.sort()).toEqual(hasDeadLetter ? bad.sort() : [])
+  expect(letters.map(String).sort()).toEqual(hasDeadLetter ? bad.sort() : [])
 })
