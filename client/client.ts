@@ -1,4 +1,4 @@
-// The SDK's entry point: one connection shared by producers, readers, consumers, queues, jobs, tables and the admin client.
+// The SDK's entry point: one connection for producers, readers, consumers, queues, jobs, tables and the admin client.
 //
 // The client reconnects after every disconnect until it is closed. Closing flushes producers, ends readers and leaves
 // no timers or sockets open.

@@ -35,7 +35,7 @@ export const listedStates = ['scheduled', 'waiting', 'running', 'failed'] as con
 export type ListedState = (typeof listedStates)[number]
 
 /** `dropped` means that the job has left the queue without a result, for example by retention or a group reset. */
-export type JobState = ListedState | 'completed' | 'cancelled' | 'dropped'
+export type JobState = ListedState | 'completed' | 'cancelled' | 'discarded' | 'dropped'
 
 export type JobCounts = { readonly [State in ListedState]: number }
 

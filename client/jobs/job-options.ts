@@ -22,7 +22,7 @@ export interface AddJobOptions {
 export interface WorkOptions {
   /** The maximum number of handlers running in parallel. Default: 1. */
   readonly concurrency?: number
-  /** How often a job is tried before it fails, at most 100. Use the same number on all workers. Default: 5. */
+  /** How often a job is tried before it fails, at most 100. Default: 5. */
   readonly attempts?: number
   /** The delay before the second attempt, in ms. It doubles up to `maxBackoffMs`. Default: 1000. */
   readonly backoffMs?: number

@@ -149,7 +149,9 @@ export class Jobs<V = unknown, Input = V> {
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
     if (job === undefined)
-      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
+      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details, {
+        hint: 'add it first; a finished job is kept for `keepMs`',
+      })
     const { state, error } = job
     if (state === 'completed' && error === undefined) return statusOf(job).result as R
     const outcome =
@@ -159,7 +161,12 @@ export class Jobs<V = unknown, Input = V> {
           ? 'has failed'
           : `was ${state}`
     const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
-    throw new LogloomError('JOB_FAILED', message, { ...details, state })
+    throw new LogloomError(
+      'JOB_FAILED',
+      message,
+      { ...details, state },
+      { hint: state === 'failed' ? 'retry it with retry({ id })' : 'see get(id)' },
+    )
   }
 
   /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */

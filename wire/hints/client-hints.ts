@@ -14,8 +14,6 @@ export const hints = {
   OFFSET_OUT_OF_RANGE: 'read from an offset between `start` and `end`',
   OFFSET_TRIMMED: 'those records were deleted; read from `start`',
   CONFLICT: 'read the row again, and retry if the write still applies',
-  UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
-  JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
   LEASE_EXPIRED: 'the lease has ended, and its rows and locks with it: acquire a new one',
   SQL_ERROR: 'correct the statement; see docs/sql.md',
   SQL_UNAVAILABLE:

@@ -9,6 +9,7 @@ import { TimeSlicer } from '../../../wire/async/time-slicer.ts'
 import { keyAfter } from '../../../wire/bytes/key-range.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
 import { Histogram } from '../../load/stats.ts'
+import type { Principal } from '../../security/principal.ts'
 import type { GatewayContext } from '../../service/context.ts'
 import { rejectionError } from '../../service/propose.ts'
 import { messageBytesMax } from '../../service/record-limits.ts'
@@ -209,7 +210,9 @@ export class Scheduler {
     if (repeat === undefined || owner === undefined) return { job: slot, schedule }
     const { broker, load } = this.context
     const isDenied = !mayWrite(this.context, owner, topic)
-    const throttleMs = isDenied ? 0 : load.accounts.of(owner).debtMs('produce', broker.clock.now())
+    const throttleMs = isDenied
+      ? 0
+      : load.accounts.of(principalOf(owner)).debtMs('produce', broker.clock.now())
     if (throttleMs > 0)
       return { job: { ...slot, isSkipped: true, nextAt: now + Math.ceil(throttleMs) }, schedule }
     let nextAt = nextRun(repeat, slot.dueAt, startAt)
@@ -222,7 +225,7 @@ export class Scheduler {
 
   private charge(schedule: Schedule): void {
     if (schedule.owner === undefined) return
-    const account = this.context.load.accounts.of(schedule.owner)
+    const account = this.context.load.accounts.of(principalOf(schedule.owner))
     chargeQuota(this.context, account, 'produce', recordBytes(schedule))
   }
 
@@ -244,5 +247,11 @@ const skipMessages: Readonly<Record<SkipReason, string>> = {
 }
 
 export function mayWrite({ authorizer }: GatewayContext, owner: Owner, topic: TopicState): boolean {
-  return authorizer.accessOf(owner, owner.address)?.may('topic', topic.name, 'write') ?? true
+  return (
+    authorizer.accessOf(principalOf(owner), owner.address)?.may('topic', topic.name, 'write') ??
+    true
+  )
 }
+
+/** The state stores the mechanism as text, and a restore validates it. */
+const principalOf = (owner: Owner): Principal => owner as Principal

@@ -1,5 +1,6 @@
 // One member's request for the records of a partition, and the records that it has acquired so far.
 
+import { deliveryCountLimitMax } from '../share-limits.ts'
 import type { Isolation, KafkaAcquireOptions } from './commands.ts'
 import { type Delivery, type DeliveryRules, stages } from './delivery.ts'
 
@@ -61,7 +62,9 @@ export class Acquisition implements AcquireResult {
   constructor(request: AcquireRequest, { deliveryCountLimit }: DeliveryRules) {
     this.request = request
     this.until = request.time + request.lockMs
-    this.countMax = deliveryCountLimit + 1
+    // A member's own limit may be above the group's, which another member has set. It must still reach it.
+    this.countMax =
+      (request.isolation === undefined ? deliveryCountLimit : deliveryCountLimitMax) + 1
   }
 
   get isFull(): boolean {

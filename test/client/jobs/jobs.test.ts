@@ -305,6 +305,40 @@ describe('failed jobs', () => {
     await expect(jobs.retry(undefined as never)).rejects.toThrow(/select failed jobs/)
   })
 
+  it('free their id when they are discarded', async () => {
+    const jobs = (await newClient()).jobs<number>('work')
+    await jobs.add(1, { id: 'a' })
+    void jobs.work(job => (job.value === 1 ? job.reject('no') : job.value), quiet)
+    await expect(jobs.result('a')).rejects.toThrow('has failed: no')
+    expect(await jobs.add(2, { id: 'a' })).toBe(false)
+    await jobs.discard({ id: 'a' })
+    await expect(jobs.result('a')).rejects.toThrow('was discarded: no')
+    expect(await jobs.add(2, { id: 'a' })).toBe(true)
+    expect(await jobs.result('a')).toBe(2)
+  })
+
+  it('fail after the attempts of their worker, although a later worker had fewer', async () => {
+    const client = await newClient()
+    const [jobs, other] = [client.jobs<number>('work'), client.jobs<number>('work')]
+    const limit = async () =>
+      (await client.admin().describeShareGroup('work.workers')).deliveryCountLimit
+    const attempts: number[] = []
+    const handler = (job: Job<number>): void => {
+      if (job.value === 0) return
+      attempts.push(job.attempt)
+      throw new Error('no')
+    }
+    await jobs.add(0, { id: 'first' })
+    void jobs.work(handler, { ...quiet, attempts: 6, backoffMs: 0 })
+    await jobs.result('first')
+    void other.work(() => {}, { attempts: 2 })
+    await until(async () => (await limit()) === 2)
+    await other.close()
+    await jobs.add(1)
+    await expectCounts(jobs, { failed: 1 })
+    expect(attempts).toEqual([1, 2, 3, 4, 5, 6])
+  })
+
   it('include records that cannot be decoded, tombstones and rejected jobs, after one attempt', async () => {
     const client = await newClient()
     const jobs = client.jobs(topic('work', z.number()))

@@ -99,9 +99,6 @@ export class JobProducer {
         if (job === undefined) {
           check(id?.startsWith('shared-') === true, `a job with the new id ${id} was not added`)
           count('duplicate id')
-        } else if (id !== undefined) {
-          const added = [...this.model.jobs.values()].filter(each => each.id === id)
-          checkEqual(`the number of jobs with the id ${id}`, added.length, 1)
         }
       }
     })

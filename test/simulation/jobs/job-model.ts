@@ -91,7 +91,7 @@ export class JobModel {
     if (job.expires && !isListed) return null
     return failedOffset === undefined
       ? { state: 'completed', result }
-      : { state: 'failed', error: result }
+      : { state: isListed ? 'failed' : 'discarded', error: result }
   }
 
   /** Call it once the queue is empty. `ends` has the end offset of each partition. */
@@ -104,11 +104,27 @@ export class JobModel {
     for (const { value } of this.finished.values())
       check(value === tick || this.jobs.has(value), `${value} was appended, but not accepted`)
     for (const job of this.jobs.values()) this.verifyRecords(job)
+    this.verifyIds()
     for (const start of this.starts) this.verifyStart(start)
     const intervals = this.recordsOf(tick).map(({ timestamp }) =>
       Math.floor((timestamp - this.tickAt) / everyMs),
     )
     checkEqual('the intervals of the repeating job', intervals, [...new Set(intervals)])
+  }
+
+  /** An id is added again only after its job was cancelled or discarded. Only the ids that are never reused expire. */
+  private verifyIds(): void {
+    const previous = new Map<string, ModelJob>()
+    for (const job of [...this.jobs.values()].sort((a, b) => a.addedLsn - b.addedLsn)) {
+      if (job.id === undefined) continue
+      const earlier = previous.get(job.id)
+      previous.set(job.id, job)
+      if (earlier === undefined) continue
+      const { state } = this.rowOf(earlier) ?? {}
+      const endedLsn = earlier.cancelledLsn ?? this.recordsOf(earlier.value).at(-1)?.lsn ?? Infinity
+      const wasFree = (state === 'cancelled' || state === 'discarded') && endedLsn <= job.addedLsn
+      check(wasFree, `the id ${job.id} was added again, although its job is ${state}`)
+    }
   }
 
   /** The order of the commands within one entry is unknown. */

@@ -3,7 +3,7 @@
 //   schedule ──► scheduled ──► queued ──► completed ──► expired
 //   append ──────────│─────────► │ ▲
 //                    ▼           ▼ └── retry
-//                 cancelled ◄────┴───► failed
+//                 cancelled ◄────┴───► failed ──► discarded
 //
 // A record cannot be taken out of its topic, so a cancellation stays until a worker has acknowledged that record.
 
@@ -103,13 +103,29 @@ export class Lifecycle {
     }
   }
 
-  /** Moves the rows of failed jobs back to the queue, in which their records start at `first`. */
-  retry(topicId: number, jobs: readonly ResolvedJob[], first: Position, time: number): void {
+  /** Moves the rows of failed jobs back to the queue, in which their records start at `first`, or discards them. */
+  resolve(
+    topicId: number,
+    jobs: readonly ResolvedJob[],
+    first: Position | undefined,
+    time: number,
+  ): void {
     jobs.forEach(({ id, offset }, i) => {
       const row = id === undefined ? undefined : this.row(topicId, id)
       if (id === undefined || row?.failedOffset !== offset) return
-      const position = { partition: first.partition, offset: first.offset + i }
-      this.enqueue(topicId, id, row.keepMs, position, time)
+      if (first === undefined)
+        this.store.set(topicId, idKey(id), {
+          ...finished(row, 'discarded', time),
+          error: row.error ?? '',
+        })
+      else
+        this.enqueue(
+          topicId,
+          id,
+          row.keepMs,
+          { partition: first.partition, offset: first.offset + i },
+          time,
+        )
     })
   }
 
@@ -139,10 +155,10 @@ export class Lifecycle {
     return isStored && nextUnresolved(this.store, failed.id, failedOffset) === failedOffset
   }
 
-  /** A cancelled id can be added again. */
+  /** A cancelled or discarded id can be added again. */
   private exists(topicId: number, id: string): boolean {
     const row = this.row(topicId, id)
-    return row !== undefined && row.state !== 'cancelled'
+    return row !== undefined && row.state !== 'cancelled' && row.state !== 'discarded'
   }
 
   private append(

@@ -141,7 +141,7 @@ export class JobMachine implements ApplicationMachine {
       return rejected('CONFLICT', 'a failed job was already retried or discarded', { topicId })
     return publish => {
       for (const { offset } of jobs) resolve(this.store, failedTopicId, offset)
-      if (isRetry) this.lifecycle.retry(topicId, jobs, publish.append(0), time)
+      this.lifecycle.resolve(topicId, jobs, isRetry ? publish.append(0) : undefined, time)
       return {}
     }
   }

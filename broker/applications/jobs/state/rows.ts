@@ -10,7 +10,6 @@
 // A key below is the part after the topic id.
 
 import type { JobRepeat } from '../../../../wire/jobs.ts'
-import type { Mechanism } from '../../../security/principal.ts'
 
 export type Headers = readonly (readonly [name: string, value: Uint8Array])[]
 
@@ -19,7 +18,7 @@ export type Position = { readonly partition: number; readonly offset: number }
 /** The client that added a repeating job. Its ACLs and quota apply to each run. */
 export type Owner = {
   readonly name: string
-  readonly mechanism: Mechanism
+  readonly mechanism: string
   readonly superUser: boolean
   readonly address: string
 }
@@ -38,7 +37,14 @@ export type Schedule = {
 /** Identifies a schedule. The sequence orders schedules with the same due time, and changes with the schedule. */
 export type Slot = { readonly dueAt: number; readonly sequence: number }
 
-export const rowStates = ['scheduled', 'queued', 'completed', 'failed', 'cancelled'] as const
+export const rowStates = [
+  'scheduled',
+  'queued',
+  'completed',
+  'failed',
+  'cancelled',
+  'discarded',
+] as const
 
 /** A job with an id. The share group knows whether a `queued` one is waiting or running. */
 export type JobRow = {
