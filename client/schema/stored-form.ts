@@ -13,6 +13,7 @@ import { findDifferences } from './differences.ts'
 import { stringifyJson, toJson } from './json-values.ts'
 import { childAt, formatPath, isPlainObject, type Path, replaceAt, valueAt } from './paths.ts'
 import type { SchemaIssue, Validation } from './standard-schema.ts'
+import { findUnreadKeys } from './unread-keys.ts'
 
 /** A value before and after validation. */
 export interface Validated {
@@ -31,7 +32,7 @@ export interface StoredForm {
 
 /** A union or a pipe reports its later issues only once the earlier ones are fixed. */
 const repairsMax = 4
-/** Each key costs up to two validations. Further keys are stored. */
+/** For the keys that the schema reads. Each costs up to two validations. */
 const strippedKeysMax = 64
 /** A value that a schema is unlikely to accept or to treat like a missing one. */
 const probeValue = [[{ probe: true }]]
@@ -65,16 +66,20 @@ export function findStoredForm(value: Validated): StoredForm {
 }
 
 /**
- * The keys that `a` has and `b` lacks, wherever both have a plain object. The paths are grouped by their pattern, which
- * ignores array indexes.
+ * The keys that `a` has and `b` lacks, wherever both have a plain object, or with `isDeep` wherever `a` has one. The
+ * paths are grouped by their pattern, which ignores array indexes.
  */
-export function findExtraKeys(a: unknown, b: unknown): ReadonlyMap<string, readonly Path[]> {
+export function findExtraKeys(
+  a: unknown,
+  b: unknown,
+  isDeep = false,
+): ReadonlyMap<string, readonly Path[]> {
   const found = new Map<string, Path[]>()
   const visit = (left: unknown, right: unknown, path: Path): void => {
-    if (Array.isArray(left) && Array.isArray(right)) {
-      for (const [i, item] of left.entries()) visit(item, right[i], [...path, i])
+    if (Array.isArray(left) && (isDeep || Array.isArray(right))) {
+      for (const [i, item] of left.entries()) visit(item, childAt(right, i), [...path, i])
     }
-    if (!isPlainObject(left) || !isPlainObject(right)) return
+    if (!isPlainObject(left) || !(isDeep || isPlainObject(right))) return
     for (const key of Object.keys(left)) {
       const [child, other] = [left[key], childAt(right, key)]
       if (child === undefined) continue
@@ -83,7 +88,8 @@ export function findExtraKeys(a: unknown, b: unknown): ReadonlyMap<string, reado
         const paths = found.get(pattern) ?? []
         found.set(pattern, paths)
         paths.push([...path, key])
-      } else if (typeof child === 'object') visit(child, other, [...path, key])
+      }
+      if (typeof child === 'object') visit(child, other, [...path, key])
     }
   }
   visit(a, b, [])
@@ -163,9 +169,14 @@ function findUnstoredTimes(value: Validated, { json }: StoredForm): readonly Sch
 
 /** Removes the keys that the schema ignores. They can be secrets that the application expects it to strip. */
 function withoutStrippedKeys(value: Validated, verified: StoredForm): StoredForm {
-  let form = verified
-  const groups = [...findExtraKeys(form.json, value.output).values()]
-  for (const paths of groups.slice(0, strippedKeysMax)) {
+  if (findExtraKeys(verified.json, value.output, true).size === 0) return verified
+  let form = withoutUnreadKeys(value, verified)
+  // A union or a preprocessor can read a key that is stripped in the end.
+  const groups = [...findExtraKeys(form.json, value.output, true).values()]
+  for (const all of groups.slice(0, strippedKeysMax)) {
+    // Their parent may be gone by now.
+    const paths = all.filter(path => valueAt(form.json, path) !== undefined)
+    if (paths.length === 0) continue
     const verifyWith = (replacement: unknown): StoredForm =>
       verify(
         value,
@@ -177,4 +188,19 @@ function withoutStrippedKeys(value: Validated, verified: StoredForm): StoredForm
     if (smaller.issues.length === 0) form = smaller
   }
   return form
+}
+
+/** Takes two validations, however many keys there are. */
+function withoutUnreadKeys(value: Validated, form: StoredForm): StoredForm {
+  const unread = findUnreadKeys(JSON.parse(form.text), json => {
+    const read = value.validate(json)
+    // This reads what the schema has passed through.
+    if (!read.issues) findDifferences(value.output, read.value)
+  }).filter(path => valueAt(value.output, path) === undefined)
+  if (unread.length === 0) return form
+  const smaller = verify(
+    value,
+    replaceAt(form.json, unread, () => undefined),
+  )
+  return smaller.issues.length === 0 ? smaller : form
 }

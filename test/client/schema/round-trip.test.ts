@@ -47,6 +47,35 @@ describe('a value reads back equal to the validated one', () => {
     ['an idempotent transform', z.string().trim(), ' a ', '"a"'],
     ['a change of type', z.object({ n: z.string().transform(Number) }), { n: '1' }, '{"n":"1"}'],
     ['a stripped key', z.object({ cents }), { cents: 5, secret: 1 }, '{"cents":5}'],
+    [
+      'a stripped key below a reshaped object',
+      z.object({ u: z.object({ p: z.string() }) }).transform(({ u }) => ({ name: u.p })),
+      { u: { p: 'a', secret: 1 } },
+      '{"name":"a","u":{"p":"a"}}',
+    ],
+    [
+      'a stripped key of an object that becomes a string',
+      v.pipe(
+        v.object({ p: v.string() }),
+        v.transform(({ p }) => p),
+      ),
+      { p: 'a', secret: 1 },
+      '{"p":"a"}',
+    ],
+    [
+      'hundreds of stripped keys in a list that becomes a number',
+      z.array(z.object({ p: z.string() })).transform(list => list.length),
+      [{ p: 'a', ...Object.fromEntries(Array.from({ length: 300 }, (_, i) => [`secret${i}`, i])) }],
+      '[{"p":"a"}]',
+    ],
+    [
+      'a key that only another member of a union reads',
+      z
+        .union([z.object({ secret: z.string() }), z.object({ p: z.string() })])
+        .transform(o => JSON.stringify(o)),
+      { p: 'a', secret: 1 },
+      '{"p":"a"}',
+    ],
     ['a random default', z.object({ cents, id }), { cents: 5 }, /^{"cents":5,"id":"[^"]+"}$/],
     [
       'a constant default before a transform',
