@@ -388,6 +388,7 @@ export class Client {
         await each.whenClosed()
       }),
     )
+    await deadline.wait(this.#jobs.whenSent())
     this.#ended = true
     const timeoutMs = deadline.leftMs
     const flushed = [...this.#producers].map(producer => producer.close({ timeoutMs }))

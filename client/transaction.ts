@@ -12,8 +12,9 @@ import type { Ack, OutgoingRecord } from './base/records.ts'
 import { type PlainValue, type Topic, topicName } from './base/topic.ts'
 import type { OffsetCommit } from './consumer/group-member.ts'
 import { type OffsetSource, originOf } from './consumer/group-record.ts'
-import { completion, Job, jobIdOf } from './jobs/job.ts'
+import { completion, Job } from './jobs/job.ts'
 import { explainOldBroker, type JobAction, type JobClient } from './jobs/job-client.ts'
+import { jobIdOf } from './jobs/job-headers.ts'
 import type { AddJobOptions } from './jobs/job-options.ts'
 import { type Jobs, jobAdders } from './jobs/jobs.ts'
 import type { Producer } from './producer/producer.ts'
@@ -197,11 +198,8 @@ export class Transaction {
     const request = this.#attempt.end()
     const actions = [...this.#added, ...this.#completed.values()]
     if (actions.length === 0) return this.#commit(request, producer, options)
-    const topics = new Set(this.#added.map(({ topic }) => topic))
-    return this.#jobs.traced(actions, jobs =>
-      this.#jobs.withOpen(topics, () =>
-        this.#commit({ tables: [], ...request, jobs }, producer, options).catch(explainOldBroker),
-      ),
+    return this.#jobs.write(actions, jobs =>
+      this.#commit({ tables: [], ...request, jobs }, producer, options).catch(explainOldBroker),
     )
   }
 

@@ -77,6 +77,7 @@ export type JobEntry = {
 export type JobDescription = {
   readonly state: JobState
   readonly dueAt?: number
+  readonly repeats?: true
   readonly finishedAt?: number
   readonly progress?: string
   readonly result?: string

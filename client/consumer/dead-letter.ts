@@ -9,6 +9,7 @@
 import { checkTopicName, type Frame, LogloomError } from '../../wire/index.ts'
 import { invalidRequest, isTooLarge } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
+import { classTag } from '../base/values.ts'
 import type { MetadataCache } from '../connection/metadata-cache.ts'
 import type { Producer } from '../producer/producer.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
@@ -29,7 +30,7 @@ export interface FailureInfo {
   readonly error: unknown
 }
 
-const messageLengthMax = 1024
+export const messageLengthMax = 1024
 const stackLengthMax = 4096
 
 /** The ways to send a dead letter, tried in this order until it fits. */
@@ -149,14 +150,22 @@ function originHeaders(
 
 /** Describes any value that a handler can throw. */
 export function errorMessage(error: unknown): string {
-  const { message } = Object(error) as { readonly message?: unknown }
-  if (typeof message === 'string') return message
-  // `String` throws for an object without a prototype.
-  const hasToString = typeof (Object(error) as { toString?: unknown }).toString === 'function'
-  return hasToString ? String(error) : Object.prototype.toString.call(error)
+  const message = textOf(() => (error as Error).message)
+  if (message !== undefined) return message
+  const json = classTag(error) === 'Object' ? textOf(() => JSON.stringify(error)) : undefined
+  return json ?? textOf(() => String(error)) ?? Object.prototype.toString.call(error)
 }
 
 export function errorStack(error: unknown): string | undefined {
-  const { stack } = Object(error) as { readonly stack?: unknown }
-  return typeof stack === 'string' && stack !== '' ? stack : undefined
+  return textOf(() => (error as Error).stack) || undefined
+}
+
+/** Getters and conversions of a thrown value can throw too. The caller then describes it in another way. */
+function textOf(read: () => unknown): string | undefined {
+  try {
+    const text = read()
+    return typeof text === 'string' ? text : undefined
+  } catch {
+    return undefined
+  }
 }

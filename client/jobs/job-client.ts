@@ -2,7 +2,8 @@
 
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { warnOnce } from '../../wire/text/did-you-mean.ts'
-import { isMissingTopic } from '../base/failures.ts'
+import { isMissingTopic, isTransient } from '../base/failures.ts'
+import { Notifier } from '../base/notifier.ts'
 import type { CallOptions, Connection } from '../connection/connection.ts'
 import { MetadataCache } from '../connection/metadata-cache.ts'
 import type { DeadLetters } from '../consumer/dead-letter.ts'
@@ -30,11 +31,16 @@ export class JobClient {
   readonly results: JobResults
   /** True once the topic is open. */
   readonly #opened = new Map<string, Promise<void> | true>()
+  #waitingWrites = 0
+  readonly #sent = new Notifier()
   #producer: Producer | undefined
 
   constructor(options: JobClientOptions) {
     this.options = options
-    this.results = new JobResults(fields => this.call('getJobs', fields))
+    this.results = new JobResults(
+      fields => this.call('getJobs', fields),
+      error => this.isOutage(error),
+    )
   }
 
   /** If a topic was deleted, this producer creates it as a topic of jobs again. */
@@ -44,8 +50,85 @@ export class JobClient {
     return this.#producer
   }
 
+  /** Creates the missing topics, whatever this client knows about them. A worker also needs that of failed jobs. */
+  async reopen(topic: string, worker: boolean): Promise<void> {
+    const timeoutMs = this.options.committer.deliveryTimeoutMs
+    const response = await this.call('openJobs', { topic, worker }, { timeoutMs })
+    const { keepsUnfinished, retentionMs, retentionBytes } = response
+    if (keepsUnfinished === true || (retentionMs === -1 && retentionBytes === -1)) return
+    warnOnce(
+      'jobs',
+      topic,
+      () =>
+        `${topic} was not created as a topic of jobs, so its retention (retention.ms=${String(retentionMs)}, ` +
+        `retention.bytes=${String(retentionBytes)}) also deletes unfinished jobs. ` +
+        `To keep them: logloom topic alter ${topic} --config logloom.jobs=true`,
+    )
+  }
+
+  /** Runs a write that adds jobs to these topics. If one of them was deleted, it is created again. */
+  async withOpen<R>(topics: readonly string[], write: () => Promise<R>): Promise<R> {
+    for (let isRetry = false; ; isRetry = true) {
+      try {
+        return await this.#after(
+          topics.flatMap(name => this.#open(name) ?? []),
+          write,
+        )
+      } catch (error) {
+        if (isRetry || topics.length === 0 || !isMissingTopic(error)) throw error
+        for (const name of topics) if (this.#opened.get(name) === true) this.#opened.delete(name)
+      }
+    }
+  }
+
+  /** Runs a write after the earlier ones to the topic, without creating the topic. */
+  inOrder<R>(topic: string, write: () => Promise<R>): Promise<R> {
+    const known = this.#opened.get(topic)
+    return this.#after(known === undefined || known === true ? [] : [known], write)
+  }
+
+  /** Resolves once no write waits for its topic, so that closing the producers flushes all of them. */
+  async whenSent(): Promise<void> {
+    while (this.#waitingWrites > 0) await this.#sent.wait()
+  }
+
+  /** Like {@link withOpen}, for actions. With tracing, new jobs carry the context of a span to their workers. */
+  write<R>(
+    actions: readonly JobAction[],
+    send: (actions: readonly JobAction[]) => Promise<R>,
+  ): Promise<R> {
+    const topics = actions.flatMap(({ type, topic }) => (type === 'add' ? [topic] : []))
+    const span =
+      topics.length === 0 ? undefined : this.options.connection.tracing?.sendAtomic(topics)
+    const headers = (
+      span?.headersOf(undefined) as readonly (readonly [string, string])[] | undefined
+    )?.map(([name, value]) => [name, new TextEncoder().encode(value)])
+    const traced = headers
+      ? actions.map(action => (action.type === 'add' ? { ...action, headers } : action))
+      : actions
+    const written = this.withOpen(topics, () => send(traced))
+    span?.end(written.then(() => []))
+    return written
+  }
+
+  /** Commits one action, and with `ack` the acknowledgment of its job. @returns its result */
+  async commit(action: JobAction, ack?: Frame): Promise<boolean> {
+    const request = { tables: [], jobs: [action], ...(ack && { ack }) }
+    const response = await this.options.committer.commit(request).catch(explainOldBroker)
+    return (response['jobs'] as readonly unknown[])[0] === true
+  }
+
+  call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {
+    return this.options.connection.call(op, fields, options).catch(explainOldBroker)
+  }
+
+  /** Whether a request has failed only because no broker responded in time. */
+  isOutage(error: unknown): boolean {
+    return this.options.connection.closedBy === undefined && isTransient(error)
+  }
+
   /** Creates the topic if it is missing. Returns undefined if this client has already done that. */
-  open(topic: string): Promise<void> | undefined {
+  #open(topic: string): Promise<void> | undefined {
     const known = this.#opened.get(topic)
     if (known !== undefined) return known === true ? undefined : known
     if (this.#opened.size >= openTopicsMax) this.#opened.clear()
@@ -60,65 +143,16 @@ export class JobClient {
     return opening
   }
 
-  /** Creates the missing topics, whatever this client knows about them. A worker also needs that of failed jobs. */
-  async reopen(topic: string, worker: boolean): Promise<void> {
-    const response = await this.call('openJobs', { topic, worker })
-    const { keepsUnfinished, retentionMs, retentionBytes } = response
-    if (keepsUnfinished === true || (retentionMs === -1 && retentionBytes === -1)) return
-    warnOnce(
-      'jobs',
-      topic,
-      () =>
-        `${topic} was not created as a topic of jobs, so its retention (retention.ms=${String(retentionMs)}, ` +
-        `retention.bytes=${String(retentionBytes)}) also deletes unfinished jobs. ` +
-        `To keep them: logloom topic alter ${topic} --config logloom.jobs=true`,
-    )
-  }
-
-  /** Runs a write that adds jobs to these topics. If one of them was deleted, it is created again. */
-  async withOpen<R>(topics: Iterable<string>, write: () => Promise<R>): Promise<R> {
-    const names = [...topics]
-    for (let isRetry = false; ; isRetry = true) {
-      // Without waiting if they are open, so that writes are sent in the order of the calls.
-      const opening = names.flatMap(name => this.open(name) ?? [])
-      if (opening.length > 0) await Promise.all(opening)
-      try {
-        return await write()
-      } catch (error) {
-        if (isRetry || names.length === 0 || !isMissingTopic(error)) throw error
-        for (const name of names) if (this.#opened.get(name) === true) this.#opened.delete(name)
-      }
-    }
-  }
-
-  /** Runs a write of actions. With tracing, it gets a span, whose context the new jobs carry to their workers. */
-  traced<R>(
-    actions: readonly JobAction[],
-    write: (actions: readonly JobAction[]) => Promise<R>,
-  ): Promise<R> {
-    const { tracing } = this.options.connection
-    const topics = tracing && actions.flatMap(({ type, topic }) => (type === 'add' ? [topic] : []))
-    if (tracing === undefined || !topics?.length) return write(actions)
-    const span = tracing.sendAtomic(topics)
-    const headers = (span.headersOf(undefined) as readonly (readonly [string, string])[]).map(
-      ([name, value]) => [name, new TextEncoder().encode(value)],
-    )
-    const written = write(
-      actions.map(action => (action.type === 'add' ? { ...action, headers } : action)),
-    )
-    span.end(written.then(() => []))
-    return written
-  }
-
-  /** Commits one action, and with `ack` the acknowledgment of its job. @returns its result */
-  async commit(action: JobAction, ack?: Frame): Promise<boolean> {
-    const request = { tables: [], jobs: [action], ...(ack && { ack }) }
-    const response = await this.options.committer.commit(request).catch(explainOldBroker)
-    return (response['jobs'] as readonly unknown[])[0] === true
-  }
-
-  call(op: string, fields: Frame, options?: CallOptions): Promise<Frame> {
-    return this.options.connection.call(op, fields, options).catch(explainOldBroker)
+  /** Does not wait if there is nothing to wait for, so that writes are sent in the order of the calls. */
+  #after<R>(opening: readonly Promise<void>[], write: () => Promise<R>): Promise<R> {
+    if (opening.length === 0) return write()
+    this.#waitingWrites++
+    const sent = Promise.all(opening).then(() => ({ written: write() }))
+    return sent
+      .finally(() => {
+        if (--this.#waitingWrites === 0) this.#sent.notify()
+      })
+      .then(({ written }) => written)
   }
 }
 

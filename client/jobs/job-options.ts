@@ -1,7 +1,7 @@
 // The options of jobs, and their conversion to the actions of `commitJobs` (protocol.md 17.2).
 
 import type { Frame } from '../../wire/index.ts'
-import { type JobRepeat, jobLimits, type ListedState } from '../../wire/jobs.ts'
+import { type JobEntry, type JobRepeat, jobLimits, type ListedState } from '../../wire/jobs.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -52,11 +52,22 @@ export interface ListJobsOptions {
 /** Failed jobs: the one with this id, the one that `list('failed')` has returned, or all. */
 export type FailedJobs = { readonly id?: string; readonly offset?: number } | 'all'
 
+const lacking = 'see "Coming from BullMQ" in docs/jobs.md for what is not supported'
+
 // An ignored option would run a job at another time, or twice.
 export const addOptions: KnownOptions<AddJobOptions> = {
   call: 'jobs.add',
   names: { id: true, delayMs: true, at: true, keepMs: true },
   aliases: { jobid: 'id', delay: 'delayMs', runat: 'at' },
+  unsupported: [
+    [
+      /^(attempts|retries|backoff(ms)?|timeout(ms)?)$/i,
+      'it is an option of the worker: see jobs.work',
+    ],
+    [/^(repeat|cron|every(ms)?)$/i, 'use jobs.repeat'],
+    [/^removeOn(Complete|Fail)$/i, 'use keepMs, and jobs.discard for failed jobs'],
+    [/^(priority|lifo|parent|deduplication|debounce)$/i, lacking],
+  ],
   isStrict: true,
 }
 
@@ -84,6 +95,7 @@ export const workOptions: KnownOptions<WorkOptions> = {
     timeoutms: 'maxProcessingMs',
     lockduration: 'recordLockDurationMs',
   },
+  unsupported: [[/^(limiter|ratelimit|autorun)$/i, lacking]],
 }
 
 /** @throws INVALID_REQUEST */
@@ -111,14 +123,19 @@ export function repeatFields(repeat: JobRepeat): Frame {
 }
 
 /** @throws INVALID_REQUEST */
-export function selectionFields(jobs: FailedJobs): Frame {
+export function selectionFields(topic: string, jobs: FailedJobs): Frame {
   if (jobs === 'all') return { all: true }
-  const { id, offset } = Object(jobs) as { readonly id?: string; readonly offset?: number }
-  if (offset !== undefined) return { from: offset, to: offset + 1 }
-  if (id !== undefined) return { jobId: checkJobId(id) }
-  throw invalidRequest(
-    "select failed jobs with { id }, with an entry of list('failed'), or with 'all'",
-  )
+  const given = Object(jobs) as Partial<JobEntry> & { readonly topic?: string }
+  const { id, offset } = given
+  // The offset of any other entry would select an unrelated job.
+  const isOtherEntry =
+    given.time !== undefined && (given.error === undefined || (given.topic ?? topic) !== topic)
+  if (isOtherEntry || (id ?? offset) === undefined)
+    throw invalidRequest(
+      `select failed jobs with { id }, with an entry of list('failed') of ${topic}, or with 'all'`,
+    )
+  if (id !== undefined) return withoutUndefined({ jobId: checkJobId(id), from: offset })
+  return { from: offset, to: (offset as number) + 1 }
 }
 
 /** @throws INVALID_REQUEST */

@@ -17,16 +17,18 @@ const pollMs = 1000
 
 export class JobResults {
   readonly #getJobs: (fields: Frame) => Promise<Frame>
+  readonly #isOutage: (error: unknown) => boolean
   /** The waiters that are in no poll, by topic. A topic and a waiter go to the end after their poll. */
   readonly #queued = new Map<string, Waiter[]>()
   #polls = 0
   #isScheduled = false
 
-  constructor(getJobs: (fields: Frame) => Promise<Frame>) {
+  constructor(getJobs: (fields: Frame) => Promise<Frame>, isOutage: (error: unknown) => boolean) {
+    this.#isOutage = isOutage
     this.#getJobs = getJobs
   }
 
-  /** Resolves once the job has finished, or with undefined if no job has this id. */
+  /** Resolves once the job has finished or if it repeats, and with undefined if no job has this id. */
   wait(topic: string, id: string, signal?: AbortSignal): Promise<JobDescription | undefined> {
     let abort = (): void => {}
     return new Promise<JobDescription | undefined>((resolve, reject) => {
@@ -67,11 +69,15 @@ export class JobResults {
       const jobs = response['jobs'] as readonly (JobDescription | null)[]
       waiters.forEach((waiter, i) => {
         const job = jobs[i]
-        if (job === null || (job !== undefined && isFinished(job))) waiter.resolve(job ?? undefined)
+        if (job === null || (job !== undefined && (isFinished(job) || job.repeats)))
+          waiter.resolve(job ?? undefined)
         else this.#enqueue(waiter)
       })
     } catch (error) {
-      for (const waiter of waiters) waiter.reject(error)
+      for (const waiter of waiters) {
+        if (this.#isOutage(error)) this.#enqueue(waiter)
+        else waiter.reject(error)
+      }
     }
     this.#polls--
     this.#schedule()

@@ -1,13 +1,13 @@
 // The object that a worker passes to its handler, and the actions that keep the row of a job with an id current.
 
-import { jobIdHeader, jobLimits, repeatHeader } from '../../wire/jobs.ts'
+import { jobLimits, repeatHeader } from '../../wire/jobs.ts'
+import { invalidRequest } from '../base/failures.ts'
 import type { PartitionOffset } from '../base/positions.ts'
 import { stringifyStrict } from '../base/stringify.ts'
-import { errorMessage, type RawRecord } from '../consumer/dead-letter.ts'
+import { errorMessage } from '../consumer/dead-letter.ts'
 import type { QueueRecord } from '../queue/queue-record.ts'
 import type { JobAction, JobClient } from './job-client.ts'
-
-const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
+import { isLonger, jobIdOf, lastHeader } from './job-headers.ts'
 
 /** One attempt of a job. */
 export class Job<V> {
@@ -42,6 +42,11 @@ export class Job<V> {
   /** Stores up to 1 KiB of JSON for {@link Jobs.get}. A job without an id has no row, so this only validates it. */
   readonly progress = async (progress: unknown): Promise<void> => {
     const fields = { progress: stringifyStrict(progress) }
+    const { jobProgressBytesMax: limit } = jobLimits
+    if (isLonger(fields.progress, limit))
+      throw invalidRequest(`progress has more than ${limit} bytes of JSON (jobProgressBytesMax)`, {
+        field: 'progress',
+      })
     if (this.id !== undefined)
       await this.#client.commit({ ...actionOf('progress', this.id, this.#record), ...fields })
   }
@@ -58,12 +63,6 @@ export class Job<V> {
       ? (job as Job<unknown>).#record
       : undefined
   }
-}
-
-/** Another producer may have set the header, so an id that the broker would reject is ignored. */
-export function jobIdOf(record: Pick<RawRecord, 'headers'>): string | undefined {
-  const id = lastHeader(record, jobIdHeader)
-  return id === undefined || id === '' || isLonger(id, jobLimits.jobIdBytesMax) ? undefined : id
 }
 
 export function actionOf(
@@ -86,14 +85,4 @@ export function completion(id: string, record: PartitionOffset, value: unknown):
   } catch (error) {
     return { ...action, error: errorMessage(error) }
   }
-}
-
-/** Reads a header as the broker does, which keeps a byte order mark and never fails. */
-function lastHeader({ headers }: Pick<RawRecord, 'headers'>, name: string): string | undefined {
-  const bytes = headers.findLast(([each]) => each === name)?.[1]
-  return bytes && decoder.decode(bytes)
-}
-
-function isLonger(text: string, bytesMax: number): boolean {
-  return text.length * 3 > bytesMax && new TextEncoder().encode(text).length > bytesMax
 }

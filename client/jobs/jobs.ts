@@ -13,6 +13,7 @@ import {
 import { checkRun } from '../base/check-options.ts'
 import type { CloseOptions } from '../base/close-deadline.ts'
 import { invalidRequest, isMissingTopic } from '../base/failures.ts'
+import { stringifyStrict } from '../base/stringify.ts'
 import type { Topic } from '../base/topic.ts'
 import { recordInput } from '../producer/record-input.ts'
 import type { Queue } from '../queue/queue.ts'
@@ -37,6 +38,8 @@ export interface JobStatus extends Omit<JobDescription, 'progress' | 'result'> {
 
 /** A job from {@link Jobs.list}. */
 export interface ListedJob<V> extends Omit<JobEntry, 'value'> {
+  /** The name of the queue. */
+  readonly topic: string
   /** Undefined if the topic's codec cannot decode `bytes`, which may be why the job has failed. */
   readonly value: V | undefined
   /** The stored value. Null if the record has none, or has more than 1 MiB. */
@@ -78,7 +81,7 @@ export class Jobs<V = unknown, Input = V> {
     client.options.committer.assertOpen()
     const action = options === undefined ? undefined : this.#addAction(value, options)
     if (action !== undefined && (action['id'] ?? action['delayMs'] ?? action['at']) !== undefined)
-      return this.#commitNew(action)
+      return client.write([action], ([traced]) => client.commit(traced as JobAction))
     const record = {
       value: (action?.['value'] as Uint8Array | undefined) ?? this.#serialize(value),
     }
@@ -109,7 +112,10 @@ export class Jobs<V = unknown, Input = V> {
    */
   async cancel(id: string): Promise<boolean> {
     this.#client.options.committer.assertOpen()
-    return this.#commit('cancel', { id: checkJobId(id) }).catch(ifMissing(false))
+    const fields = { id: checkJobId(id) }
+    return this.#client
+      .inOrder(this.name, () => this.#commit('cancel', fields))
+      .catch(ifMissing(false))
   }
 
   /**
@@ -138,7 +144,7 @@ export class Jobs<V = unknown, Input = V> {
   }
 
   /**
-   * Waits for a job, and returns what its handler has returned, as JSON. `R` is not checked at run time.
+   * Waits for a job, also through outages, and returns what its handler has returned, as JSON. `R` is not checked.
    * @throws JOB_FAILED if it fails, is cancelled or has no storable result; UNKNOWN_JOB
    */
   async result<R = unknown>(
@@ -152,7 +158,11 @@ export class Jobs<V = unknown, Input = V> {
       throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details, {
         hint: 'add it first; a finished job is kept for `keepMs`',
       })
-    const { state, error } = job
+    const { state, error, repeats } = job
+    if (repeats)
+      throw invalidRequest(`job ${id} of ${this.name} repeats, so it has no result`, {
+        field: 'id',
+      })
     if (state === 'completed' && error === undefined) return statusOf(job).result as R
     const outcome =
       state === 'completed'
@@ -186,7 +196,7 @@ export class Jobs<V = unknown, Input = V> {
       const request = { topic: this.name, state, ...fields }
       const page = await this.#client.call('listJobs', request).catch(ifMissing(undefined))
       for (const { value: bytes, ...entry } of (page?.['jobs'] ?? []) as readonly JobEntry[])
-        yield { ...entry, value: this.#tryDecode(bytes), bytes }
+        yield { ...entry, topic: this.name, value: this.#tryDecode(bytes), bytes }
       if (page?.['cursor'] === undefined) return
       fields = { cursor: page['cursor'] }
     }
@@ -203,12 +213,15 @@ export class Jobs<V = unknown, Input = V> {
   }
 
   /** Stops all workers from getting further jobs, until {@link resume}. Jobs can still be added. */
-  pause(): Promise<void> {
-    return this.#alter({ config: { [pausedConfigKey]: 'true' } })
+  async pause(): Promise<void> {
+    await this.#client.withOpen([this.name], () =>
+      this.#alter({ config: { [pausedConfigKey]: 'true' } }),
+    )
   }
 
-  resume(): Promise<void> {
-    return this.#alter({ config: {}, unset: [pausedConfigKey] })
+  async resume(): Promise<void> {
+    const change = { config: {}, unset: [pausedConfigKey] }
+    await this.#client.inOrder(this.name, () => this.#alter(change)).catch(ifMissing(undefined))
   }
 
   /** Closes the workers of this object gracefully, like {@link Queue.close}. Its other methods stay usable. */
@@ -228,18 +241,17 @@ export class Jobs<V = unknown, Input = V> {
     return this.#client.commit({ ...fields, type, topic: this.name })
   }
 
-  #commitNew(action: JobAction): Promise<boolean> {
-    const client = this.#client
-    return client.traced([action], ([traced]) =>
-      client.withOpen([this.name], () => client.commit(traced as JobAction)),
-    )
-  }
-
   #serialize(value: Input): string | Uint8Array {
     if (value === null || value === undefined)
       throw invalidRequest(`a job needs a value, not ${String(value)}`, {
         field: 'value',
         hint: 'use {} for no data',
+      })
+    // A Buffer would become a JSON object.
+    if (value instanceof Uint8Array && this.#topic.serialize === stringifyStrict)
+      throw invalidRequest(`the jobs of ${this.name} are JSON, not bytes`, {
+        field: 'value',
+        hint: 'use topic(name, { serialize, deserialize })',
       })
     const serialized = recordInput(this.#topic, { value }).value as string | Uint8Array
     // The caller may modify its bytes while the job waits to be sent.
@@ -262,7 +274,7 @@ export class Jobs<V = unknown, Input = V> {
 
   async #resolve(op: string, jobs: FailedJobs): Promise<number> {
     let total = 0
-    for (let fields = selectionFields(jobs); ; ) {
+    for (let fields = selectionFields(this.name, jobs); ; ) {
       const response = await this.#client
         .call(op, { topic: this.name, ...fields })
         .catch(ifMissing(undefined))
@@ -273,11 +285,8 @@ export class Jobs<V = unknown, Input = V> {
     }
   }
 
-  async #alter(change: object): Promise<void> {
-    const client = this.#client
-    await client.withOpen([this.name], () =>
-      client.call('alterTopic', { topic: this.name, ...change }),
-    )
+  #alter(change: object): Promise<unknown> {
+    return this.#client.call('alterTopic', { topic: this.name, ...change })
   }
 }
 

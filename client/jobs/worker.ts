@@ -8,12 +8,13 @@ import { failedTopicName, workersGroupName } from '../../wire/jobs.ts'
 import { invalidRequest } from '../base/failures.ts'
 import type { Topic } from '../base/topic.ts'
 import { withoutUndefined } from '../base/values.ts'
-import { type DeadLetters, errorMessage } from '../consumer/dead-letter.ts'
+import { type DeadLetters, errorMessage, messageLengthMax } from '../consumer/dead-letter.ts'
 import type { Publisher } from '../producer/publish-merger.ts'
 import { type Queue, queueOrigins } from '../queue/queue.ts'
 import type { QueueRecord } from '../queue/queue-record.ts'
-import { actionOf, completion, Job, jobIdOf } from './job.ts'
+import { actionOf, completion, Job } from './job.ts'
 import type { JobClient } from './job-client.ts'
+import { jobIdOf } from './job-headers.ts'
 import type { WorkOptions } from './job-options.ts'
 
 /** Processes one attempt. Returning completes the job with that result, and throwing fails the attempt. */
@@ -23,7 +24,7 @@ export type JobHandler<V> = (job: Job<V>) => unknown
 export function workerQueue<V>(
   client: JobClient,
   topic: Topic<V, never>,
-  { maxProcessingMs, recordLockDurationMs, onError }: WorkOptions,
+  { attempts = 5, maxProcessingMs, recordLockDurationMs, onError }: WorkOptions,
 ): Queue<V, unknown> {
   const options = {
     group: workersGroupName(topic.name),
@@ -34,7 +35,7 @@ export function workerQueue<V>(
     deadLetter: failedTopicName(topic.name),
     ...withoutUndefined({ maxProcessingMs, recordLockDurationMs, onError }),
   } as const
-  return client.options.newQueue(options, failedJobs(client)) as Queue<V, unknown>
+  return client.options.newQueue(options, failedJobs(client, attempts)) as Queue<V, unknown>
 }
 
 /** Resolves when the queue has closed. */
@@ -56,7 +57,7 @@ export async function runWorker<V>(
   onAbort(signal, stop)
   try {
     if (signal?.aborted) return
-    await client.reopen(topic, true)
+    await openThroughOutages(client, topic, () => queue.isClosing)
     const retry = withoutUndefined({ attempts, backoffMs, maxBackoffMs })
     if (!queue.isClosing) await queue.run(run, { retry, ...withoutUndefined({ concurrency }) })
   } catch (error) {
@@ -86,16 +87,36 @@ async function runWithRow(
 }
 
 /** Writes dead letters to a topic that exists, and marks their rows as failed in the same entry. */
-function failedJobs(client: JobClient): Pick<DeadLetters, 'send'> {
+function failedJobs(client: JobClient, attempts: number): Pick<DeadLetters, 'send'> {
   return {
-    async send(to, record, failure, ack) {
-      await client.reopen(record.topic, true)
+    async send(to, record, given, ack) {
+      await openThroughOutages(client, record.topic, () => false)
+      // A job that has crashed its last attempt is delivered once more, only to be moved.
+      const failure = {
+        ...given,
+        deliveryCount: Math.min(given.deliveryCount ?? attempts, attempts),
+      }
       const id = jobIdOf(record)
       if (id === undefined) return client.options.deadLetters.send(to, record, failure, ack)
-      const error = errorMessage(failure.error).slice(0, 1024)
+      const error = errorMessage(failure.error).slice(0, messageLengthMax)
       const request = { tables: [], jobs: [{ ...actionOf('fail', id, record), error }] }
       const wrap = (own: Publisher): Publisher => client.options.committer.publisherOf(request, own)
       return client.options.deadLetters.send(to, record, failure, ack, wrap)
     },
+  }
+}
+
+/** A worker outlasts any outage, like a queue. */
+async function openThroughOutages(
+  client: JobClient,
+  topic: string,
+  isClosing: () => boolean,
+): Promise<void> {
+  while (!isClosing()) {
+    try {
+      return await client.reopen(topic, true)
+    } catch (error) {
+      if (!client.isOutage(error)) throw error
+    }
   }
 }

@@ -6,6 +6,7 @@
 import { warn } from '../../wire/index.ts'
 import type { ClientClock } from '../base/clock.ts'
 import { errorMessage, errorStack } from '../consumer/dead-letter.ts'
+import { jobIdOf } from '../jobs/job-headers.ts'
 import type { HeldRecord } from './held-record.ts'
 import type { QueueErrorInfo, QueueSettings } from './queue-options.ts'
 
@@ -34,10 +35,19 @@ export class FailureReporter {
   /** Never throws, even if `onError` does. */
   report({ raw, deliveryCount }: HeldRecord, error: unknown, outcome: Outcome): void {
     const { onError, deliveryCountLimit, deadLetter } = this.#settings
-    const { topic, partition, offset } = raw
+    const { topic, partition, offset, value: bytes } = raw
+    const id = jobIdOf(raw)
     if (onError !== undefined) {
       const call = async (): Promise<unknown> =>
-        onError(error, { topic, partition, offset, deliveryCount, outcome })
+        onError(error, {
+          topic,
+          partition,
+          offset,
+          ...(id !== undefined && { id }),
+          bytes,
+          deliveryCount,
+          outcome,
+        })
       call().catch((thrown: unknown) =>
         this.warn('onError', () => `onError threw ${describe(thrown)}`),
       )
@@ -50,7 +60,8 @@ export class FailureReporter {
         deadLetter: `was moved to ${deadLetter}`,
         dropped: 'was dropped (set deadLetter to keep such records)',
       }[outcome]
-      return `${topic}[${partition}] ${offset} failed on ${attempt} and ${result}: ${describe(error)}`
+      const job = id === undefined ? '' : ` (job ${JSON.stringify(id)})`
+      return `${topic}[${partition}] ${offset}${job} failed on ${attempt} and ${result}: ${describe(error)}`
     })
   }
 

@@ -24,6 +24,10 @@ export const defaultBackoff: Backoff = { baseMs: 1000, maxMs: 60_000 }
 
 /** The record of a failed attempt, and what happens to it. */
 export interface QueueErrorInfo extends PartitionOffset {
+  /** The id of a job that was added with one. */
+  readonly id?: string
+  /** The record's stored value. */
+  readonly bytes: Uint8Array | null
   readonly deliveryCount: number
   /** `dropped` means that it is never delivered again, and that there is no dead-letter topic. */
   readonly outcome: 'retry' | 'deadLetter' | 'dropped'

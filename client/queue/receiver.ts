@@ -28,7 +28,7 @@ export interface ReceiverOptions {
 }
 
 /** What a response says about all its records. */
-interface Lease {
+interface FetchedLocks {
   readonly lockedUntilMs: number
   readonly hasIsolation: boolean
   readonly suspect: Suspect | undefined
@@ -45,7 +45,7 @@ export class Receiver {
 
   /** @throws LOG_LOST, BAD_FRAME, or the error from decoding a batch or writing a dead letter */
   async receive(response: Frame, rows: readonly Delivered[], lockedUntilMs: number): Promise<void> {
-    const lease = {
+    const locks = {
       lockedUntilMs,
       hasIsolation: response['isolation'] === true,
       suspect: suspectOf(response),
@@ -54,7 +54,7 @@ export class Receiver {
     for (const item of skippedOf(response))
       this.#skip(gapOf(String(item['topic']), Number(item['partition']), item))
     for (const row of rows) {
-      if (await this.#receiveRow(row, lease)) continue
+      if (await this.#receiveRow(row, locks)) continue
       if (this.needsConversion) throw notConverted(row.topic, row.partition)
       this.needsConversion = true
       // This does not count as a delivery. The next fetch gets the records again.
@@ -64,17 +64,22 @@ export class Receiver {
   }
 
   /** @returns false if the broker has to convert the batches */
-  async #receiveRow(row: Delivered, lease: Lease): Promise<boolean> {
-    const { acks, clock, dispatcher, onReceived, records, settler } = this.#options
+  async #receiveRow(row: Delivered, locks: FetchedLocks): Promise<boolean> {
+    const { acks, clock, dispatcher, onReceived, records, settings, settler } = this.#options
     const { topic, partition } = row
-    const { suspect } = lease
+    const { suspect } = locks
     const found = await recordsIn(row)
     if (found === undefined) return false
     const lost = new Set<ReadGap>()
     for (const item of row.items)
       if (item['gap'] === 'lost') lost.add(gapOf(topic, partition, item))
     const nowMs = clock.nowMs()
-    for (const [first, count, deliveryCount] of row.acquired) {
+    for (const [first, count, deliveries] of row.acquired) {
+      const isDead = this.#isDead(deliveries, suspect)
+      // Deliveries after the first one beyond the limit were only for writing the dead letter.
+      const deliveryCount = isDead
+        ? Math.min(deliveries, settings.deliveryCountLimit + 1)
+        : deliveries
       for (let offset = first; offset < first + count; offset++) {
         const record = found.get(offset)
         if (record === undefined) {
@@ -84,11 +89,10 @@ export class Receiver {
           continue
         }
         if (deliveryCount > 1 || suspect !== undefined) records.loseAt(record.raw)
-        const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, lease, nowMs)
+        const held = new HeldRecord(record.raw, record.timestamp, deliveryCount, locks, nowMs)
         records.add(held)
         onReceived()
-        if (this.#isDead(held, suspect))
-          await settler.fail(held, this.#deadReason(held, suspect), true)
+        if (isDead) await settler.fail(held, this.#deadReason(held, suspect), true)
         else if (suspect === undefined) dispatcher.push(held)
         else dispatcher.pushSuspect(held, suspect.expiredLocks)
       }
@@ -97,7 +101,7 @@ export class Receiver {
   }
 
   /** An earlier member may have crashed on such a record, so it is not processed again. */
-  #isDead({ deliveryCount }: HeldRecord, suspect: Suspect | undefined): boolean {
+  #isDead(deliveryCount: number, suspect: Suspect | undefined): boolean {
     const { deadLetter, deliveryCountLimit } = this.#options.settings
     return (
       suspect?.isDead === true || (deliveryCount > deliveryCountLimit && deadLetter !== undefined)

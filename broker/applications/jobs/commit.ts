@@ -21,7 +21,7 @@ import { commitWith } from '../tables/commit.ts'
 import { mayCommitRows } from '../tables/permissions.ts'
 import { parseCommit, type TableCommitRequest } from '../tables/requests.ts'
 import { JobBatch, recordOf, rowsPerJob } from './batches.ts'
-import { requireUncompacted } from './open.ts'
+import { requireJobTopic } from './open.ts'
 import { firstRun } from './repeat.ts'
 import {
   checkJobLimit,
@@ -171,7 +171,7 @@ class ActionBuilder {
 
   /** @throws if the topic would not accept the record now */
   private batchOf(schedule: Schedule, topic: TopicState): PartitionBatch {
-    requireUncompacted(topic)
+    requireJobTopic(topic)
     const bytesMax = messageBytesMax(this.context, topic)
     const builder = new JobBatch(this.context.broker, topic, bytesMax)
     builder.tryAppend(recordOf(schedule))

@@ -93,6 +93,7 @@ function describe(lifecycle: Lifecycle, topicId: number, row: JobRow): JobDescri
   return {
     state: stateOf(lifecycle, topicId, row),
     ...(slot && { dueAt: slot.dueAt }),
+    ...(row.repeats && { repeats: true }),
     ...(finishedAt !== undefined && { finishedAt }),
     ...(progress !== undefined && { progress }),
     ...(result !== undefined && { result }),

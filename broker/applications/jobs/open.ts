@@ -46,7 +46,7 @@ async function openJobs(
   await broker.fresh()
   broker.levels.require('jobs', jobsLevel)
   const topic = await findOrCreate(context, caller, name, { [jobsConfigKey]: 'true' })
-  requireUncompacted(topic)
+  requireJobTopic(topic)
   if (worker) await openFailed(context, caller, topic)
   const keepsUnfinished = topic.config[jobsConfigKey] === 'true'
   return {
@@ -100,12 +100,13 @@ export function isFailedTopic(topic: TopicState | undefined): topic is TopicStat
 }
 
 /** Jobs have no key, and compaction would remove unfinished ones. @throws INVALID_CONFIG */
-export function requireUncompacted(topic: TopicState): void {
-  if (!cleanupPolicy(topic).compact) return
+export function requireJobTopic(topic: TopicState): void {
+  const isFailed = topic.config[jobsConfigKey] === 'failed'
+  if (!isFailed && !cleanupPolicy(topic).compact) return
   throw new LogloomError(
     'INVALID_CONFIG',
-    `${topic.name} is a table or a compacted topic, so it cannot hold jobs`,
-    { topic: topic.name, key: 'cleanup.policy' },
+    `${topic.name} is ${isFailed ? 'a topic of failed jobs' : 'a table or a compacted topic'}, so it cannot hold jobs`,
+    { topic: topic.name, key: isFailed ? jobsConfigKey : 'cleanup.policy' },
     { hint: 'use another topic; client.jobs creates it' },
   )
 }

@@ -33,10 +33,10 @@ export function parseRepeat(frame: Frame): JobRepeat {
   if (everyMs !== undefined && (cron ?? timeZone) === undefined) {
     const { repeatEveryMsMin: min, jobDelayMsMax: max } = jobLimits
     if (everyMs >= min && everyMs <= max) return { everyMs }
-    throw invalid('everyMs', `everyMs is ${everyMs}`, `use ${min} to ${max}`)
+    throw invalidRepeat('everyMs', `everyMs is ${everyMs}`, `use ${min} to ${max}`)
   }
   if (cron === undefined || everyMs !== undefined)
-    throw invalid(
+    throw invalidRepeat(
       'cron',
       'a repeating job needs either cron or everyMs',
       'timeZone applies only to cron',
@@ -64,7 +64,7 @@ export function checkedNextRun(repeat: JobRepeat, after: number): number | undef
   } catch (error) {
     if (!(error instanceof RangeError)) throw error
     const shown = JSON.stringify(timeZone.slice(0, 60))
-    throw invalid(
+    throw invalidRepeat(
       'timeZone',
       `unknown time zone ${shown}`,
       "use an IANA name, such as 'Europe/Berlin'",
@@ -79,9 +79,9 @@ export function checkedNextRun(repeat: JobRepeat, after: number): number | undef
 
 function invalidCron(cron: string, reason: string): LogloomError {
   const shown = JSON.stringify(cron.slice(0, cronLengthMax))
-  return invalid('cron', `invalid cron expression ${shown}: ${reason}`, cronHint)
+  return invalidRepeat('cron', `invalid cron expression ${shown}: ${reason}`, cronHint)
 }
 
-function invalid(field: string, message: string, hint: string): LogloomError {
+function invalidRepeat(field: string, message: string, hint: string): LogloomError {
   return new LogloomError('INVALID_REQUEST', message, { field }, { hint })
 }

@@ -22,11 +22,11 @@ import { invalid, parseId } from './requests.ts'
 import { nextUnresolved } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
-/** Selects the failed job with this id, or those at the offsets `[from, to)` of the topic of failed jobs. */
+/** Selects the failed jobs at the offsets `[from, to)` of their topic, or the one with this id, if it is at `from`. */
 interface ResolveRequest {
   readonly topic: string
   readonly jobId: string | undefined
-  readonly from: number
+  readonly from: number | undefined
   readonly to: number | undefined
 }
 
@@ -51,7 +51,7 @@ function parseResolve(frame: Frame): ResolveRequest {
     [jobId, to, optBool(frame, 'all') || undefined].filter(each => each !== undefined).length !== 1
   )
     throw invalid('jobId', 'use exactly one of jobId, to and all')
-  return { topic: str(frame, 'topic'), jobId, from: optUint(frame, 'from') ?? 0, to }
+  return { topic: str(frame, 'topic'), jobId, from: optUint(frame, 'from'), to }
 }
 
 /** Resolves one batch. If more is left, the response has the range for the next request. */
@@ -71,8 +71,8 @@ async function resolveJobs(
   const only =
     request.jobId === undefined
       ? undefined
-      : (lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
-  const from = only ?? request.from
+      : (request.from ?? lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
+  const from = only ?? request.from ?? 0
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
   const next = (offset: number): number => {
     const unresolved = nextUnresolved(store, failed.id, offset)

@@ -100,6 +100,7 @@ function parseJobRow(row: Frame): Frame {
     state: oneOf(rowStates, row['state']),
     keepMs: optDuration(row, 'keepMs') ?? 0,
     slot: slot && parseSlot(slot),
+    repeats: row['repeats'] === true || undefined,
     position: position && parsePosition(position),
     failedOffset: optUint(row, 'failedOffset'),
     finishedAt: optTime(row, 'finishedAt'),

@@ -157,6 +157,7 @@ describe('adding and working', () => {
     [{ delay: 5 }, /no option delay: use delayMs/],
     [{ jobId: 'a' }, /use id/],
     [{ priority: 1 }, /no option priority/],
+    [{ attempts: 3 }, /option of the worker/],
     [{ id: 7 }, /non-empty Unicode string, not number/],
     [{ id: '\ud800' }, /Unicode/],
     [{ id: 'x'.repeat(257) }, /257 bytes .* 256 \(jobIdBytesMax\)/],
@@ -209,6 +210,22 @@ describe('cancel', () => {
   })
 })
 
+describe('the first calls, which wait for the topic', () => {
+  it('take effect in order, and are flushed by close', async () => {
+    const client = await newClient()
+    const jobs = client.jobs<number>('work')
+    const calls = [
+      jobs.add(1),
+      jobs.add(2, { id: 'a' }),
+      jobs.add(3, { id: 'b', delayMs: hourMs }),
+      jobs.cancel('b'),
+    ]
+    await client.close()
+    expect(await Promise.all(calls)).toEqual([true, true, true, true])
+    expect(await (await newClient()).jobs('work').counts()).toEqual({ ...none, waiting: 2 })
+  })
+})
+
 describe('repeat', () => {
   it('runs at its interval until it is cancelled', async () => {
     const jobs = (await newClient()).jobs<string>('work')
@@ -238,6 +255,7 @@ describe('repeat', () => {
     expect([replaced, rest]).toMatchObject([{ id: 'digest', value: 3, repeat }, []])
     expect(new Date(replaced?.time ?? 0).toUTCString()).toMatch(/^Mon, .* 00:00:00 GMT$/)
     expect(await jobs.add(4, { id: 'digest' })).toBe(false)
+    await expect(jobs.result('digest')).rejects.toThrow('repeats, so it has no result')
     await jobs.add(5, { id: 'once' })
     await expect(jobs.repeat('once', 6, repeat)).rejects.toMatchObject({ code: 'CONFLICT' })
   })
@@ -303,6 +321,39 @@ describe('failed jobs', () => {
     ])
     expect(await jobs.result('j598')).toBe('sent')
     await expect(jobs.retry(undefined as never)).rejects.toThrow(/select failed jobs/)
+  })
+
+  it('are not selected by the entry of another list or queue, or by another id', async () => {
+    const client = await newClient()
+    const [jobs, other] = [client.jobs<number>('work'), client.jobs<number>('other')]
+    const errors: unknown[] = []
+    for (const each of [jobs, other]) {
+      await each.add(1, { id: 'a' })
+      void each.work(() => Promise.reject({ code: 5 }), {
+        attempts: 1,
+        onError: (_, { id }) => errors.push(id),
+      })
+      await expect(each.result('a')).rejects.toThrow('has failed: {"code":5}')
+      await each.close()
+    }
+    expect(errors).toEqual(['a', 'a'])
+    await jobs.add(2)
+    for (const entry of [...(await listed(jobs, 'waiting')), ...(await listed(other, 'failed'))])
+      await expect(jobs.discard(entry)).rejects.toThrow("list('failed') of work")
+    expect(await jobs.discard({ id: 'b', offset: 0 })).toBe(0)
+    await expectCounts(jobs, { waiting: 1, failed: 1 })
+  })
+
+  it('do not include a cancelled job that a worker could not decode', async () => {
+    const client = await newClient()
+    await client.jobs('work').add('text', { id: 'a' })
+    const jobs = client.jobs(topic('work', z.number()))
+    await jobs.cancel('a')
+    await jobs.add(1, { id: 'b' })
+    void jobs.work(() => {}, quiet)
+    await jobs.result('b')
+    await expectCounts(jobs)
+    expect([await jobs.retry('all'), (await jobs.get('a'))?.state]).toEqual([0, 'cancelled'])
   })
 
   it('free their id when they are discarded', async () => {

@@ -12,7 +12,7 @@ import type { ActionPublish, ApplicationHost } from '../../../state/application.
 import type { PartitionOffset } from '../../../state/commands.ts'
 import { topicPartitionKey } from '../../../state/share/share-group.ts'
 import type { DueJob, JobAction, ResolvedJob } from './commands.ts'
-import { nextUnresolved } from './failed-jobs.ts'
+import { nextUnresolved, resolve } from './failed-jobs.ts'
 import type { JobStore } from './job-store.ts'
 import {
   type Cancellation,
@@ -155,10 +155,11 @@ export class Lifecycle {
     return isStored && nextUnresolved(this.store, failed.id, failedOffset) === failedOffset
   }
 
-  /** A cancelled or discarded id can be added again. */
+  /** The id of a job that will never complete can be added again. */
   private exists(topicId: number, id: string): boolean {
     const row = this.row(topicId, id)
-    return row !== undefined && row.state !== 'cancelled' && row.state !== 'discarded'
+    if (row === undefined) return false
+    return row.state === 'scheduled' || row.state === 'completed' || this.isUnfinished(topicId, row)
   }
 
   private append(
@@ -218,11 +219,15 @@ export class Lifecycle {
 
   private finish(action: Of<'complete' | 'fail'>, publish: ActionPublish, time: number): boolean {
     const { topicId, position, error } = action
-    if (this.isCancelled(topicId, position))
+    const letter = action.type === 'fail' ? publish.offsets[action.deadLetter] : undefined
+    if (this.isCancelled(topicId, position)) {
       this.store.set(topicId, cancellationKey(position), undefined)
+      // It has failed before its start, for example on decoding. A retry would run it.
+      if (letter?.partition === 0) resolve(this.store, letter.topicId, letter.offset)
+    }
     return this.update(action, row => {
       if (action.type === 'fail') {
-        const { offset } = publish.offsets[action.deadLetter] as PartitionOffset
+        const { offset } = letter as PartitionOffset
         return { ...finished(row, 'failed', time), error: action.error, failedOffset: offset }
       }
       const { result } = action
@@ -253,6 +258,7 @@ export class Lifecycle {
         state: 'scheduled',
         keepMs,
         slot,
+        ...(schedule.repeat && { repeats: true }),
       } satisfies JobRow)
   }
 

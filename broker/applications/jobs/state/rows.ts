@@ -53,6 +53,7 @@ export type JobRow = {
   readonly keepMs: number
   /** While it is scheduled. */
   readonly slot?: Slot
+  readonly repeats?: true
   /** While it is queued. */
   readonly position?: Position
   readonly isStarted?: true

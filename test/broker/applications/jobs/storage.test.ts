@@ -3,6 +3,7 @@
 import { join } from 'node:path'
 import { Kafka, logLevel } from 'kafkajs'
 import { describe, expect, it } from 'vitest'
+import { freePort } from '../../../../bench/free-port.ts'
 import { jobState } from '../../../../broker/applications/jobs/state/machine.ts'
 import { createSnapshot } from '../../../../broker/cli/snapshot/snapshot-create.ts'
 import {
@@ -12,7 +13,7 @@ import {
 import type { RunningBroker, StartBrokerOptions } from '../../../../broker/index.ts'
 // A broker imports it on the first request, and under load vitest needs longer for that than KafkaJS waits.
 import '../../../../broker/kafka/adapter.ts'
-import type { Client } from '../../../../client/index.ts'
+import { type Client, connect } from '../../../../client/index.ts'
 import { httpUrl, metric } from '../../../metrics-page.ts'
 import { until } from '../../../until.ts'
 import { connected } from '../../snapshot/dump.ts'
@@ -117,6 +118,34 @@ describe('scheduled jobs', () => {
   })
 })
 
+it('a worker and a wait for a result outlast an outage that is longer than the timeouts', async () => {
+  const options = { data: join(fixture.directory, 'data'), loglet: 'file', port: await freePort() }
+  const first = await fixture.broker(options)
+  const client = await connect(first.url, { requestTimeoutMs: 1000, deliveryTimeoutMs: 1000 })
+  fixture.open.push(client)
+  const jobs = client.jobs<string>('work')
+  await until(() =>
+    jobs.add('bad', { id: 'a' }).then(
+      () => true,
+      () => false,
+    ),
+  )
+  const result = jobs.result('a').catch(String)
+  let stopped: Promise<void> | undefined
+  const handler = async (): Promise<never> => {
+    stopped ??= first.close()
+    await stopped
+    throw new Error('no')
+  }
+  const working = jobs.work(handler, { ...quiet, attempts: 1 })
+  await until(() => stopped?.then(() => true))
+  await expect(jobs.counts()).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await expect(jobs.counts()).rejects.toMatchObject({ code: 'TIMEOUT' })
+  await fixture.broker(options)
+  expect(await Promise.race([result, working])).toMatch('has failed: no')
+  await client.close()
+})
+
 describe('retention and trims', () => {
   it('keep the unfinished jobs of each group, and unresolved failures', async () => {
     const { client, running } = await start()
@@ -183,6 +212,7 @@ describe('retention and trims', () => {
     await client.admin().deleteRecords('work', 0, 1)
     expect(await result).toMatchObject({ code: 'JOB_FAILED', details: { state: 'dropped' } })
     await expectCounts(jobs)
+    expect(await jobs.add(2, { id: 'a' })).toBe(true)
   })
 
   it('cannot be replaced by compaction', async () => {
