@@ -66,8 +66,9 @@ async function commitJobs(
   const response = await commitWith(context, request, caller, () =>
     prepare(context, request, caller),
   )
-  if ((response['jobs'] as readonly boolean[]).length !== request.jobs.length)
-    throw sequenceReused()
+  // A duplicate has the result of the first command with its sequence, which may be of any kind.
+  const { jobs } = response
+  if (!Array.isArray(jobs) || jobs.length !== request.jobs.length) throw sequenceReused()
   return response
 }
 

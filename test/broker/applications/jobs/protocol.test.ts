@@ -13,10 +13,10 @@ async function start() {
   const running = await fixture.broker({ loglet: 'memory' })
   const client = await RawClient.connect(running.url)
   fixture.open.push(client)
-  const { topicId } = await client.call('openJobs', { topic, worker: true })
+  await client.call('openJobs', { topic, worker: true })
   const commit = async (action: Frame, more: Frame = {}): Promise<unknown> =>
     (await client.call('commitJobs', { jobs: [{ topic, ...action }], ...more }))['jobs']
-  return { running, client, commit, topicId: topicId as number }
+  return { client, commit }
 }
 
 it('does not start a cancelled job for a worker that has lost it to another', async () => {
@@ -30,4 +30,16 @@ it('does not start a cancelled job for a worker that has lost it to another', as
   const ack = { group, memberId: 'fast', records: [{ ...record, type: 'accept' }] }
   await commit({ type: 'complete', id: 'a', ...record }, { ack })
   expect(await commit({ type: 'start', id: 'a', ...record })).toEqual([false])
+})
+
+it('rejects a sequence that another kind of command has used', async () => {
+  const { client } = await start()
+  const { producerId: id, producerEpoch: epoch } = await client.call('initProducer')
+  const producer = { id, epoch, sequence: 0 }
+  await client.call('createTopic', { topic: 'other', producer })
+  const jobs = [{ type: 'add', topic, value }]
+  expect(await client.errorOf('commitJobs', { jobs, producer })).toMatchObject({
+    code: 'INVALID_REQUEST',
+    field: 'producer',
+  })
 })
