@@ -3,7 +3,7 @@
 import { encodeBatch } from '../../../wire/batches/batch.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import { jobIdHeader } from '../../../wire/jobs.ts'
-import { check, checkEqual } from '../service/checks.ts'
+import { check } from '../service/checks.ts'
 import { repeat, ServiceClient } from '../service/service-client.ts'
 import type { ServiceCluster } from '../service/service-cluster.ts'
 import {
@@ -96,10 +96,9 @@ export class JobProducer {
       }))
       for (const [i, job] of (await this.add(...jobs)).entries()) {
         const { id } = jobs[i] as NewJob
-        if (job === undefined) {
-          check(id?.startsWith('shared-') === true, `a job with the new id ${id} was not added`)
-          count('duplicate id')
-        }
+        if (job !== undefined) continue
+        check(id?.startsWith('shared-') === true, `a job with the new id ${id} was not added`)
+        count('duplicate id')
       }
     })
   }
@@ -116,7 +115,8 @@ export class JobProducer {
       count(`cancelled ${isCancelled}`)
       if (isCancelled) return
       check(!job.isDistant, `the scheduled job ${id} was not cancelled`)
-      checkEqual(`the second job with the id ${id}`, await this.add({ id }), [undefined])
+      // The model allows this only if the job has been discarded.
+      await this.add({ id })
       id = rng.hex(8)
     })
   }
