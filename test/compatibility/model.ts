@@ -140,13 +140,11 @@ export class Model {
         const report = type && contract.reports[type]
         if (type !== undefined && report === 'gap')
           outcome.gaps.push({ partition, type, offset, next })
-        if (report === 'warning')
-          outcome.warnings.push(
-            // Only a queue warns about a trim.
-            type === 'trimmed'
-              ? `${this.topic}[${partition}] [${offset}, ${next}) unfinished`
-              : `${this.topic}-${partition} [${offset}, ${next}) was ${type}`,
-          )
+        if (report === 'warning' && type !== 'trimmed')
+          outcome.warnings.push(`${this.topic}-${partition} [${offset}, ${next}) was ${type}`)
+        // Only a queue warns about a trim, once for the whole range.
+        if (report === 'warning' && type === 'trimmed' && offset === this.resumeAt)
+          outcome.warnings.push(`${this.topic}[0] [${offset}, ${this.start}) unfinished`)
         // Compaction keeps the last value of each key, unless it has passed the position.
         if (report === 'error' && (type !== 'compacted' || this.compactedTo > entries.length)) {
           outcome.error = 'OFFSET_TRIMMED'
