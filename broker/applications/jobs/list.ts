@@ -21,7 +21,7 @@ import { describeQueue, failedTopicOf, jobTopics, workersPartition } from './cou
 import { failureField, idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { invalid, parseId, timeMax } from './requests.ts'
 import { mayWrite } from './scheduler.ts'
-import { nextUnresolved } from './state/failed-jobs.ts'
+import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 import { dueKey, parseDueKey, type Schedule, sectionKey, sections } from './state/rows.ts'
 
@@ -207,7 +207,7 @@ async function listFailed(
   const failed = failedTopicOf(broker, topic)
   if (failed === undefined) return { jobs: [], next: undefined }
   const { store } = broker.machineOf(jobState)
-  const next = (offset: number): number => nextUnresolved(store, failed.id, offset)
+  const next = unresolvedCursor(store, failed.id)
   const end = failed.partitions[0]?.next ?? 0
   const selection = { topicId: failed.id, partition: 0, next, recordBytesMax }
   const page = await readJobs(broker, selection, Math.min(from, end), limit)

@@ -15,11 +15,11 @@ import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
+import { JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { invalid, parseId } from './requests.ts'
-import { nextUnresolved } from './state/failed-jobs.ts'
+import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
 /** Selects the failed job with this id, or those at the offsets `[from, to)` of the topic of failed jobs. */
@@ -29,6 +29,9 @@ interface ResolveRequest {
   readonly from: number
   readonly to: number | undefined
 }
+
+/** Per command, so that apply takes a few milliseconds. */
+const resolvedJobsMax = 100
 
 export function resolveOperation(isRetry: boolean): FrameOperation<ResolveRequest, Caller> {
   return {
@@ -74,17 +77,18 @@ async function resolveJobs(
       : (lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
   const from = only ?? request.from
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
-  const next = (offset: number): number => {
-    const unresolved = nextUnresolved(store, failed.id, offset)
-    return unresolved < to ? unresolved : Infinity
-  }
   const recordBytesMax = context.settings.topicBatchBytesMax
   for (;;) {
+    const cursor = unresolvedCursor(store, failed.id)
+    const next = (offset: number): number => {
+      const unresolved = cursor(offset)
+      return unresolved < to ? unresolved : Infinity
+    }
     const page = await readJobs(
       broker,
       { topicId: failed.id, partition: 0, next, recordBytesMax },
       from,
-      batchJobsMax,
+      resolvedJobsMax,
     )
     // The topic of failed jobs may have been deleted and created again.
     const found = page.records.filter(

@@ -15,6 +15,22 @@ export function nextUnresolved(store: JobStore, topicId: number, offset: number)
   return Math.max(offset, range?.to ?? 0)
 }
 
+/**
+ * Like {@link nextUnresolved}, for the ascending offsets of one page. It reads rows only where a resolved range starts,
+ * so it may miss one that is added meanwhile.
+ */
+export function unresolvedCursor(store: JobStore, topicId: number): (offset: number) => number {
+  let [from, to] = [0, 0]
+  return offset => {
+    if (offset >= from && offset < to) return offset
+    from = nextUnresolved(store, topicId, offset)
+    const after = { from: resolvedKey(from), to: sectionKey(sections.resolved + 1) }
+    const [row] = store.scan(topicId, after, 1)
+    to = row === undefined ? Infinity : (unpackTrusted(row[1]) as ResolvedRange).from
+    return from
+  }
+}
+
 /** The number of resolved offsets from the partition's start on. */
 export function resolvedFrom(store: JobStore, topicId: number, start: number): number {
   let { resolved } = store.counters(topicId)
