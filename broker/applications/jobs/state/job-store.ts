@@ -81,6 +81,7 @@ export class JobStore {
     return time
   }
 
+  // oxlint-disable-next-line typescript/no-unnecessary-type-parameters -- the key decides the row's type
   get<Row extends Frame>(topicId: number, key: Buffer): Row | undefined {
     const value = this.rows.get(fullKey(topicId, key))
     return value && (unpackTrusted(value) as Row)

@@ -81,9 +81,11 @@ export class Lifecycle {
           return this.start(action)
         case 'progress':
           return this.update(action, row => ({ ...row, progress: action.progress }))
-        default:
-          return this.finish(action, publish, time)
+        case 'complete':
+        case 'fail':
+          break
       }
+      return this.finish(action, publish, time)
     })
   }
 

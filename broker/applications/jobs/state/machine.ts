@@ -58,7 +58,9 @@ export class JobMachine implements ApplicationMachine {
     checkChange: (command, topic) =>
       this.host.level() < jobsLevel
         ? undefined
-        : checkJobTopicChange(command, topic, this.topicRules.trimLimit),
+        : checkJobTopicChange(command, topic, (each, partition) =>
+            this.topicRules.trimLimit(each, partition),
+          ),
     created: () => {},
     deleted: topic => {
       const { scheduled } = this.store.counters(topic.id)
