@@ -54,7 +54,7 @@ export const cliReaders: readonly Reader[] = [
   {
     ...cli,
     name: 'logloom consume --queue',
-    reports: { lost: 'gap' },
+    reports: { lost: 'gap', trimmed: 'gap' },
     prepare: prepareQueue,
     read: read => consume(read, '--queue', read.topic),
   },
