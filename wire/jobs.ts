@@ -24,7 +24,7 @@ export const jobLimits = {
   jobResultBytesMax: 64 * kib,
   jobProgressBytesMax: kib,
   /** Apply runs them without yielding, and each touches up to five rows. */
-  jobActionsMax: 200,
+  jobActionsMax: 100,
   jobIdsPerRequestMax: 100,
   /** A hundred years. */
   jobDelayMsMax: 3_155_760_000_000,

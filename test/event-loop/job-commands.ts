@@ -14,15 +14,20 @@ const idOf = (i: number): string => `${i}`.padEnd(jobIdBytesMax, 'x')
 const call = async (world: World, op: string, fields: Frame): Promise<Frame> =>
   (await world.client()).call(op, fields)
 
-const actions = (topic: string, action: Frame): Frame => ({
-  jobs: Array.from({ length: jobActionsMax }, (_, i) => ({ topic, id: idOf(i), ...action })),
+const actions = (topic: string, action: Frame, first = 0): Frame => ({
+  jobs: Array.from({ length: jobActionsMax }, (_, i) => ({
+    topic,
+    id: idOf(first + i),
+    ...action,
+  })),
 })
 
-/** A new queue, after one request with as many of these actions as it may have. */
+/** A new queue, with more of these jobs than one page lists. */
 async function queue(world: World, action?: Frame): Promise<string> {
   const topic = world.name('jobs')
   await call(world, 'openJobs', { topic, worker: true })
-  if (action !== undefined) await call(world, 'commitJobs', actions(topic, action))
+  for (let first = 0; action !== undefined && first < 500; first += jobActionsMax)
+    await call(world, 'commitJobs', actions(topic, action, first))
   return topic
 }
 

@@ -14,7 +14,7 @@ import { jobState } from './state/machine.ts'
 import type { Schedule } from './state/rows.ts'
 
 /** Per command, so that apply takes a few milliseconds. */
-export const batchJobsMax = 250
+export const batchJobsMax = 100
 const batchBytesMax = 512 << 10
 /** A job touches its schedule, its row and the expiry index. */
 export const rowsPerJob = 3

@@ -15,7 +15,7 @@ import { batchTooLarge, messageBytesMax } from '../../service/record-limits.ts'
 import { chargeQuota } from '../../service/request-pipeline.ts'
 import type { PartitionBatch } from '../../state/commands.ts'
 import type { TopicState } from '../../state/topics/topics.ts'
-import { JobBatch, proposeWithBatches } from './batches.ts'
+import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { invalid, parseId } from './requests.ts'
@@ -29,9 +29,6 @@ interface ResolveRequest {
   readonly from: number
   readonly to: number | undefined
 }
-
-/** Per command, so that apply takes a few milliseconds. */
-const resolvedJobsMax = 100
 
 export function resolveOperation(isRetry: boolean): FrameOperation<ResolveRequest, Caller> {
   return {
@@ -88,7 +85,7 @@ async function resolveJobs(
       broker,
       { topicId: failed.id, partition: 0, next, recordBytesMax },
       from,
-      resolvedJobsMax,
+      batchJobsMax,
     )
     // The topic of failed jobs may have been deleted and created again.
     const found = page.records.filter(
