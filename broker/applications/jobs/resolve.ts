@@ -19,7 +19,7 @@ import { batchJobsMax, JobBatch, proposeWithBatches } from './batches.ts'
 import { failedTopicOf } from './counts.ts'
 import { idOf, type JobRecord, readJobs } from './read-jobs.ts'
 import { invalid, parseId } from './requests.ts'
-import { nextUnresolved } from './state/failed-jobs.ts'
+import { unresolvedCursor } from './state/failed-jobs.ts'
 import { jobState } from './state/machine.ts'
 
 /** Selects the failed jobs at the offsets `[from, to)` of their topic, or the one with this id, if it is at `from`. */
@@ -74,12 +74,13 @@ async function resolveJobs(
       : (request.from ?? lifecycle.row(topic.id, request.jobId)?.failedOffset ?? end)
   const from = only ?? request.from ?? 0
   const to = Math.min(end, only === undefined ? (request.to ?? end) : only + 1)
-  const next = (offset: number): number => {
-    const unresolved = nextUnresolved(store, failed.id, offset)
-    return unresolved < to ? unresolved : Infinity
-  }
   const recordBytesMax = context.settings.topicBatchBytesMax
   for (;;) {
+    const cursor = unresolvedCursor(store, failed.id)
+    const next = (offset: number): number => {
+      const unresolved = cursor(offset)
+      return unresolved < to ? unresolved : Infinity
+    }
     const page = await readJobs(
       broker,
       { topicId: failed.id, partition: 0, next, recordBytesMax },
