@@ -67,18 +67,12 @@ export class JobClient {
   }
 
   /** Runs a write that adds jobs to these topics. If one of them was deleted, it is created again. */
-  async withOpen<R>(topics: readonly string[], write: () => Promise<R>): Promise<R> {
-    for (let isRetry = false; ; isRetry = true) {
-      try {
-        return await this.#after(
-          topics.flatMap(name => this.#open(name) ?? []),
-          write,
-        )
-      } catch (error) {
-        if (isRetry || topics.length === 0 || !isMissingTopic(error)) throw error
-        for (const name of topics) if (this.#opened.get(name) === true) this.#opened.delete(name)
-      }
-    }
+  withOpen<R>(topics: readonly string[], write: () => Promise<R>): Promise<R> {
+    return this.#afterOpening(topics, write).catch((error: unknown) => {
+      if (topics.length === 0 || !isMissingTopic(error)) throw error
+      for (const name of topics) if (this.#opened.get(name) === true) this.#opened.delete(name)
+      return this.#afterOpening(topics, write)
+    })
   }
 
   /** Runs a write after the earlier ones to the topic, without creating the topic. */
@@ -125,6 +119,15 @@ export class JobClient {
   /** Whether a request has failed only because no broker responded in time. */
   isOutage(error: unknown): boolean {
     return this.options.connection.closedBy === undefined && isTransient(error)
+  }
+
+  #afterOpening<R>(topics: readonly string[], write: () => Promise<R>): Promise<R> {
+    const opening: Promise<void>[] = []
+    for (const topic of topics) {
+      const opened = this.#open(topic)
+      if (opened !== undefined) opening.push(opened)
+    }
+    return this.#after(opening, write)
   }
 
   /** Creates the topic if it is missing. Returns undefined if this client has already done that. */

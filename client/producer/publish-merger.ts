@@ -10,6 +10,7 @@
 
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { type Frame, type LogloomError, onAbort, wireLimits } from '../../wire/index.ts'
+import { jobLimits } from '../../wire/jobs.ts'
 import { tableLimits } from '../../wire/tables.ts'
 import { asLogloomError, notSentError } from '../base/failures.ts'
 import type { Connection } from '../connection/connection.ts'
@@ -172,13 +173,14 @@ const ackRows = ({ ack }: PublishFields): readonly Frame[] => (ack?.['records'] 
 
 /** How many units from the front of the queue go into the next request. */
 function mergeableCount(units: readonly Unit[]): number {
-  let [count, rows, bytes] = [0, 0, 0]
+  let [count, rows, bytes, jobActions] = [0, 0, 0, 0]
   let memberId: unknown
   const tableNames = new Set<string>()
   for (const { fields, part, options } of units) {
     const { batches = [], tables = [], jobs = [], ack } = fields
     rows += batches.length + ackRows(fields).length + jobs.length
     bytes += jobBytes(jobs)
+    jobActions += jobs.length
     for (const { topic, batch } of batches) bytes += topic.length + batch.byteLength
     for (const { table, writes = [] } of tables) {
       tableNames.add(table)
@@ -189,6 +191,7 @@ function mergeableCount(units: readonly Unit[]): number {
     const fits =
       rows <= mergedRowsMax &&
       bytes <= mergedBytesMax &&
+      jobActions <= jobLimits.jobActionsMax &&
       tableNames.size <= tableLimits.commitTablesMax
     const first = units[0] as Unit
     const isSameKind = part === first.part && opOf(fields) === opOf(first.fields)

@@ -3,11 +3,12 @@ import { describe, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { type Job, type Jobs, topic } from '../../../client/index.ts'
 import { expectCounts, hourMs, listed, quiet } from '../../broker/applications/jobs/helpers.ts'
+import { metric } from '../../metrics-page.ts'
 import { until } from '../../until.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
 import { collectWarnings } from '../warnings.ts'
 
-const { client: newClient } = useMemoryBroker()
+const { broker, client: newClient } = useMemoryBroker()
 const none = { scheduled: 0, waiting: 0, running: 0, failed: 0, paused: false }
 
 /** A handler that blocks until `open` is called. */
@@ -51,6 +52,16 @@ describe('adding and working', () => {
     expect(await addAll(jobs)).not.toContain(true)
     expect(seen.sort((a, b) => a - b)).toEqual(ids)
     await expectCounts(jobs)
+  })
+
+  it('merges concurrent adds into requests that the broker accepts', async () => {
+    const jobs = (await newClient()).jobs<number>('work')
+    await Promise.all(Array.from({ length: 1000 }, (_, i) => jobs.add(i, { delayMs: hourMs })))
+    const requests = (code: string) =>
+      metric(broker(), `logloom_requests_total{api="produce",code="${code}"}`)
+    expect(await requests('ok')).toBeLessThan(20)
+    expect(await requests('LIMIT_EXCEEDED')).toBeFalsy()
+    await expectCounts(jobs, { scheduled: 1000 })
   })
 
   it('delivers scheduled jobs as ordinary records, never early, without a worker', async () => {
