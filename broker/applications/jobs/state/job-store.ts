@@ -101,8 +101,12 @@ export class JobStore {
     const old = this.rows.get(stored)
     if (old === undefined && row === undefined) return
     for (const listener of this.listeners) listener(topicId, key, old)
-    if (old !== undefined)
-      this.account(topicId, key, old.length, key[0] === sections.due ? {} : unpackTrusted(old), -1)
+    const oldRow = old === undefined || key[0] === sections.due ? {} : unpackTrusted(old)
+    if (old !== undefined) this.account(topicId, key, old.length, oldRow, -1)
+    if (oldRow['expiresAt'] !== row?.['expiresAt']) {
+      this.indexExpiry(topicId, key, oldRow['expiresAt'], -1)
+      this.indexExpiry(topicId, key, row?.['expiresAt'], 1)
+    }
     if (row === undefined) {
       this.rows.delete(stored)
       return
@@ -157,7 +161,9 @@ export class JobStore {
       const { from, to } = row as ResolvedRange
       counters.resolved += sign * (to - from)
     }
-    const { expiresAt } = row
+  }
+
+  private indexExpiry(topicId: number, key: Buffer, expiresAt: unknown, sign: 1 | -1): void {
     if (typeof expiresAt !== 'number') return
     const indexKey = fullKey(topicId, expiryKey(expiresAt, key))
     if (sign > 0) this.rows.put(indexKey, noValue)
