@@ -53,7 +53,7 @@ export const jobThroughput = scenario<Params, Result>({
       rounds: 5,
       loads: [
         { callers: 1, jobs: 2000 },
-        { callers: 64, jobs: 20_000 },
+        { callers: 64, jobs: 50_000 },
       ],
     },
     full: {
@@ -67,7 +67,7 @@ export const jobThroughput = scenario<Params, Result>({
   seconds: p =>
     5 +
     (p.rounds + 1) *
-      p.loads.reduce((sum, { callers, jobs }) => sum + jobs / (callers > 1 ? 1200 : 150), 0),
+      p.loads.reduce((sum, { callers, jobs }) => sum + jobs / (callers > 1 ? 1800 : 170), 0),
   run,
   section,
   printout: ({ rows }) =>
