@@ -107,8 +107,7 @@ export class Client {
       committer: this.#tables.committer,
       deadLetters: this.#deadLetters,
       newProducer: metadata => this.#newProducer({}, true, metadata),
-      newQueue: (options, deadLetters) =>
-        this.#newQueue(options, deadLetters) as Queue<unknown, unknown>,
+      newQueue: (options, deadLetters) => this.#newQueue(options, deadLetters),
     })
     this.read = this.#readers.read
   }

@@ -52,8 +52,8 @@ export const scheduledJobs = scenario<Params, Result>({
   title: 'Scheduled jobs',
   params: {
     tiny: { waiting: [100, 1000], idleSeconds: 0.2, steadySeconds: 0.2, burst: 500 },
-    short: { waiting: [100_000, 1_000_000], idleSeconds: 20, steadySeconds: 15, burst: 100_000 },
-    full: { waiting: [100_000, 1_000_000], idleSeconds: 120, steadySeconds: 60, burst: 100_000 },
+    short: { waiting: [10_000, 100_000], idleSeconds: 4, steadySeconds: 4, burst: 10_000 },
+    full: { waiting: [100_000, 1_000_000], idleSeconds: 30, steadySeconds: 20, burst: 100_000 },
   },
   seconds: p => 10 + p.waiting[1] / 8000 + 3 * p.idleSeconds + 3 * p.steadySeconds + p.burst / 1500,
   run,

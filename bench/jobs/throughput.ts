@@ -52,14 +52,14 @@ export const jobThroughput = scenario<Params, Result>({
     short: {
       rounds: 5,
       loads: [
-        { callers: 1, jobs: 2000 },
-        { callers: 64, jobs: 50_000 },
+        { callers: 1, jobs: 1000 },
+        { callers: 64, jobs: 25_000 },
       ],
     },
     full: {
-      rounds: 9,
+      rounds: 7,
       loads: [
-        { callers: 1, jobs: 10_000 },
+        { callers: 1, jobs: 2000 },
         { callers: 64, jobs: 100_000 },
       ],
     },

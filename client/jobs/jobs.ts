@@ -155,9 +155,7 @@ export class Jobs<V = unknown, Input = V> {
     const job = await waiting.catch(ifMissing(undefined))
     const details = { topic: this.name, id }
     if (job === undefined)
-      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details, {
-        hint: 'add it first; a finished job is kept for `keepMs`',
-      })
+      throw new LogloomError('UNKNOWN_JOB', `${this.name} has no job with the id ${id}`, details)
     const { state, error, repeats } = job
     if (repeats)
       throw invalidRequest(`job ${id} of ${this.name} repeats, so it has no result`, {
@@ -171,12 +169,7 @@ export class Jobs<V = unknown, Input = V> {
           ? 'has failed'
           : `was ${state}`
     const message = `job ${id} of ${this.name} ${outcome}${error === undefined ? '' : `: ${error}`}`
-    throw new LogloomError(
-      'JOB_FAILED',
-      message,
-      { ...details, state },
-      { hint: state === 'failed' ? 'retry it with retry({ id })' : 'see get(id)' },
-    )
+    throw new LogloomError('JOB_FAILED', message, { ...details, state })
   }
 
   /** The number of jobs in each state, and whether the queue is paused. A repeating job counts as one scheduled job. */

@@ -226,11 +226,12 @@ describe('scenarios', () => {
         const { rounds } = params[mode] as { rounds?: number }
         if (rounds !== undefined) expect(rounds).toBeGreaterThanOrEqual(5)
       }
-    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, or kcat and jq.
+    // These need KAFKA_HOME, ZOOKEEPER_HOME, etcd, MinIO, Redis, or kcat and jq.
     const needInstallation = [
       'sdk',
       'workloads',
       'workloads-settings',
+      'jobs-bullmq',
       'kafka',
       'kafka-loglet',
       'paper-move',

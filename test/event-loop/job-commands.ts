@@ -26,8 +26,9 @@ const actions = (topic: string, action: Frame, first = 0): Frame => ({
 async function queue(world: World, action?: Frame): Promise<string> {
   const topic = world.name('jobs')
   await call(world, 'openJobs', { topic, worker: true })
-  for (let first = 0; action !== undefined && first < 500; first += jobActionsMax)
-    await call(world, 'commitJobs', actions(topic, action, first))
+  if (action !== undefined)
+    for (let first = 0; first < 500; first += jobActionsMax)
+      await call(world, 'commitJobs', actions(topic, action, first))
   return topic
 }
 

@@ -48,6 +48,7 @@ export const programs: readonly Program[] = [
   acceptance('operator-chaos', '--tasks', '40'),
   acceptance('groups-chaos', '180'),
   acceptance('queue-chaos', '120'),
+  acceptance('jobs-chaos'),
   acceptance('table-chaos', '--seconds', '300'),
   acceptance('zookeeper-chaos', '--seconds', '300'),
   ...[

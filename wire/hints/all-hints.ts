@@ -21,8 +21,6 @@ export const hints = {
   NOT_A_TABLE:
     'a topic cannot become a table: create one with `logloom table create`, and copy the records into it',
   UNKNOWN_ROW: 'see `logloom table rows` for the existing rows',
-  UNKNOWN_JOB: 'add the job with this id first; a finished job is kept for `keepMs`',
-  JOB_FAILED: 'see `state`; a failed job can be retried with jobs.retry({ id })',
   NOT_VERIFIABLE:
     'a topic cannot become verifiable: create one with `logloom topic create --verifiable`, and copy the records',
   UNKNOWN_TILE: 'fetch a checkpoint first, and request only the tiles of a tree of its size',

@@ -84,7 +84,6 @@ async function findJob(
   selected: OneJob,
 ): Promise<JobDetails | undefined> {
   if ('offset' in selected) {
-    const { offset } = selected
     const entry = await findEntry(client, topic, 'failed', selected)
     if (entry === undefined) return undefined
     const status = entry.id ? await client.jobs(topic).get(entry.id) : undefined

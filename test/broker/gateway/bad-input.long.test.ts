@@ -609,7 +609,7 @@ describe('a request', () => {
       expectClear(error)
     }
     for (const [op, fields, limit] of [
-      ['commitJobs', { jobs: Array(101).fill(add) }, 100],
+      ['commitJobs', { jobs: Array.from({ length: 101 }, () => add) }, 100],
       ['commitJobs', { jobs: [add, { ...add, id: 'x'.repeat(257) }] }, 256],
       ['commitJobs', { jobs: [add, { ...add, value: Buffer.alloc(262_145) }] }, 262_144],
       [

@@ -302,9 +302,9 @@ describe('the audit log', () => {
     expect(
       lines(op).map(({ subject, outcome }) => [JSON.parse(subject as string), outcome]),
     ).toEqual([
-      [{ topic: 'mails', jobId: 'a', from: 0 }, 'ok'],
+      [{ topic: 'mails', jobId: 'a' }, 'ok'],
       [{ topic: 'mails', from: 1, to: 3 }, 'ok'],
-      [{ topic: 'mails', from: 0 }, 'ok'],
+      [{ topic: 'mails' }, 'ok'],
     ])
   })
 

@@ -76,7 +76,7 @@ describe('scheduled jobs', () => {
     const seen: string[] = []
     await consumer.run({
       eachMessage: async ({ message }) =>
-        void seen.push(`${message.value} ${message.headers?.['logloom.job.id']}`),
+        void seen.push(`${String(message.value)} ${String(message.headers?.['logloom.job.id'])}`),
     })
     expect(await until(() => seen[0])).toBe('{"n":1} a')
     const response = await fetch(httpUrl(running, '/topics/work/records?from=beginning'))
