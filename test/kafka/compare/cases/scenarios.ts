@@ -125,7 +125,8 @@ export const fetchJourneys = suite(fetch, {
   'a topic that is deleted': async side => {
     const topic = await makeTopic(side, 'old')
     await side.prepare(deleteTopics, { names: [topic.name], timeoutMs: 5000 }, 4)
-    const isGone = (code: number | undefined): boolean => code === 3 || code === 100
+    // While Kafka deletes the topic, it can find the id but not the partition, and responds with 3.
+    const isGone = (code: number | undefined): boolean => code === (side.version < 13 ? 3 : 100)
     await side.requestUntil(fetch, fetchOf({ ...topic, index: 0 }), side.version, ({ topics }) =>
       isGone(topics[0]?.partitions[0]?.errorCode),
     )
