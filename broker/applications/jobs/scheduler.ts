@@ -50,6 +50,8 @@ interface PlannedJob {
 const concurrentTopicsMax = 8
 /** How often the leader checks that it still is one, and that its clock has not moved. */
 const sleepMsMax = 1000
+/** Without a backlog, jobs that are due within this time share an entry. */
+const deliveryGapMs = 5
 /** Keeps a scan of the largest rows at a few MiB. */
 const scanRows = 32
 
@@ -86,8 +88,7 @@ export class Scheduler {
       const { due, nextAt } = broker.isOldest
         ? this.findTopics(sections.due, now)
         : { due: [], nextAt: Infinity }
-      // One batch of each topic, so that none waits for another's backlog.
-      if (due.length > 0) await this.forEach(due, topic => this.deliver(topic), signal)
+      if (due.length > 0) await this.deliverRound(due, now, signal)
       else await this.sleepUntil(Math.min(nextAt, now + sleepMsMax), signal)
     }
   }
@@ -156,6 +157,20 @@ export class Scheduler {
     this.sleep = { until, wake }
     await sleepUnless(broker.clock, Math.max(1, until - broker.time), signal, wake.signal)
     this.sleep = undefined
+  }
+
+  /** Delivers one batch of each topic, so that none waits for another's backlog. */
+  private async deliverRound(
+    topics: readonly TopicState[],
+    dueBy: number,
+    signal: AbortSignal,
+  ): Promise<void> {
+    const { clock } = this.context.broker
+    const nextRoundAt = clock.now() + deliveryGapMs
+    await this.forEach(topics, topic => this.deliver(topic), signal)
+    const hasBacklog = topics.some(({ id }) => this.store.firstTime(id, sections.due) <= dueBy)
+    const waitMs = nextRoundAt - clock.now()
+    if (!hasBacklog && waitMs > 0) await sleepUnless(clock, waitMs, signal)
   }
 
   private async deliver(topic: TopicState): Promise<void> {
