@@ -207,6 +207,7 @@ export class Broker {
       store: options.store,
       syncLog: () => log.sync(),
       onMigrated: () => options.logger?.info({}, 'finished migrating the batch index'),
+      onIdle: () => options.store.releaseMemory(),
       isLogVolatile: () => log.volatileSegments().length > 0,
       clock,
       defer,

@@ -33,6 +33,13 @@ const commitLength: ReplayLength = {
   bytes: 128 << 20,
   rowBytes: 32 << 20,
 }
+/**
+ * Changed rows are committed earlier if that copies the pages of few partitions. One commit per interval would delay
+ * requests by a few hundred ms at a thousand row changes per second.
+ */
+const earlyCommit = { rowBytesMin: 2 << 20, batchesMax: 2000, gapMs: 1000 } as const
+/** Uncommitted changes, in commits, below which an interval counts as idle. */
+const idleBacklog = 0.01
 /** Below `compactStateLevel`, a commit has two rows per batch. */
 const singlesPerCommit = 1000
 /** Uncommitted changes, in commits, from which writes are throttled and apply is paused. */
@@ -57,6 +64,8 @@ export interface PersisterOptions extends PausedScanOptions {
   /** Overrides the default, for tests. */
   readonly commitLength?: ReplayLength
   readonly onMigrated?: () => void
+  /** Called after each interval with almost no changes. */
+  readonly onIdle?: () => void
   /** Called when the disk is full. The commit is retried. */
   readonly onError: (error: Error) => void
   /** Called when the store has failed permanently. */
@@ -190,6 +199,7 @@ export class Persister {
       if (this.paused) continue
       const isOverdue = clock.now() >= this.intervalStart + this.intervalMs()
       if (isOverdue) this.intervalStart = clock.now()
+      if (isOverdue && this.backlog() < idleBacklog) this.options.onIdle?.()
       const isDue = machine.applied > this.persistedLsn && (isOverdue || this.isCommitDue())
       try {
         if (isDue || this.uncommitted !== undefined) await this.commit()
@@ -238,11 +248,17 @@ export class Persister {
   }
 
   private isCommitDue(): boolean {
-    const { commitLength: limit = commitLength, machine } = this.options
+    const { clock, commitLength: limit = commitLength, machine } = this.options
     const { batches, bytes } = this.persistedLength
     if (this.backlog() >= 1 || machine.meter.total - bytes >= limit.bytes) return true
     if (machine.level < compactStateLevel)
       return machine.topics.indexChanges - batches >= singlesPerCommit
+    if (
+      this.unstoredRowBytes >= earlyCommit.rowBytesMin &&
+      machine.topics.indexChanges - batches <= earlyCommit.batchesMax &&
+      clock.now() - this.intervalStart >= earlyCommit.gapMs
+    )
+      return true
     // The migration waits until the level is stored.
     return this.isMigrated === undefined
   }

@@ -18,6 +18,7 @@ import { pageBytesMax, rowsPerPage } from './scan.ts'
 /** Keys remembered as already logged. Forgetting them only causes duplicates in the log. */
 const loggedKeysMax = 1 << 17
 const loggedBytesMax = 8 << 20
+const idleLoggedKeysMax = 1 << 13
 /** Operations examined per event loop iteration. */
 const opsPerSlice = 4 * rowsPerPage
 
@@ -110,6 +111,11 @@ export class TrackedStore implements StateStore {
 
   close(): Promise<void> {
     return this.inner.close()
+  }
+
+  /** Forgets the logged keys if they take much memory. An idle store logs few duplicates. */
+  releaseMemory(): void {
+    if (this.logged.size > idleLoggedKeysMax) this.logged.clear()
   }
 
   /**

@@ -176,6 +176,35 @@ describe('the state', () => {
     expect(persister.persisted).toBe(machine.applied)
   })
 
+  it.each([
+    [0, true],
+    [3000, false],
+  ])('commits 2 MiB of rows after a second; with %i batches: %s', async (batches, isEarly) => {
+    const { clock, produce, put, persister, machine } = setUp(applicationsLevel, {
+      intervalMs: 30_000,
+    })
+    await clock.pass(50)
+    produce(batches)
+    for (let i = 0; i < 2000; i++)
+      put(0, [commandOf(counterState, { type: 'add', name: `${i}`.padEnd(1000), by: 1 })])
+    await clock.pass(500)
+    expect(persister.persisted).toBeLessThan(10)
+    await clock.pass(3000)
+    expect(persister.persisted === machine.applied).toBe(isEarly)
+  })
+
+  it('reports only intervals with almost no changes as idle', async () => {
+    const onIdle = vi.fn<() => void>()
+    const { clock, produce } = setUp(compactStateLevel, { onIdle })
+    await clock.pass(50)
+    produce(1000)
+    await clock.pass(intervalMs * 1.5)
+    expect(onIdle).not.toHaveBeenCalled()
+    produce(1)
+    await clock.pass(intervalMs)
+    expect(onIdle).toHaveBeenCalledOnce()
+  })
+
   it('throttles writers and then pauses apply while the store is behind', async () => {
     const commitLength = { batches: 100, entries: 1e9, bytes: 1e9, rowBytes: 1e9 }
     const { store, clock, produce, persister, machine, late } = setUp(compactStateLevel, {
