@@ -28,9 +28,18 @@ it('each writer and kind of record gives the specified entries', async () => {
     )
     const batches = await Promise.all(kinds.map(async kind => kind.records(async () => 100_000)))
     await writer.write(broker, { topic, partition: 0, batches })
-    const records = batches.flat().map(record => ({
+    // The broker chooses the timestamp of a scheduled job.
+    const times: number[] = []
+    if (writer.dropsKeys)
+      for await (const { timestamp } of broker.client.read(topic, {
+        from: 'beginning',
+        as: 'bytes',
+      }))
+        if (times.push(timestamp) === batches.flat().length) break
+    const records = batches.flat().map((record, i) => ({
       ...record,
-      timestamp: Math.max(0, record.timestamp),
+      ...(writer.dropsKeys && { key: null }),
+      timestamp: times[i] ?? Math.max(0, record.timestamp),
       headers: record.headers.map(([name, value]) => [name, value ?? ''] as const),
     }))
     expected.set(topic, writer.transaction === 'aborted' ? records.map(() => undefined) : records)
