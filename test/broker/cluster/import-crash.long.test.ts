@@ -37,7 +37,7 @@ const versionOf = (data: string): number =>
   Number(/"version":(\d+)/.exec(textOf(data, 'metastore/paxos/acceptor'))?.[1] ?? 0)
 
 /** How to detect on disk that each step has completed. Each condition stays true, so a late check cannot miss it. */
-const steps: Readonly<Record<string, (data: string, original: readonly string[]) => boolean>> = {
+const steps: Readonly<Record<string, (data: string, otherData: string) => boolean>> = {
   'the cluster expects the log': data => versionOf(data) > 0,
   'the open segment has a successor': data => loglets(data).some(id => !id.startsWith('000000')),
   'a replica is adopted': data => loglets(data).some(id => replicaOf(data, id) !== ''),
@@ -47,8 +47,8 @@ const steps: Readonly<Record<string, (data: string, original: readonly string[])
   'a replicated loglet exists': data =>
     loglets(data).some(id => /;.*,n\d@/.test(replicaOf(data, id))),
   'the import is finished': data => !textOf(data, 'metastore/register').includes('segments'),
-  'a copy is being made': (data, original) =>
-    loglets(data).some(id => id.startsWith('000000') && !original.includes(id)),
+  'another node gets a replica': (_, otherData) =>
+    loglets(otherData).some(id => id.startsWith('000000')),
 }
 
 let oldCli: string
@@ -134,14 +134,13 @@ it.concurrent('loses and repeats nothing if the first node is killed at each ste
   const progress = () => Promise.all(Object.values(writers).map(writer => writer.progress()))
   await progress()
   await standalone.kill('SIGKILL')
-  const original = loglets(data)
 
   for (const [step, isDone] of Object.entries(steps)) {
     const args = ['start', '--data', data, '--port', `${portOf('n1')}`, ...asNode('n1')]
     const child = spawn(process.execPath, [cliPath, ...args], { stdio: 'ignore' })
     const exited = once(child, 'exit')
     test.onTestFinished(() => void child.kill('SIGKILL'))
-    while (!isDone(data, original) && child.exitCode === null) await nextTurn()
+    while (!isDone(data, nodes.data('n2')) && child.exitCode === null) await nextTurn()
     child.kill('SIGKILL')
     expect((await exited)[1], step).toBe('SIGKILL')
     // A standalone start by mistake must succeed exactly if the directory still owns the log.
