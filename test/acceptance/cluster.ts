@@ -174,10 +174,11 @@ export class ClusterOfProcesses {
     return ended
   }
 
-  /** Whether all nodes report the status `ok`. */
+  /** Whether all nodes report the status `ok`. One that restarts from a checkpoint does not listen meanwhile. */
   async isHealthy(): Promise<boolean> {
     for (const url of this.urls) {
-      const response = await fetch(`${url.replace(/^ws/, 'http')}/health`)
+      const response = await fetch(`${url.replace(/^ws/, 'http')}/health`).catch(() => undefined)
+      if (response === undefined) return false
       if (((await response.json()) as { status: string }).status !== 'ok') return false
     }
     return true

@@ -35,8 +35,10 @@ export class FailoverSession {
     return this.client.session.id
   }
 
-  /** The current connection, after any failover. @throws if the session has expired */
+  /** The current connection, after any failover. @throws if the session has expired or is closed */
   connection(): Promise<ZooKeeperClient> {
+    // Retries on a closed connection would never yield to the event loop.
+    if (this.isClosed) return Promise.reject(new Error('the session is closed'))
     return this.connecting ?? Promise.resolve(this.client)
   }
 
