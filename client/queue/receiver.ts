@@ -36,6 +36,8 @@ interface FetchedLocks {
 
 export class Receiver {
   readonly #options: ReceiverOptions
+  /** For each partition, a reported gap of which later responses can acquire further offsets. */
+  readonly #unfinishedGaps = new Map<string, ReadGap>()
   /** True once the broker must convert Kafka batches. */
   needsConversion = false
 
@@ -121,8 +123,14 @@ export class Receiver {
   #skipUpTo(offset: number, lost: Set<ReadGap>): void {
     for (const gap of lost) {
       if (gap.offset > offset) break
-      this.#skip(gap)
-      lost.delete(gap)
+      const key = `${gap.topic}/${gap.partition}`
+      const reported = this.#unfinishedGaps.get(key)
+      if (reported?.offset !== gap.offset || reported.next !== gap.next) this.#skip(gap)
+      if (offset < gap.next - 1) this.#unfinishedGaps.set(key, gap)
+      else {
+        this.#unfinishedGaps.delete(key)
+        lost.delete(gap)
+      }
     }
   }
 

@@ -41,6 +41,8 @@ const kinds: Record<string, (topic: string, onGap: (gap: ReadGap) => void) => As
     consumer: (topics, onGap) =>
       client.consumer({ groupId: topics, topics, autoOffsetReset, onLost: 'skip', onGap }),
     queue: (topics, onGap) => client.queue({ group: topics, topics, autoOffsetReset, onGap }),
+    'queue-of-one': (topics, onGap) =>
+      client.queue({ group: topics, topics, autoOffsetReset, onGap, maxRecords: 1 }),
   }
 
 describe.each(Object.entries(kinds))('a %s', (kind, open) => {
