@@ -23,8 +23,6 @@ import { forTopic } from './record-limits.ts'
 /** The size limit of one read of a run. */
 const readBytesMax = 1 << 20
 
-export type { AcquiredRun }
-
 /** The runs of one partition, in offset order. */
 export type PartitionRuns = readonly [AcquiredRun, ...AcquiredRun[]]
 

@@ -4,10 +4,10 @@
 // range too.
 
 import type { Frame } from '../../wire/frames/frame.ts'
+import type { AcquiredRun } from '../state/share/acquire-records.ts'
 import { type ShareGroup, topicPartitionKey } from '../state/share/share-group.ts'
 import type { GatewayContext } from './context.ts'
 import { gapItem } from './items.ts'
-import type { AcquiredRun } from './share-delivery.ts'
 
 /** Call before acquiring records, and call the result afterwards to get the skipped gaps. */
 export function watchLosses(

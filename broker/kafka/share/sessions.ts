@@ -4,7 +4,7 @@
 // released. The number of sessions and of their partitions is bounded.
 
 import type { GatewayContext } from '../../service/context.ts'
-import type { AcquiredRun } from '../../service/share-delivery.ts'
+import type { AcquiredRun } from '../../state/share/acquire-records.ts'
 import { ackTypes } from '../../state/share/commands.ts'
 import { topicPartitionKey } from '../../state/share/share-group.ts'
 import type { KafkaCaller } from '../caller.ts'
