@@ -2,6 +2,7 @@
 // exact version of DuckDB that we require, without null properties.
 
 import { query, sideConnection } from '../duckdb.ts'
+import { type Clause, splitMerge } from './merge.ts'
 
 /** A query, a table reference, an expression, or a part of one. Only the properties that we read are listed. */
 export interface Node {
@@ -38,11 +39,32 @@ export async function parse(text: string): Promise<Node | undefined> {
   const { statements, error_type } = await serialize(text)
   if (error_type !== 'not implemented')
     return statements?.length === 1 ? statements[0]?.node : undefined
-  const wrapper = (await serialize(`${writePrefix}${text}\n${writeSuffix}`)).statements?.[0]?.node
-  const write = wrapper && ctesOf(wrapper)[0]?.query
-  for (const node of nodesOf(write))
-    if (node.query_location !== undefined) node.query_location -= writePrefix.length
+  const split = splitMerge(text)
+  if (split !== undefined)
+    return (await parseClauses(text, split.clauses)) ? split.merge : undefined
+  let write: Node | undefined
+  const store = (parsed: Node): void => void (write = parsed)
+  await parseClauses(text, [{ prefix: '', from: 0, to: text.length, suffix: '', store }])
   return write
+}
+
+/** Parses them as the CTEs of one query, so that their `?` parameters are numbered together. */
+async function parseClauses(text: string, clauses: readonly Clause[]): Promise<boolean> {
+  let sql = ''
+  const shifts = clauses.map(({ prefix, from, to, suffix }, i) => {
+    sql += `${i === 0 ? 'WITH' : ','} w${i} AS (${prefix}`
+    const shift = Buffer.byteLength(sql) - Buffer.byteLength(text.slice(0, from))
+    sql += `${text.slice(from, to)}\n${suffix})`
+    return shift
+  })
+  const wrapper = (await serialize(`${sql} SELECT 1`)).statements?.[0]?.node
+  if (wrapper === undefined) return false
+  for (const [i, { query }] of ctesOf(wrapper).entries()) {
+    for (const node of nodesOf(query))
+      if (node.query_location !== undefined) node.query_location -= shifts[i] as number
+    clauses[i]?.store(query)
+  }
+  return true
 }
 
 async function serialize(text: string): Promise<Serialized> {
