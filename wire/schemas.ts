@@ -33,11 +33,20 @@ export interface DecodedFields {
 /** The compact responses of `decodeRecords`: the JSON of each record, or its {@link FieldTypes}. */
 export type DecodeOutput = 'json' | 'types'
 
+/** The fields of a record type, with their SQL types. */
+export type FieldTypes = readonly (readonly [name: string, ...FieldType])[]
+
 /**
- * The top-level fields of a schema with their SQL types. The type is null if the schema does not determine it, and
- * `DECIMAL` if each value has its own scale.
+ * An SQL type. It is null if the schema does not determine it, and `DECIMAL` if each value has its own scale. `JSON`
+ * has `nested` if the schema describes the inside, unless the type is recursive or very large, or the broker is older.
  */
-export type FieldTypes = readonly (readonly [name: string, type: string | null])[]
+export type FieldType = readonly [type: string | null, nested?: NestedTypes]
+
+/** The inside of a record, an array or a map. `members` is not empty. A value may lack members, or have others. */
+export type NestedTypes =
+  | { readonly members: FieldTypes }
+  | { readonly items: FieldType }
+  | { readonly values: FieldType }
 
 export const recordFields = ['key', 'value'] as const
 export type RecordField = (typeof recordFields)[number]

@@ -5,6 +5,7 @@
 import { uuidText } from '../../../wire/bytes/uuid-text.ts'
 import type { SchemaSource } from '../registry-client.ts'
 import { AvroReader } from './avro-reader.ts'
+import { fieldTypesOf, type TypeDescription } from './field-types.ts'
 import {
   bytesJson,
   type CompiledSchema,
@@ -30,13 +31,11 @@ interface SchemaObject {
   readonly values?: Schema
 }
 
-interface Type {
+interface Type extends TypeDescription<Type> {
   /** Its name as a union branch. */
   readonly name: string
-  /** See `FieldTypes`. */
-  readonly sqlType: string | null
-  /** Those of a record. */
-  readonly fields?: readonly { readonly name: string; readonly type: Type }[] | undefined
+  /** The type of a union that only adds null to it. */
+  readonly optional?: Type | undefined
   readonly decode: (input: AvroReader, out: JsonWriter, depth: number) => void
 }
 
@@ -80,8 +79,13 @@ export function compileAvro({ files }: SchemaSource): CompiledSchema {
       root.decode(input, out, 0)
       if (input.remaining > 0) throw new Error('the data continues after the end of the value')
     },
-    fieldTypes: () => root.fields?.map(({ name, type }) => [name, type.sqlType]) ?? [],
+    fieldTypes: () => (root.name === 'union' && !root.optional ? [] : fieldTypesOf(root, describe)),
   }
+}
+
+function describe(type: Type): TypeDescription<Type> {
+  const { sqlType, members, items, values } = type.optional ?? type
+  return { sqlType, members, items, values }
 }
 
 function compile(schema: Schema | undefined, namespace: string, names: Names): Type {
@@ -104,6 +108,7 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
   const name = fullName(schema.name ?? '', schema.namespace ?? enclosing)
   const { size = 0, symbols = [] } = schema
   const fields: { readonly name: string; readonly prefix: string; readonly type: Type }[] = []
+  const members: [string, Type][] = []
   const quoted = symbols.map(symbol => JSON.stringify(symbol))
   let type: Type
   if (schema.type === 'enum')
@@ -114,7 +119,7 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
     type = {
       name,
       sqlType: 'JSON',
-      fields,
+      members,
       decode(input, out, depth) {
         if (depth === recordDepthMax)
           throw new Error(`records are nested more than ${recordDepthMax} deep (recordDepthMax)`)
@@ -135,17 +140,19 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
       prefix: `${fields.length === 0 ? '' : ','}${JSON.stringify(String(field.name))}:`,
       type: compile(field.type, namespace, names),
     })
+  for (const field of fields) members.push([field.name, field.type])
   return type
 }
 
 /** An optional value is written as is. Other unions name the branch, as in Avro's JSON encoding. */
 function union(branches: readonly Type[]): Type {
-  const [first, second] = branches.filter(({ name }) => name !== 'null')
+  const others = branches.filter(({ name }) => name !== 'null')
+  const [first, second] = others
   const isOptional = second === undefined
   return {
     name: 'union',
     sqlType: isOptional ? (first?.sqlType ?? null) : 'JSON',
-    fields: isOptional ? first?.fields : undefined,
+    ...(isOptional ? { optional: first } : { members: others.map(each => [each.name, each]) }),
     decode(input, out, depth) {
       const { name, decode } = input.choose(branches, 'union branch')
       const isWrapped = !isOptional && name !== 'null'
@@ -160,6 +167,7 @@ function collection(name: 'array' | 'map', items: Type): Type {
   return {
     name,
     sqlType: 'JSON',
+    ...(name === 'map' ? { values: items } : { items }),
     decode(input, out, depth) {
       out.write(name === 'map' ? '{' : '[')
       let separator = ''

@@ -30,31 +30,6 @@ export function writeProtobuf(
   new ProtoJsonWriter(registry, out).message(parse(type, bytes))
 }
 
-const messageSqlTypes = new Map([
-  ['confluent.type.Decimal', 'DECIMAL'],
-  ['google.protobuf.Timestamp', 'TIMESTAMP WITH TIME ZONE'],
-  ['google.protobuf.Duration', 'VARCHAR'],
-  ['google.protobuf.FieldMask', 'VARCHAR'],
-])
-
-const scalarSqlTypes = new Map([
-  [ScalarType.BOOL, 'BOOLEAN'],
-  [ScalarType.BYTES, 'BLOB'],
-  [ScalarType.DOUBLE, 'DOUBLE'],
-  [ScalarType.FIXED64, 'HUGEINT'],
-  [ScalarType.FLOAT, 'DOUBLE'],
-  [ScalarType.STRING, 'VARCHAR'],
-  [ScalarType.UINT64, 'HUGEINT'],
-])
-
-/** The SQL type for a field's JSON form. */
-export function sqlTypeOf(field: DescField): string {
-  if (field.fieldKind === 'scalar') return scalarSqlTypes.get(field.scalar) ?? 'BIGINT'
-  if (field.fieldKind !== 'message') return field.fieldKind === 'enum' ? 'VARCHAR' : 'JSON'
-  if (isWrapperDesc(field.message)) return sqlTypeOf(field.message.fields[0])
-  return messageSqlTypes.get(field.message.typeName) ?? 'JSON'
-}
-
 function parse(type: DescMessage, bytes: Uint8Array): ReflectMessage {
   const message = fromBinary(type, bytes, { readUnknownFields: false })
   checkFields(type.fields, new BinaryReader(bytes), bytes.length)

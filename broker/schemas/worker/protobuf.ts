@@ -16,7 +16,8 @@ import { AvroReader } from './avro-reader.ts'
 import type { CompiledSchema } from './json-writer.ts'
 import { builtinFiles } from './proto-builtins.ts'
 import { parseProtoText } from './proto-text.ts'
-import { sqlTypeOf, writeProtobuf } from './protobuf-json.ts'
+import { writeProtobuf } from './protobuf-json.ts'
+import { protobufFieldTypes } from './protobuf-types.ts'
 
 const { ENUM, GROUP, MESSAGE } = wkt.FieldDescriptorProto_Type
 
@@ -33,8 +34,7 @@ export function compileProtobuf({ files }: SchemaSource): CompiledSchema {
       const type = messageAt(root, input)
       writeProtobuf(type, input.bytes(input.remaining), registry, out)
     },
-    fieldTypes: payload =>
-      messageAt(root, new AvroReader(payload)).fields.map(field => [field.name, sqlTypeOf(field)]),
+    fieldTypes: payload => protobufFieldTypes(messageAt(root, new AvroReader(payload))),
   }
 }
 
