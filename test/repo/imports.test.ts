@@ -19,6 +19,7 @@ const importers: Readonly<Record<string, RegExp>> = {
   '@bufbuild/protobuf': /^broker\/schemas\/worker\//,
   protobufjs: /^broker\/schemas\/worker\/proto-text\.ts$/,
   croner: /^broker\/applications\/jobs\/repeat\.ts$/,
+  'libpg-query': /^broker\/applications\/sql\/session\/postgres-parser\.ts$/,
   commander: /^broker\/cli\//,
 }
 
