@@ -5,6 +5,9 @@
 //
 // In Protobuf, message indexes follow the id or the GUID.
 
+import { getU32 } from './bytes/u64.ts'
+import { uuidText } from './bytes/uuid-text.ts'
+
 export type SchemaType = 'AVRO' | 'PROTOBUF' | 'JSON'
 
 /** A record as it is read with `as: 'bytes'`. */
@@ -28,6 +31,19 @@ export type Decoded =
 export interface DecodedFields {
   readonly key?: Decoded
   readonly value?: Decoded
+}
+
+/** A schema's id, or its GUID. */
+export type SchemaId = number | string
+
+/** A value as it is read with a newer version of its schema, one of the request's `readers`. */
+export interface Resolution {
+  /** The index in `readers`. */
+  readonly reader: number
+  /** Absent if it equals the record's text, or with `error`. */
+  readonly text?: string
+  /** Why the reader cannot read the value. */
+  readonly error?: string
 }
 
 /** The compact responses of `decodeRecords`: the JSON of each record, or its {@link FieldTypes}. */
@@ -56,6 +72,9 @@ export const schemaIdHeaders = { key: '__key_schema_id', value: '__value_schema_
 /** Records per `decodeRecords` request. */
 export const recordsPerDecodeMax = 1000
 
+/** `readers` per `decodeRecords` request. */
+export const readersMax = 256
+
 /** Whether the key or the value names a schema. */
 export function hasSchema(record: EncodedRecord): boolean {
   return recordFields.some(field => schemaIdOf(record, field) !== undefined)
@@ -70,6 +89,10 @@ export function schemaIdOf(record: EncodedRecord, field: RecordField): Uint8Arra
     return header
   return startsWithId(data) ? data : undefined
 }
+
+/** Reads the result of {@link schemaIdOf}. */
+export const parseSchemaId = (bytes: Uint8Array): SchemaId =>
+  bytes[0] === 0 ? getU32(bytes, 1) : uuidText(bytes.subarray(1, 17))
 
 /** Registries count from 1, so small big-endian numbers are not mistaken for ids. */
 function startsWithId(bytes: Uint8Array): boolean {

@@ -10,8 +10,11 @@ import { SerialQueue } from '../../wire/async/serial-queue.ts'
 import { packageRoot } from '../host/package-version.ts'
 import type { SchemaSource } from './registry-client.ts'
 import { sizeOf } from './schema-cache.ts'
+import type { Reader } from './schema-order.ts'
 import {
   decodeTimeoutMs,
+  type LoadedReader,
+  lengthOf,
   type Result,
   responseLength,
   type WorkerRequest,
@@ -22,6 +25,8 @@ export interface Payload {
   readonly bytes: Uint8Array
   /** Whether the result is the JSON of its `FieldTypes`. The payloads of one call MUST agree. */
   readonly isForTypes?: boolean
+  /** The newer schemas, newest first. Payloads with the same schema MUST agree. */
+  readonly readers?: readonly Reader[] | undefined
 }
 
 const decoderHeapMiB = 256
@@ -83,7 +88,7 @@ export class DecoderProcess {
       const [result] = (await this.tryDecode([payloads[results.length] as Payload])) ?? []
       results.push(result ?? { error: crashed })
       if (result === undefined || performance.now() > deadline) break
-      length += typeof result === 'string' ? result.length : 0
+      length += lengthOf(result)
     }
     return results
   }
@@ -92,13 +97,31 @@ export class DecoderProcess {
   private async tryDecode(payloads: readonly Payload[]): Promise<readonly Result[] | undefined> {
     const valid: Payload[] = []
     const errors: (Result | undefined)[] = []
+    const newer = new Map(payloads.map(({ schema, readers = [] }) => [schema, readers]))
+    const readerSchemas = new Set([...newer.values()].flat().map(({ schema }) => schema))
+    for (const schema of readerSchemas)
+      if (!this.loaded.has(schema) && (await this.load(schema)) !== undefined)
+        readerSchemas.delete(schema)
     for (const payload of payloads) {
       const error = this.loaded.has(payload.schema) ? undefined : await this.load(payload.schema)
       if (error === undefined) valid.push(payload)
       errors.push(error)
     }
     // A crash during a load also drops the schemas before it.
-    if (valid.some(({ schema }) => !this.loaded.has(schema))) return undefined
+    const needed = [...valid.map(({ schema }) => schema), ...readerSchemas]
+    if (needed.some(schema => !this.loaded.has(schema))) return undefined
+    const readers = new Map<number, LoadedReader[]>()
+    for (const [writer, list] of newer) {
+      const loaded = list.filter(({ schema }) => readerSchemas.has(schema))
+      if (loaded.length > 0 && this.loaded.has(writer))
+        readers.set(
+          this.loaded.get(writer) as number,
+          loaded.map(({ schema, ...rest }) => ({
+            handle: this.loaded.get(schema) as number,
+            ...rest,
+          })),
+        )
+    }
     let end = 0
     const decoded =
       valid.length === 0
@@ -107,6 +130,7 @@ export class DecoderProcess {
             schemas: valid.map(({ schema }) => this.loaded.get(schema) as number),
             ends: valid.map(({ bytes }) => (end += bytes.length)),
             isForTypes: valid[0]?.isForTypes === true,
+            readers,
             bytes: Buffer.concat(valid.map(({ bytes }) => bytes)),
           })
     if (decoded === undefined) return undefined
@@ -133,7 +157,7 @@ export class DecoderProcess {
       this.loadedBytes += sizeOf(source) + loadOverheadBytes
       return undefined
     }
-    const error = `cannot parse it: ${result.error}`
+    const error = `cannot parse it: ${'error' in result ? result.error : crashed}`
     this.invalid.set(source, { error, expiresAt: performance.now() + invalidTtlMs })
     return { error }
   }

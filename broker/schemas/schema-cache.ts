@@ -1,7 +1,7 @@
 // Caches the registry's schemas and failures, and limits the lookups.
 //
-// Any binary data can look like a schema id, so lookups that fail are rate-limited. The limit is per scope, such as the
-// keys of one topic, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
+// Any binary data can look like a schema id, so lookups that fail are rate-limited. The limit is per subject, such as
+// one topic's keys, so that they cannot starve other lookups. While the registry is unreachable, most lookups fail at
 // once, and cached schemas stay in use.
 
 import { WeightedSemaphore } from '../../wire/async/weighted-semaphore.ts'
@@ -32,9 +32,9 @@ const rateLimited = 'not looked up, because too many lookups failed (failedLooku
 export class SchemaCache {
   private readonly registry: RegistryClient
   private readonly onError: (reason: string) => void
-  private readonly schemas = new Map<number | string, Entry<SchemaSource>>()
-  private readonly failures = new Map<number | string, Failure>()
-  private readonly pending = new Map<number | string, Promise<Lookup>>()
+  private readonly schemas = new Map<string, Entry<SchemaSource>>()
+  private readonly failures = new Map<string, Failure>()
+  private readonly pending = new Map<string, Promise<Lookup>>()
   private readonly failureBudgets = new Map<string, TokenBucket>()
   private readonly inFlight = new WeightedSemaphore(lookupsInFlightMax)
   private cachedBytes = 0
@@ -47,46 +47,49 @@ export class SchemaCache {
   }
 
   /** Looks up an id or a GUID. Never rejects. */
-  get(id: number | string, scope: string): Lookup | Promise<Lookup> {
+  get(id: number | string, subject: string): Lookup | Promise<Lookup> {
+    const key = keyOf(id, subject)
     const now = performance.now()
-    const cached = this.schemas.get(id)
+    const cached = this.schemas.get(key)
     if (cached !== undefined && now < cached.expiresAt) return cached.value
-    const known = this.pending.get(id) ?? this.knownFailure(id, scope)
+    const known = this.pending.get(key) ?? this.knownFailure(key, subject)
     if (known !== undefined) return cached?.value ?? known
     const lookup = this.inFlight
-      .run(1, async () => this.knownFailure(id, scope) ?? this.load(id, scope))
-      .then(loaded => this.schemas.get(id)?.value ?? loaded)
-      .finally(() => this.pending.delete(id))
-    this.pending.set(id, lookup)
+      .run(1, async () => this.knownFailure(key, subject) ?? this.load(id, subject))
+      .then(loaded => this.schemas.get(key)?.value ?? loaded)
+      .finally(() => this.pending.delete(key))
+    this.pending.set(key, lookup)
     // After an outage, refresh in the background: the registry may still hang.
     return this.outage === undefined ? lookup : (cached?.value ?? lookup)
   }
 
   /** Whether the failure of a lookup suggests that the id is not a schema's, as opposed to a fault of the registry. */
-  isUnknown(id: number | string, failure: string): boolean {
-    const status = this.failures.get(id)?.status
+  isUnknown(id: number | string, subject: string, failure: string): boolean {
+    const key = keyOf(id, subject)
+    const status = this.failures.get(key)?.status
     if (failure === rateLimited) return status === undefined || status === 404
-    return status === 404 && failure === this.failures.get(id)?.value
+    return status === 404 && failure === this.failures.get(key)?.value
   }
 
-  private knownFailure(id: number | string, scope: string): string | undefined {
+  private knownFailure(key: string, subject: string): string | undefined {
     const now = performance.now()
-    for (const failure of [this.failures.get(id), this.outage])
+    for (const failure of [this.failures.get(key), this.outage])
       if (failure !== undefined && now < failure.expiresAt) return failure.value
-    return (this.failureBudgets.get(scope)?.debtMs(now) ?? 0) > 0 ? rateLimited : undefined
+    return (this.failureBudgets.get(subject)?.debtMs(now) ?? 0) > 0 ? rateLimited : undefined
   }
 
-  private async load(id: number | string, scope: string): Promise<Lookup> {
+  private async load(id: number | string, subject: string): Promise<Lookup> {
+    const key = keyOf(id, subject)
     const startedAt = performance.now()
     try {
-      const schema = await this.registry.fetchSchema(id)
+      const schema = await this.registry.fetchSchema(id, subject)
       this.outage = undefined
-      this.store(id, schema)
+      this.store(key, schema)
       return schema
     } catch (error) {
       const { message, status } = error as RegistryError
       const now = performance.now()
-      if (status === 404) this.evict(id)
+      if (status === 404) this.evict(key)
       else this.onError(message)
       if (status === undefined) {
         // Readers spend at most half of their time waiting for a registry that hangs.
@@ -95,18 +98,19 @@ export class SchemaCache {
       }
       this.outage = undefined
       const expiresAt = now + (status === 404 ? notFoundTtlMs : errorTtlMs)
-      setRecent(this.failures, id, { value: message, expiresAt, status }, entriesMax)
-      const budget = this.failureBudgets.get(scope) ?? new TokenBucket(failedLookupsPerSecond, now)
+      setRecent(this.failures, key, { value: message, expiresAt, status }, entriesMax)
+      const budget =
+        this.failureBudgets.get(subject) ?? new TokenBucket(failedLookupsPerSecond, now)
       // Tokens that accrue during the lookup are taken too, or a slow registry would never reach the limit.
       budget.take(1 + (failedLookupsPerSecond * (now - startedAt)) / 1000, now)
-      setRecent(this.failureBudgets, scope, budget, entriesMax)
+      setRecent(this.failureBudgets, subject, budget, entriesMax)
       return message
     }
   }
 
-  private store(id: number | string, value: SchemaSource): void {
-    this.evict(id)
-    this.schemas.set(id, { value, expiresAt: performance.now() + schemaTtlMs })
+  private store(key: string, value: SchemaSource): void {
+    this.evict(key)
+    this.schemas.set(key, { value, expiresAt: performance.now() + schemaTtlMs })
     this.cachedBytes += sizeOf(value)
     for (const oldest of this.schemas.keys()) {
       if (this.schemas.size <= entriesMax && this.cachedBytes <= cachedBytesMax) break
@@ -114,12 +118,16 @@ export class SchemaCache {
     }
   }
 
-  private evict(id: number | string): void {
-    const cached = this.schemas.get(id)
+  private evict(key: string): void {
+    const cached = this.schemas.get(key)
     if (cached !== undefined) this.cachedBytes -= sizeOf(cached.value)
-    this.schemas.delete(id)
+    this.schemas.delete(key)
   }
 }
+
+/** A GUID names the same schema in all contexts. */
+const keyOf = (id: number | string, subject: string): string =>
+  typeof id === 'number' ? `${id} ${subject}` : id
 
 export const sizeOf = ({ files }: SchemaSource): number =>
   files.reduce((sum, { name, text }) => sum + name.length + text.length, 0)

@@ -5,21 +5,23 @@
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { yieldIfNeeded } from '../../wire/async/time-slice.ts'
-import { getU32 } from '../../wire/bytes/u64.ts'
-import { uuidText } from '../../wire/bytes/uuid-text.ts'
 import {
   type Decoded,
   type DecodedFields,
   type DecodeOutput,
   type EncodedRecord,
+  parseSchemaId,
   type RecordField,
+  type Resolution,
   recordFields,
+  type SchemaId,
   schemaIdOf,
 } from '../../wire/schemas.ts'
 import type { BrokerLogger } from '../host/logger.ts'
 import { DecoderProcess, type Payload } from './decoder-process.ts'
 import { RegistryClient, type SchemaSource } from './registry-client.ts'
 import { type Lookup, SchemaCache } from './schema-cache.ts'
+import { newerThan, type Reader, VersionCache, type VersionedSchema } from './schema-order.ts'
 import type { Result } from './worker/messages.ts'
 
 /** A key or value that names a schema. */
@@ -27,12 +29,16 @@ interface Field {
   /** The index of its record. */
   readonly index: number
   readonly name: RecordField
-  /** The schema's id or GUID. */
-  readonly id: number | string
+  readonly id: SchemaId
   /** What follows the id in a header: Protobuf's message indexes. */
   readonly indexes: Uint8Array | undefined
   readonly data: Uint8Array
 }
+
+/** By the id of a value's schema, the newer schemas. */
+export type Readers = (id: SchemaId) => readonly Reader[] | undefined
+
+type Lookups = Readonly<Record<RecordField, ReadonlyMap<SchemaId, Lookup>>>
 
 const chunkRecords = 1000
 const chunkBytes = 1 << 20
@@ -40,6 +46,7 @@ const chunkBytes = 1 << 20
 export class SchemaDecoder {
   private readonly registry: RegistryClient
   private readonly cache: SchemaCache
+  private readonly versions: VersionCache
   private readonly process: DecoderProcess
 
   /** Starts nothing until a record needs it. */
@@ -48,6 +55,7 @@ export class SchemaDecoder {
     this.cache = new SchemaCache(this.registry, error =>
       logger.warn({ error }, 'cannot fetch a schema'),
     )
+    this.versions = new VersionCache(this.registry)
     this.process = new DecoderProcess(error => logger.warn({ error }, 'the decoder process ended'))
   }
 
@@ -60,14 +68,15 @@ export class SchemaDecoder {
     records: readonly R[],
     signal?: AbortSignal,
     output: DecodeOutput = 'json',
-  ): AsyncGenerator<readonly [R, DecodedFields]> {
+    readers?: Readers,
+  ): AsyncGenerator<readonly [R, DecodedFields, Resolution | undefined]> {
     for (let from = 0; from < records.length; ) {
       const chunk = chunkAt(records, from)
       from += chunk.length
       const fields = fieldsOf(chunk)
       const schemas = await abortable(this.lookUp(topic, fields), signal)
       const payloads = fields
-        .map(field => payloadOf(field, schemas.get(field.id)))
+        .map(field => payloadOf(field, schemas[field.name].get(field.id), readers))
         .filter(payload => payload !== undefined)
         .map(payload => (output === 'types' ? { ...payload, isForTypes: true } : payload))
       /** The results of `payloads` that have arrived but are not used yet, in reverse order. */
@@ -76,9 +85,10 @@ export class SchemaDecoder {
       let next = 0
       for (const [index, record] of chunk.entries()) {
         const decoded: { key?: Decoded; value?: Decoded } = {}
+        let resolution: Resolution | undefined
         while (fields[next]?.index === index) {
           const { id, name } = fields[next++] as Field
-          const schema = schemas.get(id) as Lookup
+          const schema = schemas[name].get(id) as Lookup
           if (typeof schema === 'string') {
             decoded[name] = failure(id, schema)
             continue
@@ -88,9 +98,11 @@ export class SchemaDecoder {
             results = (await abortable(decoding, signal)).toReversed()
             received += results.length
           }
-          decoded[name] = decodedOf(id, schema, results.pop() as Result)
+          const result = results.pop() as Result
+          decoded[name] = decodedOf(id, schema, result)
+          if (typeof result !== 'string' && 'resolution' in result) resolution = result.resolution
         }
-        yield [record, decoded]
+        yield [record, decoded, resolution]
       }
       await yieldIfNeeded()
     }
@@ -101,10 +113,34 @@ export class SchemaDecoder {
    * @returns the error if a schema is missing through the registry's fault, not a record's
    */
   async prefetch(topic: string, records: readonly EncodedRecord[]): Promise<string | undefined> {
-    for (const [id, lookup] of await this.lookUp(topic, fieldsOf(records)))
-      if (typeof lookup === 'string' && !this.cache.isUnknown(id, lookup))
-        return `schema ${id}: ${lookup}`
+    const schemas = await this.lookUp(topic, fieldsOf(records))
+    for (const name of recordFields)
+      for (const [id, lookup] of schemas[name])
+        if (typeof lookup === 'string' && !this.cache.isUnknown(id, `${topic}-${name}`, lookup))
+          return `schema ${id}: ${lookup}`
     return undefined
+  }
+
+  /** Orders the schemas of a topic's values. @returns the error if the registry fails */
+  async readers(topic: string, ids: readonly SchemaId[]): Promise<Readers | string> {
+    const subject = `${topic}-value`
+    const schemas = new Map<SchemaId, VersionedSchema>()
+    for (const [index, id] of ids.entries()) {
+      const schema = await this.cache.get(id, subject)
+      if (typeof schema === 'string') return `schema ${id}: ${schema}`
+      if (schema.type === 'JSON') continue
+      const versions = await this.versions.get(schema, id, subject)
+      if (typeof versions === 'string') return `the versions of schema ${id}: ${versions}`
+      schemas.set(id, { schema, index, ...versions })
+    }
+    // Most requests use few of the schemas.
+    const ordered = new Map<SchemaId, readonly Reader[]>()
+    return id => {
+      const writer = schemas.get(id)
+      if (writer && !ordered.has(id))
+        ordered.set(id, newerThan(writer, [...schemas.values()], subject))
+      return ordered.get(id)
+    }
   }
 
   close(): void {
@@ -112,8 +148,8 @@ export class SchemaDecoder {
     this.process.close()
   }
 
-  private async lookUp(topic: string, fields: readonly Field[]): Promise<Map<Field['id'], Lookup>> {
-    const schemas = new Map<Field['id'], Lookup>()
+  private async lookUp(topic: string, fields: readonly Field[]): Promise<Lookups> {
+    const schemas = { key: new Map<SchemaId, Lookup>(), value: new Map<SchemaId, Lookup>() }
     for (const name of recordFields) {
       const counts = new Map<Field['id'], number>()
       for (const field of fields)
@@ -121,9 +157,8 @@ export class SchemaDecoder {
       // Real ids are frequent or small, so they come before other data exhausts the rate limit.
       const ids = [...counts].sort(([a, m], [b, n]) => n - m || Number(a) - Number(b) || 0)
       for (const [id] of ids) {
-        const lookup = this.cache.get(id, `${topic} ${name}`)
-        if (typeof schemas.get(id) !== 'object')
-          schemas.set(id, lookup instanceof Promise ? await lookup : lookup)
+        const lookup = this.cache.get(id, `${topic}-${name}`)
+        schemas[name].set(id, lookup instanceof Promise ? await lookup : lookup)
       }
     }
     return schemas
@@ -146,24 +181,33 @@ function fieldsOf(records: readonly EncodedRecord[]): readonly Field[] {
       const data = record[name]
       const source = schemaIdOf(record, name)
       if (source === undefined || data === null) continue
-      const isGuid = source[0] !== 0
-      const id = isGuid ? uuidText(source.subarray(1, 17)) : getU32(source, 1)
-      const rest = source.subarray(isGuid ? 17 : 5)
+      const id = parseSchemaId(source)
+      const rest = source.subarray(typeof id === 'string' ? 17 : 5)
       if (source === data) fields.push({ index, name, id, indexes: undefined, data: rest })
       else fields.push({ index, name, id, indexes: rest, data })
     }
   return fields
 }
 
-function payloadOf({ indexes, data }: Field, schema: Lookup | undefined): Payload | undefined {
+function payloadOf(
+  { id, name, indexes, data }: Field,
+  schema: Lookup | undefined,
+  all?: Readers,
+): Payload | undefined {
   if (typeof schema !== 'object') return undefined
-  if (indexes === undefined || schema.type !== 'PROTOBUF') return { schema, bytes: data }
-  return { schema, bytes: Buffer.concat([indexes.length > 0 ? indexes : Uint8Array.of(0), data]) }
+  const readers = name === 'value' ? all?.(id) : undefined
+  if (indexes === undefined || schema.type !== 'PROTOBUF') return { schema, readers, bytes: data }
+  return {
+    schema,
+    readers,
+    bytes: Buffer.concat([indexes.length > 0 ? indexes : Uint8Array.of(0), data]),
+  }
 }
 
 function decodedOf(id: Field['id'], { type }: SchemaSource, result: Result): Decoded {
-  if (typeof result !== 'string') return failure(id, result.error)
-  return { json: result, schema: typeof id === 'number' ? { type, id } : { type, guid: id } }
+  if (typeof result !== 'string' && 'error' in result) return failure(id, result.error)
+  const json = typeof result === 'string' ? result : result.json
+  return { json, schema: typeof id === 'number' ? { type, id } : { type, guid: id } }
 }
 
 const failure = (id: Field['id'], reason: string): Decoded => ({ error: `schema ${id}: ${reason}` })

@@ -3,7 +3,7 @@
 
 import type { RecordInput } from '../../wire/batches/batch-builder.ts'
 import type { QuotaEntity } from '../../wire/responses/security.ts'
-import type { DecodeOutput, EncodedRecord } from '../../wire/schemas.ts'
+import type { DecodeOutput, EncodedRecord, SchemaId } from '../../wire/schemas.ts'
 import type { OffsetSpec } from '../engine/read/reader.ts'
 import type { AclBinding, AclFilter } from '../security/acl.ts'
 import type { ClientQuota } from '../security/client-quota.ts'
@@ -242,6 +242,7 @@ export interface Requests {
   readonly decodeRecords: TopicRef & {
     readonly records: readonly EncodedRecord[]
     readonly output?: DecodeOutput | undefined
+    readonly readers?: readonly SchemaId[] | undefined
   }
   readonly createTopic: CreateTopicRequest
   readonly deleteTopic: TopicRef & Idempotent

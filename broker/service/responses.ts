@@ -2,6 +2,7 @@
 
 import type { Frame } from '../../wire/frames/frame.ts'
 import type { Responses, ServiceResponse } from '../../wire/responses/responses.ts'
+import type { Resolution } from '../../wire/schemas.ts'
 
 /** Operations that the SDK does not call, such as those of snapshots, return any frame. */
 export type HandlerResponse<Op extends string> = Op extends keyof Responses
@@ -14,5 +15,7 @@ interface Variants {
   /** With `brief`. */
   describeTopic: Omit<ServiceResponse<'describeTopic'>, 'partitions'> & { partitions: number }
   /** With `output`. */
-  decodeRecords: { texts: readonly (string | null)[] } | { unavailable: string }
+  decodeRecords:
+    | { texts: readonly (string | null)[]; resolutions?: readonly (Resolution | null)[] }
+    | { unavailable: string }
 }

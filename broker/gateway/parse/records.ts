@@ -13,7 +13,12 @@ import {
   uint,
 } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import { recordsPerDecodeMax, schemaIdHeaders } from '../../../wire/schemas.ts'
+import {
+  readersMax,
+  recordsPerDecodeMax,
+  type SchemaId,
+  schemaIdHeaders,
+} from '../../../wire/schemas.ts'
 import { searchLimits } from '../../../wire/search.ts'
 import type {
   FetchRequest,
@@ -149,9 +154,22 @@ export function decodeRecords(frame: Frame): Requests['decodeRecords'] {
   const output = optStr(frame, 'output')
   if (output !== undefined && output !== 'json' && output !== 'types')
     throw invalid(frame, 'output must be "json" or "types"', 'output')
-  if (records.length <= recordsPerDecodeMax) return { topic, records, output }
+  const readers = frame['readers'] ?? undefined
+  if (readers !== undefined && (output === undefined || !isSchemaIdList(readers)))
+    throw invalid(
+      frame,
+      `readers needs output, and at most ${readersMax} schema ids or GUIDs (readersMax)`,
+      'readers',
+    )
+  if (records.length <= recordsPerDecodeMax) return { topic, records, output, readers }
   const problem = `${records.length} records are more than ${recordsPerDecodeMax} (recordsPerDecodeMax)`
   throw invalid(frame, problem, 'records')
+}
+
+function isSchemaIdList(list: unknown): list is SchemaId[] {
+  const isId = (id: unknown): boolean =>
+    typeof id === 'string' ? /^[\da-f-]{36}$/.test(id) : typeof id === 'number' && id >>> 0 === id
+  return Array.isArray(list) && list.length <= readersMax && list.every(isId)
 }
 
 export function searchRecords(frame: Frame): SearchRequest {

@@ -21,22 +21,35 @@ interface SchemaObject {
   readonly type: Schema
   readonly name?: string
   readonly namespace?: string
+  readonly aliases?: readonly string[]
+  readonly default?: unknown
   readonly logicalType?: string
   readonly precision?: number
   readonly scale?: number
   readonly size?: number
   readonly symbols?: readonly string[]
-  readonly fields?: readonly { readonly name: unknown; readonly type: Schema }[]
+  readonly fields?: readonly SchemaObject[]
   readonly items?: Schema
   readonly values?: Schema
 }
 
-interface Type extends TypeDescription<Type> {
+export interface Type extends TypeDescription<Type> {
   /** Its name as a union branch. */
   readonly name: string
+  /** `record`, `union`, `long` and so on. */
+  readonly kind: string
+  /** That of a named or primitive type. */
+  readonly definition?: SchemaObject
+  /** Only if it is valid. */
+  readonly logicalType?: string | undefined
+  readonly branches?: readonly Type[]
   /** The type of a union that only adds null to it. */
   readonly optional?: Type | undefined
   readonly decode: (input: AvroReader, out: JsonWriter, depth: number) => void
+}
+
+export interface AvroSchema extends CompiledSchema {
+  readonly root: Type
 }
 
 /** Named types by full name. */
@@ -67,12 +80,11 @@ const temporalSqlTypes = new Map([
 ])
 
 /** @throws if a schema is invalid */
-export function compileAvro({ files }: SchemaSource): CompiledSchema {
+export function compileAvro({ files }: SchemaSource): AvroSchema {
   const names: Names = new Map()
-  const root = files
-    .map(({ text }) => compile(JSON.parse(text) as Schema, '', names))
-    .at(-1) as Type
+  const root = files.map(({ text }) => compile(parseSchema(text), '', names)).at(-1) as Type
   return {
+    root,
     decode: (payload, out) => {
       // Confluent's serializers write a top-level `bytes` value without its length.
       const input = new AvroReader(payload, root.name !== 'bytes')
@@ -81,6 +93,12 @@ export function compileAvro({ files }: SchemaSource): CompiledSchema {
     },
     fieldTypes: () => (root.name === 'union' && !root.optional ? [] : fieldTypesOf(root, describe)),
   }
+}
+
+/** Long integers become strings, since `JSON.parse` would round a default. */
+function parseSchema(text: string): Schema {
+  const quote = (token: string): string => (/^-?\d{16,}$/.test(token) ? `"${token}"` : token)
+  return JSON.parse(text.replaceAll(/"[^"\\]*(?:\\.[^"\\]*)*"|[-\d][-+.\deE]*/g, quote)) as Schema
 }
 
 function describe(type: Type): TypeDescription<Type> {
@@ -98,7 +116,7 @@ function compile(schema: Schema | undefined, namespace: string, names: Names): T
   if (type === 'map') return collection(type, compile(schema.values, namespace, names))
   if (['record', 'error', 'enum', 'fixed'].includes(type)) return define(schema, namespace, names)
   const primitive = primitives.get(type)
-  if (primitive !== undefined) return scalar(type, logicalType(schema) ?? primitive)
+  if (primitive !== undefined) return scalar(type, schema, primitive)
   const named = names.get(fullName(type, namespace)) ?? names.get(type)
   if (named === undefined) throw new Error(`the type ${type} is not defined`)
   return named
@@ -112,12 +130,14 @@ function define(schema: SchemaObject, enclosing: string, names: Names): Type {
   const quoted = symbols.map(symbol => JSON.stringify(symbol))
   let type: Type
   if (schema.type === 'enum')
-    type = scalar(name, ['VARCHAR', input => input.choose(quoted, 'enum symbol')])
+    type = scalar(name, schema, ['VARCHAR', input => input.choose(quoted, 'enum symbol')])
   else if (schema.type === 'fixed')
-    type = scalar(name, logicalType(schema) ?? ['BLOB', input => bytesJson(input.bytes(size))])
+    type = scalar(name, schema, ['BLOB', input => bytesJson(input.bytes(size))])
   else
     type = {
       name,
+      kind: 'record',
+      definition: schema,
       sqlType: 'JSON',
       members,
       decode(input, out, depth) {
@@ -151,6 +171,8 @@ function union(branches: readonly Type[]): Type {
   const isOptional = second === undefined
   return {
     name: 'union',
+    kind: 'union',
+    branches,
     sqlType: isOptional ? (first?.sqlType ?? null) : 'JSON',
     ...(isOptional ? { optional: first } : { members: others.map(each => [each.name, each]) }),
     decode(input, out, depth) {
@@ -166,6 +188,7 @@ function union(branches: readonly Type[]): Type {
 function collection(name: 'array' | 'map', items: Type): Type {
   return {
     name,
+    kind: name,
     sqlType: 'JSON',
     ...(name === 'map' ? { values: items } : { items }),
     decode(input, out, depth) {
@@ -187,12 +210,12 @@ function collection(name: 'array' | 'map', items: Type): Type {
   }
 }
 
-/** Undefined for an unknown or misplaced logical type, which the specification says to ignore. */
+/** Undefined for an unknown or invalid logical type, which the specification says to ignore. */
 function logicalType(schema: SchemaObject): Scalar | undefined {
-  const { type, logicalType: name = '', precision, scale = 0, size } = schema
-  if (name === 'decimal' && (type === 'bytes' || type === 'fixed') && Number.isInteger(scale))
+  const { type, logicalType: name = '', precision = 0, scale = 0, size = 0 } = schema
+  if (name === 'decimal' && isValidDecimal(schema))
     return [
-      Number.isInteger(precision) && scale >= 0 ? `DECIMAL(${precision},${scale})` : 'DECIMAL',
+      `DECIMAL(${precision},${scale})`,
       input => decimalJson(type === 'fixed' ? input.bytes(size) : input.bytes(), scale),
     ]
   if (name === 'big-decimal' && type === 'bytes')
@@ -203,8 +226,9 @@ function logicalType(schema: SchemaObject): Scalar | undefined {
         return decimalJson(decimal.bytes(), Number(decimal.long()))
       },
     ]
-  if (name === 'uuid' && size === 16) return ['VARCHAR', input => `"${uuidText(input.bytes(16))}"`]
-  if (name === 'duration' && size === 12)
+  if (name === 'uuid' && type === 'fixed' && size === 16)
+    return ['VARCHAR', input => `"${uuidText(input.bytes(16))}"`]
+  if (name === 'duration' && type === 'fixed' && size === 12)
     return [
       'JSON',
       input => {
@@ -212,7 +236,7 @@ function logicalType(schema: SchemaObject): Scalar | undefined {
         return JSON.stringify({ months, days, milliseconds })
       },
     ]
-  if (type !== 'int' && type !== 'long') return undefined
+  if (type !== (name === 'date' || name === 'time-millis' ? 'int' : 'long')) return undefined
   const [, kind, unit = ''] =
     /^(date$|time|timestamp|local-timestamp)(?:-(millis|micros|nanos)$|$)/.exec(name) ?? []
   if (kind === undefined || (kind !== 'date' && unit === '')) return undefined
@@ -226,6 +250,13 @@ function logicalType(schema: SchemaObject): Scalar | undefined {
       return text === undefined ? longJson(value) : `"${text}"`
     },
   ]
+}
+
+function isValidDecimal({ type, precision = 0, scale = 0, size = 0 }: SchemaObject): boolean {
+  if (type !== 'bytes' && type !== 'fixed') return false
+  const precisionMax = type === 'fixed' ? (8 * size - 1) * Math.log10(2) : Infinity
+  if (!Number.isInteger(precision) || precision < 1 || precision > precisionMax) return false
+  return Number.isInteger(scale) && scale >= 0 && scale <= precision
 }
 
 /** `value` counts days for a date, otherwise 10^-`digits` seconds. Undefined if it is out of range. */
@@ -257,11 +288,18 @@ function dateText(days: number): string | undefined {
 
 const pad = (value: number, digits = 2): string => String(Math.floor(value)).padStart(digits, '0')
 
-const scalar = (name: string, [sqlType, toJson]: Scalar): Type => ({
-  name,
-  sqlType,
-  decode: (input, out) => out.write(toJson(input)),
-})
+function scalar(name: string, definition: SchemaObject, underlying: Scalar): Type {
+  const logical = logicalType(definition)
+  const [sqlType, toJson] = logical ?? underlying
+  return {
+    name,
+    kind: definition.type as string,
+    definition,
+    logicalType: logical && definition.logicalType,
+    sqlType,
+    decode: (input, out) => out.write(toJson(input)),
+  }
+}
 
 /** Most JSON parsers would round an integer beyond 2^53, so it becomes a string (RFC 7493, section 2.2). */
 const longJson = (value: number | bigint): string =>

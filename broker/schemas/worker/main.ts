@@ -5,8 +5,16 @@ import type { SchemaSource } from '../registry-client.ts'
 import { compileAvro } from './avro.ts'
 import { compileJsonSchema } from './json-schema.ts'
 import { type CompiledSchema, JsonWriter } from './json-writer.ts'
-import { decodeTimeoutMs, type Result, responseLength, type WorkerRequest } from './messages.ts'
+import {
+  decodeTimeoutMs,
+  type LoadedReader,
+  lengthOf,
+  type Result,
+  responseLength,
+  type WorkerRequest,
+} from './messages.ts'
 import { compileProtobuf } from './protobuf.ts'
+import { resolverFor } from './resolver.ts'
 
 /** A response ends after this time, so that other readers are not starved. */
 const responseMs = 50
@@ -34,23 +42,51 @@ function handle(request: WorkerRequest, results: Result[]): void {
     results.push(attempt(() => decoders.set(request.load, compile(request.source))))
     return
   }
-  const { schemas, ends, bytes, isForTypes } = request
+  const { schemas, ends, bytes, isForTypes, readers } = request
   const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
   const deadline = performance.now() + responseMs
   let length = 0
   for (const [i, schema] of schemas.entries()) {
-    const { decode, fieldTypes } = decoders.get(schema) as CompiledSchema
+    const writer = decoders.get(schema) as CompiledSchema
     const payload = buffer.subarray(ends[i - 1] ?? 0, ends[i])
-    const result = attempt(out =>
-      isForTypes ? out.write(JSON.stringify(fieldTypes(payload))) : decode(payload, out),
+    let result: Result = attempt(out =>
+      isForTypes
+        ? out.write(JSON.stringify(writer.fieldTypes(payload)))
+        : writer.decode(payload, out),
     )
+    if (typeof result === 'string' && readers.has(schema))
+      result = resolve(writer, payload, result, readers.get(schema) ?? [], isForTypes)
     results.push(result)
-    length += typeof result === 'string' ? result.length : 0
+    length += lengthOf(result)
     if (length >= responseLength || performance.now() >= deadline) return
   }
 }
 
-function attempt(work: (out: JsonWriter) => unknown): Result {
+function resolve(
+  writer: CompiledSchema,
+  payload: Buffer,
+  json: string,
+  readers: readonly LoadedReader[],
+  isForTypes: boolean,
+): Result {
+  for (const { handle, index: reader, isSameSubject } of readers) {
+    const text = attempt(out => {
+      const resolver = resolverFor(
+        writer,
+        payload,
+        decoders.get(handle) as CompiledSchema,
+        isSameSubject,
+      )
+      if (resolver)
+        out.write(isForTypes ? JSON.stringify(resolver.fieldTypes()) : resolver.convert(json))
+    })
+    if (typeof text !== 'string') return { json, resolution: { reader, ...text } }
+    if (text !== '') return { json, resolution: text === json ? { reader } : { reader, text } }
+  }
+  return json
+}
+
+function attempt(work: (out: JsonWriter) => unknown): string | { error: string } {
   try {
     const out = new JsonWriter()
     work(out)

@@ -16,31 +16,51 @@ import protobuf from 'protobufjs'
 
 type MessageInit = MessageInitShape<typeof DescriptorProtoSchema>
 
-/** Type names stay as they are written. @throws if the text is invalid */
-export function parseProtoText(text: string): FileDescriptorProto {
-  const tokens = protobuf.tokenize(text, false)
-  const [keyword, , , version] = [0, 1, 2, 3].map(() => tokens.next())
+/** Marks the entry message of a `map<…>` field, as opposed to one that the text declares. */
+export const implicitEntrySuffix = '_MapEntry'
+
+const literal = /"[^"\\]*(?:\\.[^"\\]*)*"|'[^'\\]*(?:\\.[^'\\]*)*'/.source
+
+/** Type names stay as they are written. Only public imports are listed. @throws if the text is invalid */
+export function parseProtoText(source: string): FileDescriptorProto {
+  let text = replace(source, /\/\/.*|\/\*[\s\S]*?\*\/|^\ufeff/, comment =>
+    comment.replaceAll(/./g, ' '),
+  )
+  const [, keyword, version] = /^\s*(syntax|edition)\s*=\s*.(\w+)/.exec(text) ?? []
   const syntax = keyword === 'edition' ? 'editions' : version === 'proto3' ? 'proto3' : 'proto2'
-  const expanded = expandMaps(text, syntax === 'proto2' ? 'optional' : '')
-  const { root, package: name = '' } = protobuf.parse(expanded, { keepCase: true })
-  const { nestedType = [], enumType = [] } = typesIn(name === '' ? root : root.define(name))
+  let name = ''
+  // The parser rejects a package after a message.
+  text = replace(text, /\bpackage\s([\w.\s]+);/, (_, declared) => {
+    name = declared.replaceAll(/\s/g, '')
+    return ''
+  })
+  // The parser loses the position of a map among the nested messages, which message indexes may count.
+  const label = syntax === 'proto2' ? 'optional' : ''
+  text = replace(text, /\bmap\s*<\s*(\w+)\s*,([\w.\s]+)>\s*(\w+)/, (_, key, value, field) => {
+    const entry = field + implicitEntrySuffix
+    return `message ${entry} { option map_entry = true; ${label} ${key} key = 1; ${label} ${value} value = 2; } repeated ${entry} ${field}`
+  })
+  const { nestedType = [], enumType = [] } = typesIn(protobuf.parse(text, { keepCase: true }).root)
+  const dependency = Array.from(
+    text.matchAll(/\bimport\s+public\s*["']([^"']+)/g),
+    ([, path = '']) => path,
+  )
   return create(FileDescriptorProtoSchema, {
     package: name,
     syntax,
     // Later editions have the same defaults for the wire format.
     ...(syntax === 'editions' && { edition: Edition.EDITION_2023 }),
+    dependency,
+    publicDependency: [...dependency.keys()],
     messageType: nestedType,
     enumType,
   })
 }
 
-/** Declares the entry message of each map in place, as protoc does: message indexes count it. */
-function expandMaps(text: string, label: string): string {
-  return text.replaceAll(
-    /\bmap\s*<\s*(\w+)\s*,\s*([\w.]+)\s*>\s*(\w+)/g,
-    (_, key: string, value: string, name: string) =>
-      `message ${name}_MapEntry { option map_entry = true; ${label} ${key} key = 1; ${label} ${value} value = 2; } ` +
-      `repeated ${name}_MapEntry ${name}`,
+/** Replaces the matches outside string literals. */
+function replace(text: string, { source }: RegExp, by: (...groups: string[]) => string): string {
+  return text.replaceAll(new RegExp(`${literal}|${source}`, 'g'), (match, ...groups: string[]) =>
+    /^["']/.test(match) ? match : by(match, ...groups),
   )
 }
 
@@ -61,7 +81,10 @@ function typesIn({
 function messageOf(type: protobuf.Type): MessageInit {
   return {
     name: type.name,
-    field: type.fieldsArray.map(field => fieldOf(field, type)),
+    // The parser adds the file's extensions to the message that they extend.
+    field: type.fieldsArray
+      .filter(field => field.declaringField === null)
+      .map(field => fieldOf(field, type)),
     oneofDecl: type.oneofsArray.map(({ name }) => ({ name })),
     options: { mapEntry: type.getOption('map_entry') === true, features: featuresOf(type) },
     ...typesIn(type),

@@ -1,8 +1,8 @@
 // Checks a message's wire types and nested lengths. `fromBinary` ignores both, so it would read wrong values from data
 // that was written with another schema.
 
-import { type DescField, ScalarType } from '@bufbuild/protobuf'
-import { type BinaryReader, WireType } from '@bufbuild/protobuf/wire'
+import { type DescField, type DescMessage, fromBinary, ScalarType } from '@bufbuild/protobuf'
+import { BinaryReader, WireType } from '@bufbuild/protobuf/wire'
 
 type Field = Pick<DescField, 'name' | 'number' | 'scalar' | 'message'> &
   Partial<Pick<DescField, 'fieldKind'>> & {
@@ -21,6 +21,17 @@ const wireTypes = new Map<ScalarType | undefined, WireType>([
   [ScalarType.FIXED32, WireType.Bit32],
   [ScalarType.SFIXED32, WireType.Bit32],
 ])
+
+/** Whether `bytes` are a valid message of the type, without unknown top-level fields. */
+export function matchesType(type: DescMessage, bytes: Uint8Array): boolean {
+  try {
+    const { $unknown = [] } = fromBinary(type, bytes)
+    checkFields(type.fields, new BinaryReader(bytes), bytes.length)
+    return $unknown.length === 0
+  } catch {
+    return false
+  }
+}
 
 /** Reads up to `end` or the end of a group. Call it after `fromBinary`, which limits the depth. */
 export function checkFields(fields: readonly Field[], reader: BinaryReader, end: number): void {

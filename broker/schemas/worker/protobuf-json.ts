@@ -30,6 +30,10 @@ export function writeProtobuf(
   new ProtoJsonWriter(registry, out).message(parse(type, bytes))
 }
 
+/** Whether the JSON of such a message is an object with its fields. */
+export const isWrittenByField = (type: DescMessage): boolean =>
+  type.typeName !== 'confluent.type.Decimal' && !hasCustomJsonRepresentation(type)
+
 function parse(type: DescMessage, bytes: Uint8Array): ReflectMessage {
   const message = fromBinary(type, bytes, { readUnknownFields: false })
   checkFields(type.fields, new BinaryReader(bytes), bytes.length)

@@ -1,6 +1,4 @@
-// Links the files of a Protobuf schema, and finds the message type of a payload.
-//
-//   payload = count · index × count · message     (zigzag varints; a count of 0 stands for the first message)
+// Links the files of a Protobuf schema.
 
 import {
   create,
@@ -12,8 +10,8 @@ import {
 } from '@bufbuild/protobuf'
 import * as wkt from '@bufbuild/protobuf/wkt'
 import type { SchemaSource } from '../registry-client.ts'
-import { AvroReader } from './avro-reader.ts'
 import type { CompiledSchema } from './json-writer.ts'
+import { readMessage } from './message-indexes.ts'
 import { builtinFiles } from './proto-builtins.ts'
 import { parseProtoText } from './proto-text.ts'
 import { writeProtobuf } from './protobuf-json.ts'
@@ -23,18 +21,34 @@ const { ENUM, GROUP, MESSAGE } = wkt.FieldDescriptorProto_Type
 
 let builtins: FileRegistry | undefined
 
+export interface ProtobufSchema extends CompiledSchema {
+  readonly registry: FileRegistry
+  readonly messageOf: (payload: Buffer) => DescMessage
+}
+
 /** @throws if a file is invalid */
-export function compileProtobuf({ files }: SchemaSource): CompiledSchema {
+export function compileProtobuf({ files }: SchemaSource): ProtobufSchema {
   builtins ??= builtinFiles.map(parseProtoText).reduce(link, wellKnownTypes())
-  const registry = files.map(({ text }) => parseFile(text)).reduce(link, builtins)
-  const root = lastFile(registry)
+  let registry = builtins
+  let root = lastFile(registry)
+  const roots = new Map<string, DescFile>()
+  for (const { name, text } of files) {
+    const file = parseFile(text)
+    // A file that only has a public import stands for the imported one.
+    const isAlias = file.messageType.length === 0 && file.publicDependency.length === 1
+    const imported = isAlias ? (file.dependency[file.publicDependency[0] as number] ?? '') : ''
+    registry = link(registry, file)
+    root = (isAlias && (roots.get(imported) ?? builtins.getFile(imported))) || lastFile(registry)
+    roots.set(name, root)
+  }
   return {
+    registry,
+    messageOf: payload => readMessage(root, payload).type,
     decode: (payload, out) => {
-      const input = new AvroReader(payload)
-      const type = messageAt(root, input)
-      writeProtobuf(type, input.bytes(input.remaining), registry, out)
+      const { type, bytes } = readMessage(root, payload)
+      writeProtobuf(type, bytes, registry, out)
     },
-    fieldTypes: payload => protobufFieldTypes(messageAt(root, new AvroReader(payload))),
+    fieldTypes: payload => protobufFieldTypes(readMessage(root, payload).type),
   }
 }
 
@@ -60,7 +74,11 @@ function wellKnownTypes(): FileRegistry {
  */
 function link(earlier: FileRegistry, file: wkt.FileDescriptorProto): FileRegistry {
   const last = lastFile(earlier)
-  Object.assign(file, { name: `${[...earlier.files].length}.proto`, dependency: [last.proto.name] })
+  Object.assign(file, {
+    name: `${[...earlier.files].length}.proto`,
+    dependency: [last.proto.name],
+    publicDependency: [],
+  })
   // As in proto3, keep unknown enum values and reject invalid UTF-8.
   file.options ??= create(wkt.FileOptionsSchema)
   file.options.features ??= create(wkt.FeatureSetSchema)
@@ -108,18 +126,4 @@ function candidates(name: string, scope: string): readonly string[] {
   if (name.startsWith('.')) return [name]
   const parts = scope.split('.')
   return parts.map((_, i) => [...parts.slice(0, parts.length - i), name].join('.'))
-}
-
-function messageAt(file: DescFile, input: AvroReader): DescMessage {
-  const count = Number(input.long())
-  let type = count === 0 ? file.messages[0] : undefined
-  for (let i = 0; i < count && (i === 0 || type !== undefined); i++) {
-    const index = Number(input.long())
-    const nested = type?.nestedMessages ?? file.messages
-    // Generated code counts the entry messages of maps. A writer that works from text does not.
-    const declared = (type?.proto.nestedType ?? file.proto.messageType)[index]
-    type = nested.find(({ proto }) => proto === declared) ?? nested[index]
-  }
-  if (type === undefined) throw new Error('its message indexes select no message of the schema')
-  return type
 }

@@ -28,7 +28,7 @@ export interface ScanOptions {
   readonly matcher: TextMatcher | undefined
   /** Undefined without a schema registry. */
   readonly decode:
-    | ((records: Match[]) => AsyncIterable<readonly [Match, DecodedFields]>)
+    | ((records: Match[]) => AsyncIterable<readonly [Match, DecodedFields, ...unknown[]]>)
     | undefined
 }
 

@@ -93,8 +93,16 @@ describe('Avro', () => {
     [['null', 'int', 'string'], [0], 'null'],
     [record('R', { ['__proto__']: 'int', 2: 'int' }), [2, 4], '{"2":1,"__proto__":2}'],
     [arrayOf('int'), [...long(-2), ...long(2), 2, 4, 2, 6, 0], '[1,2,3]'],
-    [['null', logical('bytes', 'decimal', { scale: 3 })], [2, 2, 0xfb], '"-0.005"'],
-    [fixed('decimal', 2), [1, 0], '"256"'],
+    [['null', logical('bytes', 'decimal', { precision: 3, scale: 3 })], [2, 2, 0xfb], '"-0.005"'],
+    [fixed('decimal', 2, { precision: 4 }), [1, 0], '"256"'],
+    [fixed('decimal', 2, { precision: 5 }), [1, 0], '"AQA="'],
+    [fixed('decimal', 2), [1, 0], '"AQA="'],
+    [fixed('decimal', 2, { precision: 2, scale: 3 }), [1, 0], '"AQA="'],
+    [fixed('decimal', 2, { precision: 2, scale: -1 }), [1, 0], '"AQA="'],
+    [logical('long', 'date'), long(1), '1'],
+    [logical('long', 'time-millis'), long(1), '1'],
+    [logical('int', 'timestamp-millis'), long(1), '1'],
+    [logical('int', 'uuid', { size: 16 }), long(1), '1'],
     [['null', logical('bytes', 'big-decimal')], [2, 6, 2, 15, ...long(-2)], '"1500"'],
     [fixed('uuid', 16), Array(16).fill(0xab), '"abababab-abab-abab-abab-abababababab"'],
     [
@@ -128,7 +136,7 @@ describe('Avro', () => {
     ['too short for 1099511627776 items', arrayOf('null'), long(2 ** 40)],
     ['decodedBytesMax', arrayOf(record('R', { ['x'.repeat(3000)]: 'null' })), long(9000)],
     ['recordDepthMax', record('R', { self: 'R' }), []],
-    ['decimalDigitsMax', fixed('decimal', 1, { scale: 1e9 }), [1]],
+    ['decimalDigitsMax', logical('bytes', 'decimal', { precision: 1e9, scale: 1e9 }), [2, 1]],
     ['the type Missing is not defined', arrayOf('Missing'), []],
   ])('fails with "%s"', (message, schema, payload) => {
     expect(() => decode(schema, payload)).toThrow(message)

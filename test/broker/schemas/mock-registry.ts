@@ -26,8 +26,8 @@ export interface MockRegistry {
   readonly requests: IncomingMessage[]
   /** Runs before each request, and returns true if it has taken the request over. */
   intercept: ((request: IncomingMessage, response: ServerResponse) => boolean) | undefined
-  /** @returns the schema's id */
-  register(schema: NewSchema, subject?: string): number
+  /** `id` is for an import. @returns the schema's id */
+  register(schema: NewSchema, subject?: string, id?: number): number
   close(): Promise<void>
 }
 
@@ -36,11 +36,16 @@ export async function startMockRegistry(port = 0): Promise<MockRegistry> {
   const find = (subject: string, { schema }: NewSchema): StoredSchema | undefined =>
     schemas.find(each => each.subject === subject && each.schema === schema)
 
-  async function lookUp(request: IncomingMessage): Promise<StoredSchema | undefined> {
-    const [path = ''] = (request.url ?? '').split('?')
-    const [, root, name = '', last, version] = path.split('/').map(decodeURIComponent)
-    if (root === 'schemas')
-      return schemas.find(({ id, guid }) => [`${id}`, guid].includes(`${last}`))
+  async function lookUp(request: IncomingMessage): Promise<object | undefined> {
+    const { pathname, searchParams } = new URL(request.url ?? '', registry.url)
+    const [, root, name = '', last, version] = pathname.split('/').map(decodeURIComponent)
+    if (root === 'schemas') {
+      const all = schemas.filter(({ id, guid }) => [`${id}`, guid].includes(`${last}`))
+      // An id is unique only within a context, which is a prefix of the subject.
+      const found =
+        all.find(({ subject }) => subject.endsWith(`:${searchParams.get('subject')}`)) ?? all[0]
+      return found && (version === undefined ? found : [found])
+    }
     if (root !== 'subjects') return undefined
     if (request.method === 'GET')
       return schemas.findLast(
@@ -67,10 +72,11 @@ export async function startMockRegistry(port = 0): Promise<MockRegistry> {
     schemas,
     requests: [],
     intercept: undefined,
-    register(schema, subject = 'test-value') {
+    register(schema, subject = 'test-value', id = schemas.length + 1) {
       const version = schemas.filter(each => each.subject === subject).length + 1
-      const added = { ...schema, id: schemas.length + 1, guid: randomUUID(), subject, version }
-      return find(subject, schema)?.id ?? schemas.push(added)
+      const added = { ...schema, id, guid: randomUUID(), subject, version }
+      if (find(subject, schema) === undefined) schemas.push(added)
+      return (find(subject, schema) as StoredSchema).id
     },
     async close() {
       server.closeAllConnections()

@@ -152,6 +152,37 @@ describe('Protobuf', () => {
       expect(() => decode([text], [], path)).toThrow('select no message')
   })
 
+  it('selects by the data where serializers count map entries differently, or fails', () => {
+    const text = proto3(`message E { map<string, string> m = 1;
+      message Payment { int32 paid = 1; string card = 2; } message Refund { int32 refunded = 1; bool all = 2; } }`)
+    expect(decode([text], message([2, 'x']), [0, 1])).toBe('{"paid":0,"card":"x"}')
+    expect(decode([text], message([2, 1]), [0, 1])).toBe('{"refunded":0,"all":true}')
+    expect(() => decode([text], message([1, 50]), [0, 1])).toThrow('Refund or Payment')
+  })
+
+  it.each([
+    'message M { optional int32 a = 1; extensions 9; } extend M { optional string note = 9; }',
+    'message M { optional int32 a = 1; extensions 9; extend M { optional M note = 9; } }',
+    'syntax = "proto3"; message M { int32 a = 1; p.q.M m = 2; } package p . q;',
+    '\ufeff/* " */ syntax = "proto3"; option go_package = "a//b; package c; map<a, b> c"; message M { int32 a = 1; }',
+  ])('parses %s', text => {
+    expect(decode([text], [8, 7])).toBe('{"a":7}')
+  })
+
+  it('parses a map with comments', () => {
+    const body = 'map /* a */ < string, // b\n a . b.M > m = 1;'
+    expect(decode(fields(body), message([1, message([1, 'k'])]))).toBe('{"m":{"k":{"m":{}}}}')
+  })
+
+  it('uses the messages of a public import if the file has none', () => {
+    const files = [
+      { name: 'm.proto', text: proto3('message M { int32 a = 1; }') },
+      { name: 'other.proto', text: proto3('message Other {}') },
+      { name: '', text: proto3('import "other.proto"; import public "m.proto";') },
+    ]
+    expect(toJson(compileProtobuf({ type: 'PROTOBUF', files }), [0, 8, 1])).toBe('{"a":1}')
+  })
+
   it('rejects deep recursion, truncated data and an undefined type', () => {
     let deep = message()
     for (let i = 0; i < 200; i++) deep = message([1, deep])

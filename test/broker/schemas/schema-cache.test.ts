@@ -40,7 +40,7 @@ describe('the schema cache', () => {
     expect(await Promise.all([get(1), get(1)])).toEqual([int, int])
     expect(await get(1)).toEqual(int)
     expect(registry.requests.map(({ url, headers }) => [url, headers.authorization])).toEqual([
-      ['/sr/schemas/ids/1', `Basic ${Buffer.from('key:a/b+é').toString('base64')}`],
+      ['/sr/schemas/ids/1?subject=t', `Basic ${Buffer.from('key:a/b+é').toString('base64')}`],
     ])
   })
 
@@ -55,6 +55,32 @@ describe('the schema cache', () => {
     expect(await get(registry.register({ schema: 'D', references: to('z') }))).toContain(
       'references',
     )
+  })
+
+  it.each([true, false])(
+    'resolves ids and references in the context of the subject (named: %s)',
+    async isNamed => {
+      const { registry, get } = await setUp()
+      const references = [{ name: 'r', subject: 'shared', version: 1 }]
+      registry.register({ schema: 'default' }, 'shared')
+      registry.register({ schema: 'eu' }, ':.eu:shared')
+      registry.register({ schema: 'order', references }, ':.eu:orders-value', 1)
+      registry.intercept = ({ url }, response) =>
+        !isNamed &&
+        url === '/schemas/ids/1?subject=orders-value' &&
+        !!response.end(JSON.stringify({ schema: 'order', references }))
+      expect(await get(1, 'users-value')).toEqual(int)
+      expect(await get(1, 'orders-value')).toMatchObject({
+        files: [{ text: 'eu' }, { text: 'order' }],
+      })
+    },
+  )
+
+  it('asks without the subject if that is forbidden', async () => {
+    const { registry, get } = await setUp()
+    registry.intercept = ({ url }, response) =>
+      url?.includes('subject=') === true && !!response.writeHead(403).end()
+    expect(await get(1)).toEqual(int)
   })
 
   it.each([
@@ -102,7 +128,7 @@ describe('the schema cache', () => {
   it('limits failing lookups per scope', async () => {
     const { registry, get } = await setUp()
     for (let id = 2; id < 1000; id++) await get(id, 'numbers')
-    expect(registry.requests.length).toBe(11)
+    expect(registry.requests.length).toBe(2 * 11)
     expect(await get(1, 'numbers')).toContain('not looked up')
     expect(await get(1, 'orders')).toEqual(int)
   })
@@ -114,7 +140,7 @@ describe('the schema cache', () => {
       return false
     }
     for (let id = 2; id < 100; id++) await get(id)
-    expect(registry.requests.length).toBeLessThanOrEqual(11)
+    expect(registry.requests.length).toBeLessThanOrEqual(2 * 11)
   })
 })
 

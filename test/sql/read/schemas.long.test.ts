@@ -124,5 +124,74 @@ it('fails during an outage of the registry, also on a broker that ignores `outpu
   const decodeOld = () => decode(old, { ...fields, data, ends: [data.length] })
   await expect(decodeOld()).rejects.toMatchObject(failure)
   registry.intercept = undefined
-  await expect.poll(decodeOld, { timeout: 50_000 }).toEqual(['{"uncached":1}'])
+  await expect.poll(decodeOld, { timeout: 50_000 }).toEqual({ texts: ['{"uncached":1}'] })
+})
+
+const record = (name: string, ...fields: object[]) => ({ type: 'record', name, fields })
+const register = (schema: object, subject: string, id?: number): number =>
+  registry.register({ schema: JSON.stringify(schema) }, subject, id)
+const older = record('Order', { name: 'amt', type: 'int' })
+const newer = record(
+  'Order',
+  { name: 'amount', aliases: ['amt'], type: 'long' },
+  { name: 'day', type: { type: 'int', logicalType: 'date' }, default: 1 },
+)
+
+it('reads older records with the newest version, and keeps old names and `_value`', async () => {
+  // The ids are not in version order, and the older version is written last.
+  const [first, second] = [
+    register(older, 'evolved-value', 902),
+    register(newer, 'evolved-value', 901),
+  ]
+  const other = register(record('Refund', { name: 'amt', type: 'int' }), 'evolved-value')
+  const values = [framed(second, [10, 0]), framed(first, [20]), framed(other, [2])]
+  await write('evolved', ...values.map(value => ({ value })))
+  expect(await sql.run('select amount, day, amt, _value from evolved')).toMatchObject({
+    rows: [
+      ['5', '1970-01-01', null, '{"amount":5,"day":"1970-01-01"}'],
+      ['10', '1970-01-02', '10', '{"amt":10}'],
+      [null, null, '1', '{"amt":1}'],
+    ],
+    warnings: [],
+  })
+  await sql.request('alterTopic', {
+    topic: 'evolved',
+    config: { 'logloom.sql.columns': 'amount int' },
+  })
+  expect((await sql.run('select amount from evolved where _offset = 1')).rows).toEqual([['10']])
+})
+
+it('finds versions outside the sample', async () => {
+  const proto = (fields: string): number =>
+    registry.register(
+      { schemaType: 'PROTOBUF', schema: `syntax = "proto3"; message M { ${fields} }` },
+      'middle-value',
+    )
+  const ids = ['a', 'b', 'c'].map(name => proto(`int32 ${name} = 1;`))
+  const fill = async (version: number, count: number) =>
+    write(
+      'middle',
+      ...Array.from({ length: count }, () => ({
+        value: framed(ids[version] as number, [0, 8, 1]),
+      })),
+    )
+  for (const version of [1, 0, 1]) await fill(version, 600)
+  expect(await sql.run('select sum(b) from middle')).toMatchObject({
+    rows: [['1800']],
+    warnings: [],
+  })
+  await fill(2, 1)
+  await fill(1, 600)
+  const { warnings } = await sql.run('select sum(b) from middle')
+  expect(warnings).toEqual([expect.stringContaining(`the newer schema ${ids[2]}`)])
+})
+
+it('warns of records that the newest version cannot read', async () => {
+  const next = record('Order', { name: 'amt', type: 'int' }, { name: 'paid', type: 'boolean' })
+  const [first, second] = [register(older, 'broken-value'), register(next, 'broken-value')]
+  await write('broken', { value: framed(first, [2]) }, { value: framed(second, [2, 0]) })
+  expect(await sql.run('select sum(amt), count(paid) from broken')).toMatchObject({
+    rows: [['2', '1']],
+    warnings: [expect.stringContaining('offset 0: paid: the field is new and has no default')],
+  })
 })

@@ -8,6 +8,7 @@ import { runJob } from './job.ts'
 import { nextJob, send, terminate } from './parent.ts'
 import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
+import { resetSchemaVersions } from './schema-versions.ts'
 
 // Notices the parent's end while DuckDB computes.
 process.stdin.on('close', terminate).resume()
@@ -17,6 +18,7 @@ for (;;) {
   // The transaction also gives the plan and the execution the same now().
   await query('begin')
   invalidDefinitions.clear()
+  resetSchemaVersions()
   const message = await attempt(job)
   await query('rollback; reset disabled_optimizers')
   send(message)

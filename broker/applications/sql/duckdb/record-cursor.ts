@@ -122,6 +122,15 @@ export class RecordCursor {
     return (this.records[this.position - 1] as ScannedRecord).headers
   }
 
+  /** Like `value`, but a record with an older version of its schema is as it was written. */
+  writtenValue(): Slice {
+    const written = this.batch === undefined ? this.records[this.position - 1]?.written : undefined
+    if (written === undefined) return this.value
+    const slice = new Slice()
+    slice.set(written)
+    return slice
+  }
+
   /** Whether the value was decoded with its schema. */
   isDecoded(): boolean {
     return this.batch === undefined && this.records[this.position - 1]?.isDecoded === true

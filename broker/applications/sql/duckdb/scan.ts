@@ -26,6 +26,7 @@ import { forms, JsonFields } from './json-fields.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { ScannedRecord } from './records.ts'
 import type { Column, TypedRelation } from './relations.ts'
+import { takeSchemaWarnings } from './schema-versions.ts'
 import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
 
 interface Source {
@@ -80,6 +81,7 @@ export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & 
     const records = pluralize(unreadable, relation.isTable ? 'unreadable row' : 'unreadable record')
     return `${quoteName(relation.name)} has ${records}, read as nulls; the first is at ${firstProblem}`
   })
+  warnings.push(...takeSchemaWarnings())
   const recordsUnreadable = [...worst.values()].reduce((sum, scan) => sum + scan.unreadable, 0)
   const result = { recordsUnreadable, warnings, failure }
   sources = []
@@ -264,8 +266,8 @@ class Scan {
         )
     const part = column.name === '_value' && column.field === undefined ? 'value' : 'key'
     const isCanonical = keyCheckOf(column)
-    const slice = cursor[part]
     return row => {
+      const slice = part === 'key' ? cursor.key : cursor.writtenValue()
       const { bytes, from, to } = slice
       if (from < 0) return
       if (!isText(bytes, from, to)) this.problem ??= `its ${part} is not UTF-8`

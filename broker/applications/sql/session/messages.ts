@@ -4,7 +4,7 @@
 // DuckDB table function cannot await. It holds no credential, and keeps nothing from one job to the next.
 
 import type { WireError } from '../../../../wire/errors.ts'
-import type { DecodeOutput, RecordField } from '../../../../wire/schemas.ts'
+import type { DecodeOutput, RecordField, Resolution, SchemaId } from '../../../../wire/schemas.ts'
 import type { SqlCell, SqlColumn, SqlParameter } from '../../../../wire/sql.ts'
 
 /** The engine's end of the pipe. */
@@ -102,6 +102,15 @@ export interface DecodeRequest {
   readonly ends: readonly number[]
   /** By index, the header of those that name their schema in one. */
   readonly headers: ReadonlyMap<number, Uint8Array>
+  /** The schemas against which values are resolved. */
+  readonly readers?: readonly SchemaId[] | undefined
+}
+
+export interface DecodeResult {
+  /** JSON, or null for what does not match its schema. */
+  readonly texts: readonly (string | null)[]
+  /** Absent without `readers`, and from brokers up to 0.9.1. */
+  readonly resolutions?: readonly (Resolution | null)[] | undefined
 }
 
 /** A record to append. In a table it is a put, or a delete if `value` is null. */
@@ -124,8 +133,8 @@ export interface ParentCalls {
   openScan(request: { relation: string; filter: ScanFilter; isSample?: boolean }): Promise<number>
   /** @returns undefined at the end */
   readScan(request: { scan: number }): Promise<ScanChunk | undefined>
-  /** @returns JSON, or null for what does not match its schema; undefined if the broker has no schema registry */
-  decode(request: DecodeRequest): Promise<readonly (string | null)[] | undefined>
+  /** @returns undefined if the broker has no schema registry */
+  decode(request: DecodeRequest): Promise<DecodeResult | undefined>
   /** At most about 1 MiB at a time. */
   write(request: { relation: string; changes: readonly Change[] }): Promise<void>
 }

@@ -5,11 +5,12 @@ import { LogloomError } from '../../../../../wire/errors.ts'
 import type { Frame } from '../../../../../wire/frames/frame.ts'
 import {
   type DecodedFields,
+  type Resolution,
   recordsPerDecodeMax,
   schemaIdHeaders,
 } from '../../../../../wire/schemas.ts'
 import { sqlError } from '../errors.ts'
-import type { DecodeRequest, ParentCalls } from '../messages.ts'
+import type { DecodeRequest, DecodeResult, ParentCalls } from '../messages.ts'
 import type { Requester } from './requester.ts'
 
 /** Keeps the connection, the broker and its decoder process busy at the same time. */
@@ -18,7 +19,7 @@ const requestsInFlightMax = 4
 /** See {@link ParentCalls.decode}. @throws SQL_ERROR if the registry is unavailable */
 export async function decode(
   request: Requester,
-  { relation: topic, field, output, data, ends, headers }: DecodeRequest,
+  { relation: topic, field, output, data, ends, headers, readers }: DecodeRequest,
   signal?: AbortSignal,
 ): ReturnType<ParentCalls['decode']> {
   const records = ends.map((end, i): Frame => {
@@ -31,6 +32,7 @@ export async function decode(
     { length: Math.ceil(records.length / recordsPerDecodeMax) },
     (): (string | null)[] => [],
   )
+  const resolved = parts.map((): (Resolution | null)[] => [])
   const fail = (reason: string): never => {
     const hint = 'check the schema registry (schemaRegistryUrl), and try again'
     throw sqlError('systemError', `cannot decode the ${field}s of ${topic}: ${reason}`, hint)
@@ -42,21 +44,22 @@ export async function decode(
     await forEachConcurrent(parts, requestsInFlightMax, async (texts, i) => {
       const part = records.slice(i * recordsPerDecodeMax, (i + 1) * recordsPerDecodeMax)
       while (texts.length < part.length) {
-        const fields = { topic, records: part.slice(texts.length), output }
+        const fields = { topic, records: part.slice(texts.length), output, readers }
         const response = (await request('decodeRecords', fields, signal)) as Response
         if (response.unavailable !== undefined) fail(response.unavailable)
         texts.push(...(response.texts ?? response.results?.map(textOf) ?? fail('no results')))
+        resolved[i]?.push(...(response.resolutions ?? []))
       }
     })
   } catch (error) {
     if (error instanceof LogloomError && error.code === 'INVALID_CONFIG') return undefined
     throw error
   }
-  return parts.flat()
+  const [texts, resolutions] = [parts.flat(), resolved.flat()]
+  return resolutions.length === texts.length ? { texts, resolutions } : { texts }
 }
 
-interface Response {
-  readonly texts?: readonly (string | null)[]
+interface Response extends Partial<DecodeResult> {
   readonly unavailable?: string
   readonly results?: readonly DecodedFields[]
 }

@@ -1,0 +1,101 @@
+// Reads the chunks of a scan from the parent, and the records in their batches as they are stored. All of it blocks.
+
+import type { BatchRecord } from '../../../../wire/batches/batch.ts'
+import { noHeaders } from '../../../../wire/batches/batch-body.ts'
+import { LogloomError } from '../../../../wire/errors.ts'
+import { decodeBlocking } from '../../../batches/decode-blocking.ts'
+import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../session/messages.ts'
+import { BatchIndex } from './batch-index.ts'
+import { call } from './parent.ts'
+import type { ScannedRecord } from './records.ts'
+
+/** Compressed batches can expand a thousandfold, so a chunk of the parent may become many. */
+const chunkBytes = 1 << 20
+const recordOverheadBytes = 64
+const index = new BatchIndex()
+
+/** A sample does not count as a read of the transaction. */
+export function* chunksOf(
+  relation: Relation,
+  filter: ScanFilter,
+  isSample: boolean,
+): Generator<ScanChunk, void> {
+  const scan = call('openScan', { relation: relation.name, filter, isSample })
+  for (let chunk = call('readScan', { scan }); chunk; chunk = call('readScan', { scan }))
+    yield chunk
+}
+
+/** Yields the records in parts, which may be empty. @throws BATCH_CORRUPT, unless it is a sample */
+export function storedRecordsOf(
+  relation: Relation,
+  chunk: ScanChunk,
+  isSample: boolean,
+): Iterable<ScannedRecord[]> {
+  return chunk.batches
+    ? recordsIn(relation, chunk.batches, isSample)
+    : [chunk.rows.map(row => ({ ...row, headers: noHeaders }))]
+}
+
+function* recordsIn(
+  relation: Relation,
+  batches: readonly ScannedBatch[],
+  isSample: boolean,
+): Generator<ScannedRecord[], void> {
+  let records: ScannedRecord[] = []
+  let bytes = 0
+  for (const scanned of batches) {
+    const { from, offset: base, partition, to } = scanned
+    for (const record of (isSample && sampleOf(scanned)) ||
+      decodeBatch(relation, scanned, isSample)) {
+      const { headers, key, timestamp, value } = record
+      const offset = base + record.offsetDelta
+      if (offset < from || offset >= to) continue
+      records.push({ partition, offset, timestamp, key, value, headers })
+      bytes += (key?.length ?? 0) + (value?.length ?? 0) + recordOverheadBytes
+      for (const header of headers) bytes += header[1].length
+      if (bytes < chunkBytes) continue
+      yield records
+      records = []
+      bytes = 0
+    }
+  }
+  yield records
+}
+
+/** Saves decoding a whole batch for a few of its records. They get no headers. */
+function sampleOf({ batch, from, offset, to }: ScannedBatch): BatchRecord[] | undefined {
+  if (!index.build(batch) || index.hasSchemaHeaders) return undefined
+  const records: BatchRecord[] = []
+  for (let i = 0; i < index.count; i++) {
+    const offsetDelta = index.offsetDeltas[i] as number
+    if (offset + offsetDelta < from || offset + offsetDelta >= to) continue
+    const [key, value] = [index.slice(4 * i), index.slice(4 * i + 2)]
+    records.push({
+      offsetDelta,
+      timestamp: index.timestamps[i] as number,
+      key,
+      value,
+      headers: noHeaders,
+    })
+  }
+  return records
+}
+
+function decodeBatch(
+  { name: topic }: Relation,
+  { batch, offset, partition }: ScannedBatch,
+  isSample: boolean,
+): readonly BatchRecord[] {
+  try {
+    return decodeBlocking(batch)
+  } catch (error) {
+    // If the statement needs this batch, its scan reports it.
+    if (isSample) return []
+    throw new LogloomError(
+      'BATCH_CORRUPT',
+      `the batch at offset ${offset} of ${topic}[${partition}] is corrupt: ${(error as Error).message}`,
+      { topic, partition, offset },
+      { hint: 'exclude it with a condition on _partition and _offset' },
+    )
+  }
+}
