@@ -287,7 +287,18 @@ export async function describeTopic(
     createdAt: topic.createdAt,
     epochs: topic.epochs.map(epoch => ({ ...epoch })),
   }
-  if (brief) return { ...description, partitions: topic.partitions.length }
+  if (brief) {
+    const denied = (['create', 'write', 'delete'] as const).filter(
+      operation =>
+        access?.may('topic', name, operation) === false &&
+        !(operation === 'create' && access.may('cluster', clusterName, operation)),
+    )
+    return {
+      ...description,
+      partitions: topic.partitions.length,
+      ...(denied.length > 0 && { denied }),
+    }
+  }
   const partitions = topic.partitions.map(state => ({
     partition: state.partition,
     startOffset: state.start,

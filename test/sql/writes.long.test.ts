@@ -101,6 +101,72 @@ describe('DDL', () => {
   })
 })
 
+describe('a query with DDL', () => {
+  const exists = (name: string) =>
+    client
+      .admin()
+      .listTopics()
+      .then(topics => topics.some(({ topic }) => topic === name))
+
+  it.each([
+    ['a syntax error', 'drop table $; creat table x (n int)', {}],
+    ['a syntax error after COMMIT', 'drop table $; commit; selec 1', {}],
+    ['a syntax error in bulk mode', 'drop table $; drop table a.b.c d', bulk],
+    ['an unknown column', 'drop table $; select typo', {}],
+    ['a missing table', 'drop table $, missing', {}],
+    ['an error inside BEGIN', 'begin; drop table $; select typo; commit', {}],
+    [
+      'a violation in its successor',
+      'drop table $; create table $ (m int not null); insert into $ values (null)',
+      {},
+    ],
+  ])('drops nothing after %s', async (name, text, options) => {
+    const on = (each: string): string => each.replaceAll('$', name.replaceAll(' ', '_'))
+    await sql.run(on('create table $ as select 1 as n'))
+    await errorOf(on(text), options)
+    await sql.run('rollback')
+    expect(await rows(on('select n from $'))).toEqual([['1']])
+  })
+
+  it('leaves no topic behind if a statement or the commit fails', async () => {
+    await errorOf('create table unborn as select 1 as n; select typo')
+    const session = intercepted(() => Promise.reject(new LogloomError('READ_ONLY', 'injected')))
+    await expect(resultsOf(session, 'create table unborn as select 1 as n')).rejects.toThrow(
+      /^injected$/,
+    )
+    await sql.run('begin; savepoint s')
+    await errorOf('create table unborn (n int); insert into unborn values (1); select typo')
+    await sql.run('rollback to s; commit')
+    expect(await exists('unborn')).toBe(false)
+  })
+
+  it('replaces a table, also if what it has read changes before the commit', async () => {
+    await sql.run(`create table origin (id int primary key); insert into origin values (1);
+      create table report (old int); insert into report values (0)`)
+    let attempts = 0
+    const session = intercepted(async send => {
+      if (attempts++ % 3 === 0) await other.run(`insert into origin values (${attempts + 1})`)
+      return send()
+    })
+    await resultsOf(
+      session,
+      'drop table report; create table report (id int primary key); insert into report from origin',
+    )
+    expect(await rows('from report order by 1')).toEqual([['1'], ['2']])
+    await sql.run('create table brief (n int); insert into brief values (1); drop table brief')
+    await sql.run('begin; drop table report; create table kept (n int); rollback')
+    expect(await Promise.all(['brief', 'report', 'kept'].map(exists))).toEqual([false, false, true])
+  })
+
+  it('matches a quoted name exactly', async () => {
+    await sql.run('create table "Cased" (n int); create table "my.topic-1" (n int)')
+    await sql.run('drop table if exists "cased", public."CASED"')
+    expect((await errorOf('drop table "cased"')).hint).toContain('"Cased"')
+    await sql.run('drop table cased, "my.topic-1" cascade')
+    expect(await Promise.all(['Cased', 'my.topic-1'].map(exists))).toEqual([false, false])
+  })
+})
+
 describe('statements', () => {
   it('enforces constraints, and supports upserts, RETURNING and MERGE', async () => {
     await sql.run(`

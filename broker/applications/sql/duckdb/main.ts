@@ -9,6 +9,7 @@ import { nextJob, send, terminate } from './parent.ts'
 import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
 import { resetSchemaVersions } from './schema-versions.ts'
+import { parseStatements } from './write/parse-statements.ts'
 
 // Notices the parent's end while DuckDB computes.
 process.stdin.on('close', terminate).resume()
@@ -26,7 +27,10 @@ for (;;) {
 
 async function attempt(job: Job): Promise<EngineMessage> {
   try {
-    const outcome = await runJob(job)
+    const outcome =
+      job.type === 'parse'
+        ? { command: 'PARSE', rowCount: 0, statements: await parseStatements(job) }
+        : await runJob(job)
     const { recordsUnreadable, warnings: unreadable } = endScans()
     const warnings = [
       ...unreadable,

@@ -2,10 +2,12 @@
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../../loglets/ports/timers.ts'
+import { mapSliced } from '../../../../wire/async/time-slice.ts'
 import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
+import { parseControl } from '../session/control.ts'
 import { sqlError } from '../session/errors.ts'
+import { commandLengthMax, parsePostgres } from '../session/postgres-parser.ts'
 import type { Description } from '../session/session.ts'
-import { classify } from '../session/statement.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { interceptStatement } from './catalog/intercept.ts'
 import { bindParameters, comparedArraysOf, inferredOid, type Parameter } from './parameters.ts'
@@ -49,6 +51,19 @@ export class Executor {
     const onTimeout = (): void => this.cancel('statement timeout', 'raise statement_timeout')
     const cancelTimer = ms > 0 ? runAfter(this.clock, ms, onTimeout, { unref: true }) : undefined
     await run().finally(cancelTimer)
+  }
+
+  /** @throws the error of the first statement that is valid in neither DuckDB's grammar nor PostgreSQL's */
+  async checkSyntax(texts: readonly string[]): Promise<void> {
+    const { session } = this.state
+    if ((await session.syntaxErrorIn(texts, this.signal)) === undefined) return
+    const isRejected = await mapSliced(
+      texts,
+      async text => text.length <= commandLengthMax && (await parsePostgres(text)) instanceof Error,
+    )
+    const rejected = texts.filter((_, i) => isRejected[i])
+    const error = await session.syntaxErrorIn(rejected, this.signal)
+    if (error !== undefined) throw error
   }
 
   async describe(
@@ -102,7 +117,7 @@ export class Executor {
     })
     let tag = ''
     for await (const event of events)
-      if (event.type === 'end') tag = this.complete(text, event.summary)
+      if (event.type === 'end') tag = await this.complete(text, event.summary)
       else yield event
     return tag
   }
@@ -133,10 +148,11 @@ export class Executor {
   }
 
   /** @returns the command tag */
-  private complete(text: string, { command, rowCount, warnings }: SqlSummary): string {
+  private async complete(text: string, { command, rowCount, warnings }: SqlSummary) {
     for (const warning of warnings) this.warn(warning)
-    const statement = /^(SAVEPOINT|RELEASE|ROLLBACK)$/.test(command) ? classify(text) : undefined
-    const savepoint = statement?.kind === 'control' ? statement.control.savepoint : undefined
+    const { savepoint } = /^(SAVEPOINT|RELEASE|ROLLBACK)$/.test(command)
+      ? await parseControl(text)
+      : {}
     if (savepoint !== undefined) this.state.settings.savepoint(command, savepoint)
     else if (command === 'COMMIT' || command === 'ROLLBACK')
       this.endTransaction(command === 'COMMIT')

@@ -9,7 +9,7 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
 import { namesIn } from '../session/lexer.ts'
-import { classify, endsTransaction } from '../session/statement.ts'
+import { classify, classifyAll, endsTransaction } from '../session/statement.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { Executor } from './executor.ts'
 import {
@@ -123,6 +123,7 @@ export class Queries {
     const statements = await statementsOf(request.string())
     request.end()
     this.statements.delete('')
+    await this.executor.checkSyntax(statements.slice(1))
     for (const [i, text] of statements.entries()) {
       await this.channel.drained(this.executor.signal)
       const portal = new Portal({ text, declaredTypes: [] })
@@ -256,7 +257,7 @@ export class Queries {
   }
 
   private async sync(): Promise<void> {
-    if (this.state.session.status !== 'idle') return
+    if (this.state.session.status !== 'idle') return this.state.session.sync(this.executor.signal)
     await this.closePortals()
     await this.executor.commitImplicit()
   }
@@ -264,7 +265,7 @@ export class Queries {
   /** Runs a portal up to its first row. */
   private async start(portal: Portal, isPipelined: boolean): Promise<void> {
     const { statement, parameters } = portal
-    if (endsTransaction(classify(statement.text))) await this.closePortals(portal)
+    if (endsTransaction((await classifyAll([statement.text]))[0])) await this.closePortals(portal)
     else await this.releaseSession()
     portal.execution = this.executor.execute(statement, parameters, isPipelined)
     await portal.hasRows()

@@ -85,6 +85,14 @@ function endOf(text: string, open: string, from: number): number {
   return -1
 }
 
+/** The first tokens of a statement, in lower case. A string or a quoted name keeps its quotes. */
+export function leadingWords(text: string, count: number): { word: string; start: number }[] {
+  const words: { word: string; start: number }[] = []
+  for (const token of tokenize(text))
+    if (words.push({ word: token.text.toLowerCase(), start: token.start }) === count) break
+  return words
+}
+
 /** For time slicing: returns a test of whether a token, taken in order, completes another chunk of the text. */
 export function chunkCounter(): (token: Token) => boolean {
   let chunkEnd = scanChunkBytes

@@ -20,11 +20,14 @@ export interface Relation {
   readonly recordsEstimate: number
   /** The column list of its `CREATE TABLE`. Without one, the columns are inferred. */
   readonly definition?: string | undefined
+  /** Which of `create`, `write` and `delete` the caller may not do. Brokers before 0.10.0 do not say. */
+  readonly denied?: readonly string[] | undefined
 }
 
 export interface Job {
-  /** `describe` only reports the parameters and columns. */
-  readonly type: 'execute' | 'describe'
+  /** `describe` only reports the parameters and columns. `parse` ignores all but `statements`. */
+  readonly type: 'execute' | 'describe' | 'parse'
+  readonly statements?: readonly { readonly text: string; readonly kind: string }[]
   /** One statement. */
   readonly text: string
   readonly values: readonly SqlParameter[]
@@ -34,6 +37,24 @@ export interface Job {
   readonly isBulk: boolean
   /** Writes the result to a file instead of sending it. A confined engine cannot. */
   readonly output?: ExportTarget | undefined
+}
+
+export type ParsedStatement = { readonly kind: 'read' | 'write' } | CreateTable | DropTable
+
+export interface CreateTable {
+  readonly kind: 'create'
+  readonly name: string
+  readonly ifNotExists: boolean
+  /** The column list, or else the query. */
+  readonly definition?: string
+  readonly query?: string
+  readonly key?: string | undefined
+}
+
+export interface DropTable {
+  readonly kind: 'drop'
+  readonly tables: readonly { readonly name: string; readonly isQuoted: boolean }[]
+  readonly ifExists: boolean
 }
 
 export interface ExportTarget {
@@ -48,6 +69,8 @@ export interface JobResult {
   readonly warnings: readonly string[]
   /** For `describe`: the type of each parameter, or `UNKNOWN`. */
   readonly parameters?: readonly string[]
+  /** For `parse`. */
+  readonly statements?: readonly ParsedStatement[]
 }
 
 /** What a scan must return at least. DuckDB still applies all conditions. An absent field excludes nothing. */

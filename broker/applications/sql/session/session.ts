@@ -3,8 +3,9 @@
 
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { SqlCell, SqlSummary } from '../../../../wire/sql.ts'
+import type { Control } from './control.ts'
 import type { Engine } from './engine-process.ts'
-import { sqlError } from './errors.ts'
+import { sqlError, sqlStates } from './errors.ts'
 import type { Relation, ResultEvent } from './messages.ts'
 import { LogView } from './read/log-view.ts'
 import type { Requester } from './read/requester.ts'
@@ -17,14 +18,14 @@ import {
   summaryOf,
 } from './run-job.ts'
 import {
-  type ClassifiedStatement,
-  type Control,
   classifyAll,
   endsTransaction,
+  parseAll,
+  parseInEngine,
+  type Statement,
 } from './statement.ts'
 import { backOff, Committer, retryTimeoutMs } from './write/committer.ts'
 import { createTable, dropTable } from './write/ddl.ts'
-import { parseCreateTable } from './write/parse-ddl.ts'
 import { Transaction } from './write/transaction.ts'
 
 export type { Description }
@@ -68,12 +69,12 @@ export class SqlSession {
 
   /**
    * Runs the statements of a text. Those outside `BEGIN` are one implicit transaction, which commits before
-   * its last `end`. Returning early cancels the statement, and rolls that transaction back unless `isPipelined`.
+   * its last `end`. All are parsed first. Returning early cancels the statement, and rolls that transaction back unless `isPipelined`.
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
     try {
-      const statements = await classifyAll(text)
-      let group: ClassifiedStatement[] = []
+      const statements = await parseAll(text, this.engine, options.signal)
+      let group: Statement[] = []
       for (const [i, statement] of statements.entries()) {
         group.push(statement)
         const isLast = i === statements.length - 1
@@ -89,17 +90,33 @@ export class SqlSession {
       this.fail()
       throw error
     } finally {
+      if (options.isPipelined !== true) this.transaction?.discardDdl()
       if (this.status === 'idle' && options.isPipelined !== true) this.transaction = undefined
+    }
+  }
+
+  /**
+   * For a caller that runs the statements of a query one by one.
+   * @returns the first syntax error in DuckDB's grammar, if any. Other errors come when a statement runs.
+   */
+  async syntaxErrorIn(texts: readonly string[], signal?: AbortSignal): Promise<Error | undefined> {
+    try {
+      const statements = (await classifyAll(texts)).filter(({ kind }) => kind !== 'control')
+      await parseInEngine(statements, this.engine, signal)
+      return undefined
+    } catch (error) {
+      if (!(error instanceof LogloomError) || error.code !== 'SQL_ERROR' || signal?.aborted)
+        throw error
+      return error.details['sqlState'] === sqlStates.syntaxError ? error : undefined
     }
   }
 
   /** Describes one statement without running it. */
   async describe(text: string, options: ExecuteOptions = {}): Promise<Description> {
-    const [statement] = await classifyAll(text)
+    const [statement] = await parseAll(text, this.engine, options.signal)
     const { kind = 'control' } = statement ?? {}
     if (kind !== 'control') this.requireNotFailed()
-    const query =
-      statement?.kind === 'create' ? parseCreateTable(statement.text).query : statement?.text
+    const query = statement?.kind === 'create' ? statement.query : statement?.text
     if (kind === 'control' || kind === 'drop' || query === undefined)
       return { parameters: [], columns: undefined }
     const transaction = this.transaction ?? new Transaction(this.request)
@@ -107,13 +124,15 @@ export class SqlSession {
     return kind === 'create' ? { ...description, columns: undefined } : description
   }
 
-  /** Commits the implicit transaction that `isPipelined` has left open, if any. */
+  /** Commits the implicit transaction that `isPipelined` has left open, if any, and applies pending DDL. */
   async sync(signal?: AbortSignal): Promise<void> {
     if (this.status === 'idle') await this.end()?.commit(this.committer, signal)
+    else await this.transaction?.applyDdl(this.committer, signal)
   }
 
   /** Reports an error from outside the session: it fails an open transaction, and rolls an implicit one back. */
   fail(): void {
+    this.transaction?.discardDdl()
     if (this.status === 'idle') this.end()
     else this.status = 'failed'
   }
@@ -138,7 +157,7 @@ export class SqlSession {
    * observed, so the results of a transaction that writes are withheld until it has committed.
    */
   private async *runWithRetries(
-    statements: readonly ClassifiedStatement[],
+    statements: readonly Statement[],
     options: ExecuteOptions,
   ): AsyncGenerator<SqlEvent, void> {
     const isWriting = statements.some(({ kind }) => kind !== 'read' && kind !== 'control')
@@ -163,7 +182,8 @@ export class SqlSession {
             unaffected = 0
             yield* withheld.splice(0)
           }
-          if (this.transaction?.hasWrites !== true) unaffected = withheld.length
+          const { hasWrites = false, hasPendingDdl = false } = this.transaction ?? {}
+          if (!hasWrites && !hasPendingDdl) unaffected = withheld.length
         }
         if (options.isPipelined !== true) await this.sync(options.signal)
         return yield* withheld
@@ -184,7 +204,7 @@ export class SqlSession {
   }
 
   private async *run(
-    statement: ClassifiedStatement,
+    statement: Statement,
     options: ExecuteOptions,
   ): AsyncGenerator<SqlEvent, void> {
     options.signal?.throwIfAborted()
@@ -207,16 +227,16 @@ export class SqlSession {
       throw sqlError('featureNotSupported', 'only a query can be exported to Parquet')
     const isBulk = options.isBulk === true && kind !== 'read'
     const context = await this.contextOf(transaction, { ...options, isBulk })
-    const { succeeded } = this.committer
     let summary: SqlSummary
-    if (kind === 'create') summary = yield* createTable(context, parseCreateTable(text))
-    else if (kind === 'drop') summary = await dropTable(context, text)
+    if (statement.kind === 'create') summary = yield* createTable(context, statement)
+    else if (statement.kind === 'drop') summary = await dropTable(context, statement)
     else {
       summary = (yield* runJob(context, text)).summary
       transaction.endStatement()
     }
-    if (options.isBulk === true) this.end()
-    if (this.status === 'open' && this.committer.succeeded > succeeded) {
+    if (options.isBulk === true) await this.end()?.applyDdl(this.committer, options.signal)
+    const isDdl = kind === 'create' || kind === 'drop'
+    if (this.status === 'open' && isDdl && transaction.hasPendingDdl) {
       const warning = `${summary.command} takes effect at once: ROLLBACK does not undo it`
       summary = { ...summary, warnings: [...summary.warnings, warning] }
     }
@@ -246,6 +266,7 @@ export class SqlSession {
     this.end()
     if (status === 'failed') return summaryOf('ROLLBACK')
     if (command === 'COMMIT') await transaction.commit(this.committer, signal)
+    else await transaction.applyDdl(this.committer, signal)
     return summaryOf(command, status === 'idle' ? [noTransaction] : [])
   }
 

@@ -1,7 +1,44 @@
 // Finds the expressions that a valid statement assigns to columns, in its `SET` and `VALUES` lists.
 
-import { nameOf } from '../../session/lexer.ts'
-import type { NestedToken } from '../../session/statement.ts'
+import { chunkCounter, nameOf, type Token, tokenize } from '../../session/lexer.ts'
+
+/** A token with its number of enclosing brackets. `keyword` is a word in lower case, or a symbol. */
+export interface NestedToken extends Token {
+  readonly depth: number
+  readonly keyword: string
+}
+
+const writeVerbs = /^(insert|update|delete|merge|truncate)$/
+
+/** The `INSERT`, `UPDATE` or other verb of a statement that writes: its first token, or the first after its CTEs. */
+export function* findWriteVerb(
+  tokens: Iterable<NestedToken>,
+): Generator<void, NestedToken | undefined> {
+  let previous: string | undefined
+  const endsChunk = chunkCounter()
+  for (const token of tokens) {
+    if (endsChunk(token)) yield
+    const { keyword, depth } = token
+    if (depth > 0) continue
+    if ((previous ?? ')') === ')' && writeVerbs.test(keyword)) return token
+    if (keyword === 'select' || keyword === 'from') break
+    if (previous === undefined && keyword !== 'with') break
+    previous = keyword
+  }
+  return undefined
+}
+
+/** A bracket has the depth of what surrounds it. */
+export function* nestedTokens(text: string): Generator<NestedToken> {
+  let depth = 0
+  for (const token of tokenize(text)) {
+    const keyword = token.kind === 'word' || token.kind === 'symbol' ? token.text.toLowerCase() : ''
+    if (keyword === ')' || keyword === ']' || keyword === '}') depth--
+    // Spreading the token would be several times slower.
+    yield { kind: token.kind, text: token.text, start: token.start, depth, keyword }
+    if (keyword === '(' || keyword === '[' || keyword === '{') depth++
+  }
+}
 
 /** The tokens `[from, to)`. */
 export interface Range {

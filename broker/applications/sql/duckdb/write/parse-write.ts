@@ -2,9 +2,18 @@
 
 import { runUnsliced } from '../../../../../wire/async/time-slice.ts'
 import { nameOf, namesIn } from '../../session/lexer.ts'
-import { findWriteVerb, type NestedToken, nestedTokens } from '../../session/statement.ts'
 import { replaceParameters } from '../parameters.ts'
-import { type Assignment, nameAt, namesAt, type Range, rowsAt, setListAt } from './assignments.ts'
+import {
+  type Assignment,
+  findWriteVerb,
+  type NestedToken,
+  nameAt,
+  namesAt,
+  nestedTokens,
+  type Range,
+  rowsAt,
+  setListAt,
+} from './assignments.ts'
 
 export interface Write {
   /** As in a command tag. */

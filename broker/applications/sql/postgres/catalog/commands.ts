@@ -2,7 +2,6 @@
 
 import type { SqlCell } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
-import { classify } from '../../session/statement.ts'
 import type { ClientState, Interception } from './client-state.ts'
 import { parameterNamed, parameterNames } from './settings.ts'
 import { type Block, literalOf, type Node, splitAt } from './token-tree.ts'
@@ -89,9 +88,8 @@ function set(nodes: Block, { settings }: ClientState): void {
   const rest = nodes.slice(scope === undefined ? 0 : 1)
   const phrase = rest.map(unquoted).join(' ')
   if (phrase.startsWith('characteristics as transaction ')) {
-    const modes = classify(`set ${phrase.slice('characteristics as '.length)}`)
-    if (modes.kind === 'control' && modes.control.isReadOnly !== undefined)
-      settings.set('default_transaction_read_only', String(modes.control.isReadOnly))
+    const access = phrase.match(/ read (only|write)/g)?.at(-1)
+    if (access) settings.set('default_transaction_read_only', String(access.endsWith('only')))
     return
   }
   const [, alias = ''] = /^(time zone|names|schema) /.exec(phrase) ?? []

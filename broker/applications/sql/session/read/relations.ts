@@ -21,6 +21,7 @@ interface Listed {
 interface Described {
   readonly topicId: number
   readonly table?: true
+  readonly denied?: readonly string[]
   readonly config: Readonly<Record<string, string>>
   readonly epochs: readonly { readonly partitions: number; readonly lsn: number }[]
 }
@@ -85,7 +86,7 @@ async function describe(
   { records, topic }: Listed,
 ): Promise<Relation> {
   const response = await request('describeTopic', { topic, brief: true }, signal)
-  const { config, epochs, table, topicId } = response as unknown as Described
+  const { config, denied, epochs, table, topicId } = response as unknown as Described
   const partitions = epochs.findLast(({ lsn }) => lsn < position)?.partitions
   if (partitions === undefined) {
     const created = epochs[0]?.lsn ?? 0
@@ -95,5 +96,5 @@ async function describe(
   }
   const definition = config[sqlColumnsKey]
   const isTable = table === true
-  return { name: topic, topicId, isTable, partitions, recordsEstimate: records, definition }
+  return { name: topic, topicId, isTable, partitions, recordsEstimate: records, definition, denied }
 }

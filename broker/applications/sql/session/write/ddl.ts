@@ -1,108 +1,87 @@
-// `CREATE TABLE` and `DROP TABLE`. They create and delete topics, so they take effect at once.
+// `CREATE TABLE` and `DROP TABLE`. Later statements of their query see them, and they take effect once it has succeeded.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
-import { type SqlColumn, type SqlSummary, sqlColumnsKey } from '../../../../../wire/sql.ts'
+import { type SqlColumn, type SqlSummary, sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
+import { checkNewTopicName } from '../../../../../wire/topic-name.ts'
 import { sqlError } from '../errors.ts'
 import { quoteName } from '../lexer.ts'
-import type { Relation, ResultEvent } from '../messages.ts'
+import type { CreateTable, DropTable, ResultEvent } from '../messages.ts'
 import { describeJob, runJob, type StatementContext, summaryOf } from '../run-job.ts'
-import { type CreateTable, parseDropTable } from './parse-ddl.ts'
+import { alreadyExists, sendDrop } from './pending-ddl.ts'
 
 const metadataName = /^_(key|value|headers|timestamp|partition|offset|revision)$/i
 /** Types whose values are equal only if their texts are, which a lookup by key relies on. */
 const keyType =
   /^(VARCHAR|U?(TINY|SMALL|BIG|HUGE)INT|U?INTEGER|UUID|DATE|TIMESTAMP[\w ]*|BOOLEAN|DECIMAL\([\d,]+\))$/
 
-/** With a query, the topic is created only once the rows are known to fit, or in bulk mode before the first commit. */
+/** In bulk mode, the topic of a query is created before the first commit. */
 export async function* createTable(
   context: StatementContext,
   { name, ifNotExists, definition, key, query }: CreateTable,
 ): AsyncGenerator<ResultEvent, SqlSummary> {
   const { committer, signal, transaction } = context
-  const exists = sqlError(
-    'duplicateTable',
-    `${name} already exists`,
-    `use another name or IF NOT EXISTS; to declare its columns, change its topic setting ${sqlColumnsKey}`,
-  )
+  checkNewTopicName(name)
   let summary = summaryOf('CREATE TABLE')
-  try {
-    if ((await transaction.relations(quoteName(name), signal)).length > 0) throw exists
-    const isTable = key !== undefined
-    const copy = query === undefined ? undefined : await planCopy(context, name, query)
-    const declared = copy === undefined ? definition : copy.definition
-    const relation = {
-      name,
-      topicId: -1,
-      isTable,
-      partitions: 1,
-      recordsEstimate: 0,
-      definition: declared,
-    }
-    const { columns = [] } = await describeJob(context, `from ${quoteName(name)}`, { relation })
-    if (copy === undefined) checkColumns(columns, key)
-    const config = declared === undefined ? {} : { [sqlColumnsKey]: declared }
-    const send = async (): Promise<void> => {
-      // Rows must not disappear with the broker's default retention.
-      const kept = { ...config, 'retention.ms': '-1', 'retention.bytes': '-1' }
-      const { topicId, partitions = 1 } = await (isTable
-        ? committer.send('createTable', { table: name, config }, signal)
-        : committer.send('createTopic', { topic: name, config: kept }, signal))
-      transaction.created({ ...relation, topicId, partitions } as Relation)
-    }
-    let creation: Promise<void> | undefined
-    const create = (): Promise<void> => (creation ??= send())
-    if (copy !== undefined) {
-      const inserted = (yield* runJob(context, copy.insert, { relation, create })).summary
-      const warnings = [...inserted.warnings, ...copy.warnings]
-      summary = { ...inserted, command: summary.command, warnings }
-    }
-    await create()
-    transaction.endStatement()
-    return summary
-  } catch (error) {
-    if (isUnknownSetting(error))
-      throw new LogloomError(
-        'UNSUPPORTED_VERSION',
-        'CREATE TABLE needs broker 0.8.0',
-        {},
-        { cause: error, hint: 'upgrade the broker, or write to an existing topic or table' },
-      )
-    const isTaken = error instanceof LogloomError && /^(TOPIC_EXISTS|NOT_A_TABLE)$/.test(error.code)
-    if (!isTaken && error !== exists) throw error
-    if (!ifNotExists) throw exists
-    return summaryOf('CREATE TABLE')
+  if ((await transaction.relations(quoteName(name), signal)).length > 0) {
+    if (ifNotExists) return summary
+    throw alreadyExists(name)
   }
+  const copy = query === undefined ? undefined : await planCopy(context, name, query)
+  const relation = {
+    name,
+    topicId: -1,
+    isTable: key !== undefined,
+    partitions: 1,
+    recordsEstimate: 0,
+    definition: copy === undefined ? definition : copy.definition,
+  }
+  if (Buffer.byteLength(relation.definition ?? '') > sqlColumnsBytesMax)
+    throw sqlError(
+      'programLimitExceeded',
+      `the column list is longer than ${sqlColumnsBytesMax} bytes (sqlColumnsBytesMax)`,
+      'declare fewer columns',
+    )
+  const { columns = [] } = await describeJob(context, `from ${quoteName(name)}`, { relation })
+  if (copy === undefined) checkColumns(columns, key)
+  let creation: Promise<void> | undefined
+  if (copy !== undefined) {
+    const create = (): Promise<void> => {
+      if (creation === undefined) transaction.create(relation, false)
+      return (creation ??= transaction.applyDdl(committer, signal))
+    }
+    const inserted = (yield* runJob(context, copy.insert, { relation, create })).summary
+    const warnings = [...inserted.warnings, ...copy.warnings]
+    summary = { ...inserted, command: summary.command, warnings }
+  }
+  if (creation === undefined) transaction.create(relation, ifNotExists)
+  transaction.endStatement()
+  return summary
 }
 
-/** Brokers before 0.8.0 respond with the settings that they know. */
-function isUnknownSetting(error: unknown): boolean {
-  const details = error instanceof LogloomError ? error.details : {}
-  return details['key'] === sqlColumnsKey && details['known'] !== undefined
-}
-
-export async function dropTable(context: StatementContext, text: string): Promise<SqlSummary> {
-  const { committer, signal, transaction, view } = context
-  const { names, ifExists } = parseDropTable(text)
-  const found = new Set<string>()
-  for (const name of names) {
+export async function dropTable(
+  { committer, signal, transaction, view }: StatementContext,
+  { tables, ifExists }: DropTable,
+): Promise<SqlSummary> {
+  const found = []
+  for (const { name, isQuoted } of tables) {
     const [relation] = await transaction.relations(quoteName(name), signal)
-    if (relation !== undefined) {
+    if (relation !== undefined && (relation.name === name || !isQuoted)) {
       transaction.checkDrop(relation.name)
-      found.add(relation.name)
+      found.push(relation)
       continue
     }
-    const missing = sqlError('undefinedTable', `${name} does not exist`, 'see SHOW TABLES')
+    const hint = relation
+      ? `a quoted name must match exactly: "${relation.name}"`
+      : 'see SHOW TABLES'
+    const missing = sqlError('undefinedTable', `${name} does not exist`, hint)
     const named = LogloomError.fromWire({ ...missing.toWire(), relation: name })
     const error = await view.explain(named, signal)
     if (!ifExists || error !== named) throw error
   }
-  for (const topic of found) {
-    await committer.send('deleteTopic', { topic }, signal).catch((error: unknown) => {
-      if (!(ifExists && error instanceof LogloomError && error.code === 'UNKNOWN_TOPIC'))
-        throw error
-    })
-    transaction.dropped(topic)
-  }
+  // The broker rejects and audits it now, before the rest of the query has any effect.
+  for (const { name, denied } of found)
+    if (denied?.includes('delete') === true) await sendDrop(committer, name, signal)
+  for (const relation of found) transaction.drop(relation)
   return summaryOf('DROP TABLE')
 }
 

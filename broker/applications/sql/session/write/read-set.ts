@@ -55,7 +55,10 @@ export class ReadSet {
   }
 
   /** @param endOf a table's next offset at the position of the reads */
-  async conditions(endOf: (table: Relation) => Promise<number>): Promise<Conditions> {
+  async conditions(
+    endOf: (table: Relation) => Promise<number>,
+    isChecked: (table: string) => boolean,
+  ): Promise<Conditions> {
     const tables: Frame[] = []
     const expect: Frame[] = []
     const costOf = ({ range, revisions }: TableReads): number => range?.count ?? revisions.size
@@ -63,6 +66,7 @@ export class ReadSet {
     let spare = commitCheckedRowsMax - this.byName.size
     for (const reads of [...this.byName.values()].sort((a, b) => costOf(a) - costOf(b))) {
       const { table, revisions, range } = reads
+      if (!isChecked(table.name)) continue
       let checks: Frame[] = Array.from(revisions, ([id, revision]) => ({
         key: Buffer.from(id, 'latin1'),
         revision,

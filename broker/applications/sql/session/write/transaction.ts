@@ -8,6 +8,7 @@ import type { Change, Relation, ScanChunk, ScanFilter } from '../messages.ts'
 import { LogView, type ScanContext } from '../read/log-view.ts'
 import type { Requester } from '../read/requester.ts'
 import type { Committer } from './committer.ts'
+import { PendingDdl } from './pending-ddl.ts'
 import { idOf, ReadSet } from './read-set.ts'
 import { WriteSet } from './write-set.ts'
 
@@ -26,6 +27,9 @@ export class Transaction {
   private staged: WriteSet | undefined
   /** DDL since the position: the relations that were created, and null for those that were dropped. */
   private readonly redefined = new Map<string, Relation | null>()
+  private ddl = new PendingDdl()
+  /** Whether it has dropped a relation that it had used, and so forgotten its reads and writes of that. */
+  private hasForgotten = false
   private readonly savepoints: { readonly name: string; writes: WriteSet }[] = []
 
   constructor(request: Requester, asOf?: number) {
@@ -35,6 +39,10 @@ export class Transaction {
 
   get hasWrites(): boolean {
     return !this.writes.isEmpty
+  }
+
+  get hasPendingDdl(): boolean {
+    return !this.ddl.isEmpty
   }
 
   /** The position follows the log until the first scan. */
@@ -55,12 +63,15 @@ export class Transaction {
   /** Like {@link LogView.relations}. */
   async relations(text: string, signal?: AbortSignal, isListing = false): Promise<Relation[]> {
     const relations = await this.view.relations(text, signal, isListing)
-    if (this.redefined.size === 0) return relations
-    const created = [...this.redefined.values()].filter(each => each !== null)
+    const redefined = new Map(this.redefined)
+    for (const name of this.ddl.drops.keys()) redefined.set(name, null)
+    for (const [name, { relation }] of this.ddl.creations) redefined.set(name, relation)
+    if (redefined.size === 0) return relations
+    const created = [...redefined.values()].filter(each => each !== null)
     const lowerNames = new Set(created.map(({ name }) => name.toLowerCase()))
     const names = await spellingsIn(text, name => lowerNames.has(name))
     return [
-      ...relations.filter(({ name }) => !this.redefined.has(name)),
+      ...relations.filter(({ name }) => !redefined.has(name)),
       ...created.filter(({ name }) => isListing || names.has(name.toLowerCase())),
     ]
   }
@@ -76,9 +87,7 @@ export class Transaction {
     const own = ((filter.isForInsert && this.staged) || this.writes).changesOf(name)
     const replaced = new Set(isTable ? own.map(({ key }) => idOf(key)) : [])
     const keys = filter.keys?.filter(key => !replaced.has(idOf(key)))
-    const chunks = this.redefined.has(name)
-      ? []
-      : this.view.scan(relation, { ...filter, keys }, context)
+    const chunks = this.isNew(name) ? [] : this.view.scan(relation, { ...filter, keys }, context)
     if (!isSample) this.scanned.add(name)
     for await (const chunk of isTable && !isSample
       ? this.reads.track(relation, keys, chunks)
@@ -109,13 +118,57 @@ export class Transaction {
     }
   }
 
-  /** @throws CONFLICT, and like {@link Committer.send} */
+  /** Commits the writes, and applies the pending DDL. @throws CONFLICT, and like {@link Committer.send} */
   async commit(committer: Committer, signal: AbortSignal | undefined): Promise<void> {
-    if (!this.hasWrites) return
-    const conditions = await this.reads.conditions(async table =>
-      this.redefined.has(table.name) ? 0 : this.view.endOf(table, signal),
+    const { ddl, request, writes } = this
+    if (ddl.isEmpty)
+      return this.hasWrites ? this.send(writes, () => true, committer, signal) : undefined
+    const isCreated = (name: string): boolean => ddl.creations.has(name)
+    if (this.hasWrites && ddl.creations.size > 0) {
+      // Finds a conflict while the query can still run again.
+      const { succeeded } = committer
+      await this.send(new WriteSet(), name => !isCreated(name), committer, signal)
+      committer.succeeded = succeeded
+    }
+    // That check was the serialization point, unless existing relations are written too.
+    const isChecked = writes.relations.every(({ name }) => isCreated(name)) ? isCreated : () => true
+    const isReplacing = ddl.drops.size > 0 && ddl.creations.size > 0
+    const commit = () => this.send(writes, isChecked, committer, isReplacing ? undefined : signal)
+    await ddl.apply({ committer, request }, writes.relations, commit, signal)
+  }
+
+  /** Makes the pending DDL take effect without committing the writes. */
+  async applyDdl(committer: Committer, signal: AbortSignal | undefined): Promise<void> {
+    const { ddl, request } = this
+    const dropped = [...ddl.drops.keys()]
+    await ddl.apply({ committer, request }, this.writes.relations, undefined, signal)
+    for (const name of dropped) this.redefined.set(name, null)
+    for (const [name, { relation }] of ddl.creations)
+      if (relation.topicId >= 0) this.redefined.set(name, relation)
+    this.ddl = new PendingDdl()
+    this.hasForgotten = false
+  }
+
+  /** After a failed query in a transaction that a savepoint may resume. */
+  discardDdl(): void {
+    for (const name of this.ddl.creations.keys()) this.forget(name)
+    if (this.hasForgotten) this.savepoints.length = 0
+    this.hasForgotten = false
+    this.ddl = new PendingDdl()
+  }
+
+  private async send(
+    writes: WriteSet,
+    isChecked: (table: string) => boolean,
+    committer: Committer,
+    signal: AbortSignal | undefined,
+  ): Promise<void> {
+    const conditions = await this.reads.conditions(
+      async table => (this.isNew(table.name) ? 0 : this.view.endOf(table, signal)),
+      isChecked,
     )
-    await this.writes.commit(committer, conditions, signal).catch((error: unknown) => {
+    if (writes.isEmpty && conditions.tables.length === 0) return
+    await writes.commit(committer, conditions, signal).catch((error: unknown) => {
       if (!(error instanceof LogloomError)) throw error
       if (error.code === 'INVALID_REQUEST' && error.details['field'] === 'expect')
         throw new LogloomError(
@@ -132,20 +185,35 @@ export class Transaction {
     })
   }
 
-  created(relation: Relation): void {
-    this.redefined.set(relation.name, relation)
+  create(relation: Relation, ifNotExists: boolean): void {
+    this.ddl.creations.set(relation.name, { relation, ifNotExists })
   }
 
   /** A drop cannot be undone, so rows that were copied from the relation must not depend on a later commit. */
   checkDrop(name: string): void {
-    if (!this.scanned.has(name) || this.redefined.has(name) || this.writes.copy(name).isEmpty)
-      return
+    if (!this.scanned.has(name) || this.isNew(name) || this.writes.copy(name).isEmpty) return
     const message = `cannot drop ${name} in a transaction that has read it and has uncommitted writes`
-    throw sqlError('activeTransaction', message, 'COMMIT first: DROP TABLE takes effect at once')
+    throw sqlError('activeTransaction', message, 'COMMIT first: ROLLBACK cannot undo DROP TABLE')
   }
 
-  dropped(name: string): void {
-    this.redefined.set(name, null)
+  drop(relation: Relation): void {
+    const { name } = relation
+    const isWritten = ({ writes }: { writes: WriteSet }): boolean =>
+      writes.changesOf(name).length > 0
+    if (relation.topicId < 0) this.ddl.creations.delete(name)
+    else {
+      this.ddl.drops.set(name, relation)
+      this.hasForgotten ||= this.scanned.has(name) || this.savepoints.some(isWritten)
+    }
+    this.forget(name)
+  }
+
+  /** Whether it did not exist at the position, so that it has only this transaction's rows. */
+  private isNew(name: string): boolean {
+    return this.redefined.has(name) || this.ddl.creations.has(name)
+  }
+
+  private forget(name: string): void {
     this.reads.delete(name)
     this.writes = this.writes.copy(name)
     for (const savepoint of this.savepoints) savepoint.writes = savepoint.writes.copy(name)

@@ -43,6 +43,10 @@ export class WriteSet {
     return this.byName.size === 0
   }
 
+  get relations(): Relation[] {
+    return Array.from(this.byName.values(), ({ relation }) => relation)
+  }
+
   hasRow(table: string, key: string | null): boolean {
     return this.byName.get(table)?.changes.has(key) ?? false
   }
