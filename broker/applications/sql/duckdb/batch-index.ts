@@ -28,6 +28,7 @@ export class BatchIndex {
   timestamps = new Float64Array(0)
   /** Whether a record may name a schema in a header. */
   hasSchemaHeaders = false
+  hasHeaders = false
   private at = 0
 
   /** @returns false if the batch needs the full decoder */
@@ -63,7 +64,7 @@ export class BatchIndex {
     this.body = body
     this.count = count
     this.at = 0
-    this.hasSchemaHeaders = false
+    this.hasSchemaHeaders = this.hasHeaders = false
     if (count <= this.timestamps.length) return
     this.ranges = new Int32Array(8 * count)
     this.offsetDeltas = new Float64Array(2 * count)
@@ -120,6 +121,7 @@ export class BatchIndex {
   }
 
   private noteHeader(nameAt: number): void {
+    this.hasHeaders = true
     this.hasSchemaHeaders ||=
       this.body[nameAt] === underscore && this.body[nameAt + 1] === underscore
   }

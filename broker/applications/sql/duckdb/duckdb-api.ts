@@ -7,8 +7,14 @@ import type * as api from '@duckdb/node-api'
 const require = createRequire(import.meta.resolve('@duckdb/node-api'))
 
 export const {
+  ANY,
   BIGINT,
+  BOOLEAN,
+  DECIMAL,
+  DOUBLE,
   DuckDBInstance,
+  DuckDBLogicalType,
+  DuckDBScalarFunction,
   DuckDBTableFunction,
   DuckDBTimestampTZValue,
   DuckDBTupleValue,

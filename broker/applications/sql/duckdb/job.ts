@@ -45,7 +45,7 @@ async function execute(job: Job, relations: readonly TypedRelation[]): Promise<O
   if (!plan.isKnown) await withPrepared(job.text, () => {})
   const exact = withoutRoundedStrings(job, plan.root)
   if (exact !== job.text) return execute({ ...job, text: exact }, relations)
-  const write = isExplained ? undefined : parseWrite(statement)
+  const write = isExplained ? undefined : await parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))
     throw sqlError(

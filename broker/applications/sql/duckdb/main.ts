@@ -6,10 +6,12 @@ import { query } from './duckdb.ts'
 import { toSqlError } from './duckdb-errors.ts'
 import { runJob } from './job.ts'
 import { nextJob, send, terminate } from './parent.ts'
+import { topicsWithHeaders } from './record-cursor.ts'
 import { invalidDefinitions } from './relations.ts'
 import { endScans } from './scan.ts'
 import { resetSchemaVersions } from './schema-versions.ts'
 import { parseStatements } from './write/parse-statements.ts'
+import { writeWarnings } from './write/warnings.ts'
 
 // Notices the parent's end while DuckDB computes.
 process.stdin.on('close', terminate).resume()
@@ -19,6 +21,8 @@ for (;;) {
   // The transaction also gives the plan and the execution the same now().
   await query('begin')
   invalidDefinitions.clear()
+  topicsWithHeaders.clear()
+  writeWarnings.clear()
   resetSchemaVersions()
   const message = await attempt(job)
   await query('rollback; reset disabled_optimizers')
@@ -35,6 +39,7 @@ async function attempt(job: Job): Promise<EngineMessage> {
     const warnings = [
       ...unreadable,
       ...Array.from(invalidDefinitions.values(), each => each.message),
+      ...writeWarnings.values(),
     ]
     return { type: 'done', result: { ...outcome, recordsUnreadable, warnings } }
   } catch (error) {

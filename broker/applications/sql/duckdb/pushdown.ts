@@ -8,6 +8,7 @@ import { cellKindOf } from '../../../../wire/sql.ts'
 import type { ScanFilter } from '../session/messages.ts'
 import { RecordCursor } from './record-cursor.ts'
 import type { Column, TypedRelation } from './relations.ts'
+import { otherSpellings } from './write/keys.ts'
 
 /** The parts of `json_serialize_plan` that we use. Numbers in constants are strings. */
 export interface PlanNode {
@@ -74,7 +75,8 @@ export function filterOf(relation: TypedRelation, scans: readonly Operator[]): S
     relation.columns.find(each => each.name === name && each.field === undefined)
   // The domain of a timestamp is in microseconds, which is not how a key spells it.
   const key = relation.key?.type.startsWith('TIMESTAMP') ? undefined : relation.key
-  const keys = domainOf(key).only ?? domainOf(named('_key')).only
+  const declared = domainOf(key).only
+  const keys = declared?.concat(otherSpellings(relation, declared)) ?? domainOf(named('_key')).only
   if (relation.isTable) return { keys }
 
   const { low, high, only } = domainOf(named('_partition'))

@@ -43,6 +43,9 @@ export interface CursorOptions {
 /** A scan that `LIMIT` ends early should not request a chunk that it does not need. */
 const chunksBeforePrefetch = 4
 
+/** The topics in which the job has met a record with headers. */
+export const topicsWithHeaders = new Set<string>()
+
 export class RecordCursor {
   readonly key = new Slice()
   readonly value = new Slice()
@@ -175,9 +178,11 @@ export class RecordCursor {
       this.batch = undefined
       this.records = part
       this.count = part.length
+      if (part.some(({ headers }) => headers.length > 0)) topicsWithHeaders.add(this.relation.name)
     } else {
       this.batch = part
       this.count = this.index.count
+      if (this.index.hasHeaders) topicsWithHeaders.add(this.relation.name)
       this.partition = part.partition
       this.key.bytes = this.value.bytes = this.index.body
     }

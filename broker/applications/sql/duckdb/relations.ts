@@ -15,6 +15,8 @@ export interface Column {
   readonly type: string
   /** The JSON member that it is read from. Absent for a metadata column. */
   readonly field?: { readonly name: string; readonly type: DuckDBType }
+  /** In a write: it is JSON because its values so far are all null, or of several types. */
+  readonly isUntyped?: boolean
 }
 
 export interface TypedRelation extends Relation {

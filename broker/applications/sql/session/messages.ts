@@ -35,6 +35,8 @@ export interface Job {
   readonly relations: readonly Relation[]
   /** Whether writes may be committed in several transactions. */
   readonly isBulk: boolean
+  /** Whether the statement reads a file, so that a write rounds nothing. */
+  readonly readsFile?: boolean
   /** Writes the result to a file instead of sending it. A confined engine cannot. */
   readonly output?: ExportTarget | undefined
 }
@@ -136,6 +138,16 @@ export interface DecodeResult {
   readonly resolutions?: readonly (Resolution | null)[] | undefined
 }
 
+export interface SpellingRequest {
+  readonly relation: string
+  /** That of its declared key. */
+  readonly type: string
+  /** As SQL spells them. */
+  readonly keys: readonly string[]
+  /** Only the current rows matter. */
+  readonly isForInsert: boolean
+}
+
 /** A record to append. In a table it is a put, or a delete if `value` is null. */
 export interface Change {
   readonly key: string | null
@@ -158,6 +170,8 @@ export interface ParentCalls {
   readScan(request: { scan: number }): Promise<ScanChunk | undefined>
   /** @returns undefined if the broker has no schema registry */
   decode(request: DecodeRequest): Promise<DecodeResult | undefined>
+  /** @returns the other spellings of these keys (read/key-spellings.ts) that the table has, or had at the position */
+  findSpellings(request: SpellingRequest): Promise<string[]>
   /** At most about 1 MiB at a time. */
   write(request: { relation: string; changes: readonly Change[] }): Promise<void>
 }

@@ -98,6 +98,10 @@ export async function* runJob(
       context.onProgress?.(progress)
       return chunk
     },
+    findSpellings: async request =>
+      transaction.isNew(request.relation)
+        ? []
+        : view.findSpellings(named(request.relation), request, signal),
     write: async ({ relation, changes }) => (bulk ?? transaction).write(named(relation), changes),
     decode: request => view.decode(request, signal),
   }

@@ -1,106 +1,273 @@
-// Finds the expressions that a valid statement assigns to columns, in its `SET` and `VALUES` lists.
+// Puts the conversion of converter.ts into a statement, wherever it assigns a value to a column.
+//
+// DuckDB calls it as a scalar function. That takes half a millisecond to bind, so literals and parameters are converted
+// beforehand, and the other values of a `VALUES` list only if their type requires it.
 
-import { chunkCounter, nameOf, type Token, tokenize } from '../../session/lexer.ts'
+import type { DuckDBType } from '@duckdb/node-api'
+import { cellJson, cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
+import { quoteName } from '../../session/lexer.ts'
+import { connection, sideConnection, withPrepared } from '../duckdb.ts'
+import {
+  ANY,
+  BIGINT,
+  BOOLEAN,
+  bindings,
+  DECIMAL,
+  DOUBLE,
+  DuckDBLogicalType,
+  DuckDBScalarFunction,
+  DuckDBTypeId,
+  INTEGER,
+  TIMESTAMPTZ,
+  VARCHAR,
+} from '../duckdb-api.ts'
+import type { Column, TypedRelation } from '../relations.ts'
+import { cellsOf, typeName } from '../results.ts'
+import {
+  argumentsOf,
+  constant,
+  functionCall,
+  type Node,
+  nodesOf,
+  render,
+  replace,
+  selectOf,
+} from '../syntax/tree.ts'
+import { Converter, kindOf, memberNamed } from './converter.ts'
+import type { SetList } from './parse-write.ts'
+import { warnOnce } from './warnings.ts'
 
-/** A token with its number of enclosing brackets. `keyword` is a word in lower case, or a symbol. */
-export interface NestedToken extends Token {
-  readonly depth: number
-  readonly keyword: string
+/** `_value` takes any text as it is, and the other metadata is JSON or ignored. */
+const metadataTypes: Partial<Record<string, DuckDBType>> = {
+  _key: VARCHAR,
+  _partition: INTEGER,
+  _timestamp: TIMESTAMPTZ,
 }
+const anyDecimal = DECIMAL(38, 0)
+/** For fewer values, finding their types would take longer than converting them. */
+const probedValuesMin = 8
+const probedShapesMax = 100
 
-const writeVerbs = /^(insert|update|delete|merge|truncate)$/
+/** Of the running statement. DuckDB passes on only the message of an error. */
+let current: Assignments | undefined
 
-/** The `INSERT`, `UPDATE` or other verb of a statement that writes: its first token, or the first after its CTEs. */
-export function* findWriteVerb(
-  tokens: Iterable<NestedToken>,
-): Generator<void, NestedToken | undefined> {
-  let previous: string | undefined
-  const endsChunk = chunkCounter()
-  for (const token of tokens) {
-    if (endsChunk(token)) yield
-    const { keyword, depth } = token
-    if (depth > 0) continue
-    if ((previous ?? ')') === ')' && writeVerbs.test(keyword)) return token
-    if (keyword === 'select' || keyword === 'from') break
-    if (previous === undefined && keyword !== 'with') break
-    previous = keyword
+export class Assignments {
+  failure: unknown
+  private readonly converters: Converter[] = []
+  private readonly byColumn = new Map<string, Converter>()
+  private readonly macros = new Map<Converter, string>()
+  private readonly values: readonly SqlParameter[]
+
+  constructor(target: TypedRelation, values: readonly SqlParameter[], readsFile: boolean) {
+    this.values = values
+    for (const { name, field, isUntyped } of target.columns) {
+      const type = field?.type ?? metadataTypes[name]
+      if (type === undefined || type.typeId === DuckDBTypeId.VARIANT) continue
+      const isInferred = field !== undefined && target.definition === undefined
+      const origin = isUntyped === true ? 'untyped' : isInferred ? 'inferred' : 'declared'
+      const mayRound = field !== undefined && !isInferred && !readsFile
+      const converter = new Converter({ name, type, origin, mayRound, warn: warnOnce })
+      this.byColumn.set(name.toLowerCase(), converter)
+    }
   }
-  return undefined
-}
 
-/** A bracket has the depth of what surrounds it. */
-export function* nestedTokens(text: string): Generator<NestedToken> {
-  let depth = 0
-  for (const token of tokenize(text)) {
-    const keyword = token.kind === 'word' || token.kind === 'symbol' ? token.text.toLowerCase() : ''
-    if (keyword === ')' || keyword === ']' || keyword === '}') depth--
-    // Spreading the token would be several times slower.
-    yield { kind: token.kind, text: token.text, start: token.start, depth, keyword }
-    if (keyword === '(' || keyword === '[' || keyword === '{') depth++
+  /** Runs the statement's work, during which DuckDB can call the conversions. */
+  async during<T>(work: () => Promise<T>): Promise<T> {
+    // oxlint-disable-next-line typescript/no-this-alias
+    current = this
+    try {
+      return await work()
+    } catch (error) {
+      throw this.failure ?? error
+    } finally {
+      current = undefined
+    }
+  }
+
+  converterAt(id: number): Converter | undefined {
+    return this.converters[id]
+  }
+
+  /** The statements that a transaction needs before it runs the changed expressions. */
+  get definitions(): string {
+    return Array.from(this.macros, ([converter, name]) => {
+      // The lambda evaluates the expression only once.
+      const body = `list_transform([e], lambda "logloom v": ${this.sqlOf(converter, '"logloom v"')})[1]`
+      return `create temp macro ${name}(e) as ${body};`
+    }).join('')
+  }
+
+  /** Converts a column of a query. */
+  ofColumn(source: string, type: DuckDBType, column: string | undefined): string {
+    const converter = this.byColumn.get(column?.toLowerCase() ?? '')
+    const name = quoteName(source)
+    return converter === undefined || converter.isLossless(type)
+      ? name
+      : this.sqlOf(converter, name)
+  }
+
+  /** The author of a column has chosen its default for its type, so rounding that needs no warning. */
+  ofDefault(expression: string, { name }: Column): string {
+    const destination = this.byColumn.get(name.toLowerCase())?.destination
+    if (destination === undefined || /^(0|1|NULL)$/.test(expression)) return expression
+    const converter = new Converter({ ...destination, mayRound: true, warn: () => {} })
+    return this.sqlOf(converter, `(${expression})`)
+  }
+
+  /** Changes the expressions. */
+  async apply(lists: readonly SetList[]): Promise<void> {
+    const others: [Converter, Node][] = []
+    for (const [column, expression] of lists.flatMap(list => [...list])) {
+      const converter = this.byColumn.get(column)
+      if (converter !== undefined && !this.convertLiteral(converter, expression))
+        others.push([converter, expression])
+    }
+    const types = await probeTypes(others.length < probedValuesMin ? [] : others.map(([, e]) => e))
+    for (const [i, [converter, expression]] of others.entries()) {
+      const type = types[i]
+      if (type !== undefined && converter.isLossless(type)) continue
+      const name = this.macros.get(converter) ?? `logloom_assign_${this.macros.size}`
+      this.macros.set(converter, name)
+      replace(expression, copy => functionCall(name, copy))
+    }
+  }
+
+  /** @returns false if the expression is more than literals and parameters */
+  private convertLiteral(converter: Converter, node: Node, to?: DuckDBType): boolean {
+    const { type } = converter.destination
+    const target = to ?? type
+    const literal = this.literalOf(node)
+    if (literal === null) return true
+    if (literal !== undefined) {
+      const text = converter.convert(literal.json, literal.type, target)
+      // Only DuckDB can read its own syntax for nested values.
+      if (text === null) return kindOf(target) !== 'json'
+      if (to === undefined) replace(node, () => constant(text))
+      return to === undefined
+    }
+    const items = argumentsOf(node)
+    if (node['function_name'] === 'list_value' && target.typeId === DuckDBTypeId.LIST)
+      return items.every(item => this.convertLiteral(converter, item, target.valueType))
+    if (node['function_name'] !== 'struct_pack' || target.typeId !== DuckDBTypeId.STRUCT)
+      return false
+    return items.every((item, i) => {
+      const { name } = (node['arguments'] as { name?: string }[])[i] ?? {}
+      const member = memberNamed(target.entryNames, name || (item.alias ?? ''))
+      return (
+        member !== undefined && this.convertLiteral(converter, item, target.typeForEntry(member))
+      )
+    })
+  }
+
+  /** @returns null for `NULL` and `DEFAULT` */
+  private literalOf(node: Node): { json: string; type: DuckDBType } | null | undefined {
+    if (node.class === 'DEFAULT') return null
+    if (node.class === 'PARAMETER') {
+      const value = this.values[Number(node['identifier']) - 1]
+      if (value === null) return null
+      if (typeof value === 'string') return { json: JSON.stringify(value), type: VARCHAR }
+      if (typeof value === 'boolean') return { json: String(value), type: BOOLEAN }
+      if (typeof value === 'bigint' || Number.isSafeInteger(value))
+        return { json: String(value), type: BIGINT }
+      return Number.isFinite(value) ? { json: String(value), type: DOUBLE } : undefined
+    }
+    const { kind, text = '' } = (node['literal'] ?? {}) as { kind?: string; text?: string }
+    if (kind === 'NULL_LITERAL') return null
+    if (kind === 'STRING') return { json: JSON.stringify(text), type: VARCHAR }
+    if (kind === 'BOOLEAN') return { json: text, type: BOOLEAN }
+    if ((kind !== 'INTEGER' && kind !== 'NUMERIC') || !/^-?(0|[1-9]\d*)(\.\d+)?$/.test(text))
+      return undefined
+    // DuckDB reads a longer one as a double.
+    return {
+      json: text,
+      type: text.length > 38 ? DOUBLE : kind === 'INTEGER' ? BIGINT : anyDecimal,
+    }
+  }
+
+  /** It repeats `value`. */
+  private sqlOf(converter: Converter, value: string): string {
+    const { type, origin } = converter.destination
+    if (!this.converters.includes(converter)) this.converters.push(converter)
+    const name = typeName(type)
+    const converted = (source: string): string =>
+      `logloom_convert(${this.converters.indexOf(converter)}, ${source})::${name}`
+    const cast = `${value}::${name}`
+    const text = `${value}::varchar`
+    const inDuckDbSyntax =
+      kindOf(type) === 'json'
+        ? `when typeof(${value}) = 'VARCHAR' and not json_valid(${text})
+           then coalesce(${converted(`${text}::${withStrings(type)}`)}, ${cast})`
+        : ''
+    return `case when typeof(${value}) = typeof(null::${name}) then ${cast} ${inDuckDbSyntax}
+      when ${origin === 'untyped' ? 'true' : `typeof(${value}) = 'JSON'`} then ${converted(value)}
+      else coalesce(${converted(value)}, ${cast}) end`
   }
 }
 
-/** The tokens `[from, to)`. */
-export interface Range {
-  readonly from: number
-  readonly to: number
+/** The same lists, structs and maps, of strings. */
+function withStrings(type: DuckDBType): string {
+  if (type.typeId === DuckDBTypeId.MAP) return `MAP(VARCHAR, ${withStrings(type.valueType)})`
+  if (type.typeId === DuckDBTypeId.LIST || type.typeId === DuckDBTypeId.ARRAY)
+    return `${withStrings(type.valueType)}[]`
+  if (type.typeId !== DuckDBTypeId.STRUCT) return 'VARCHAR'
+  const entries = type.entryNames.map(
+    name => `${quoteName(name)} ${withStrings(type.typeForEntry(name))}`,
+  )
+  return `STRUCT(${entries.join()})`
 }
 
-export interface Assignment extends Range {
-  /** Its name in lower case, or its position. */
-  readonly column: string | number
-}
-
-type Tokens = readonly NestedToken[]
-
-/** The comma-separated items from this token to the end of its clause or brackets. */
-function itemsAt(tokens: Tokens, start: number, depth: number): Range[] {
-  const items: Range[] = []
-  for (let from = start, to = start, cases = 0; ; to++) {
-    const token = tokens[to]
-    if (token === undefined || token.depth < depth) return [...items, { from, to }]
-    const previous = tokens[to - 1]?.keyword
-    const isMember = previous === '.' && !/^\d/.test(tokens[to - 2]?.text ?? '')
-    if (token.depth > depth || isMember || previous === 'distinct') continue
-    const { keyword } = token
-    cases += keyword === 'case' ? 1 : keyword === 'end' ? -1 : 0
-    if (cases === 0 && /^(from|where|when|returning)$/.test(keyword))
-      return [...items, { from, to }]
-    if (keyword !== ',') continue
-    items.push({ from, to })
-    from = to + 1
+/** The types of those expressions that stand alone. Those that differ only in their literals are bound once. */
+async function probeTypes(expressions: readonly Node[]): Promise<(DuckDBType | undefined)[]> {
+  const byShape = new Map<string, DuckDBType | undefined>()
+  const types: (DuckDBType | undefined)[] = []
+  for (const expression of expressions) {
+    const probe = expression.class === 'CAST' ? { ...expression, child: constant('') } : expression
+    const shape = JSON.stringify(probe, (key, value: unknown) => {
+      if (key.startsWith('query_location')) return undefined
+      const { kind, text = '' } = (key === 'literal' ? value : {}) as Partial<
+        Record<string, string>
+      >
+      if (kind === undefined || expression.class === 'CAST') return value
+      return kind === 'STRING' ? kind : text.replace(/\d/g, '0')
+    })
+    const isClosed = (node: Node): boolean =>
+      !/^(COLUMN_REF|PARAMETER|SUBQUERY)$/.test(node.class ?? '')
+    if (
+      !byShape.has(shape) &&
+      byShape.size < probedShapesMax &&
+      [...nodesOf(probe)].every(isClosed)
+    ) {
+      const select = await render(selectOf([probe]))
+      byShape.set(shape, await withPrepared(select, each => each.columnType(0), sideConnection))
+    }
+    types.push(byShape.get(shape))
   }
+  return types
 }
 
-/** The lower-case names in the parentheses that open at this token. */
-export function namesAt(tokens: Tokens, at: number): string[] {
-  return itemsAt(tokens, at + 1, 1).map(({ from }) => nameAt(tokens, from))
-}
-
-export const nameAt = (tokens: Tokens, at: number): string =>
-  nameOf(tokens[at] as NestedToken).toLowerCase()
-
-/** The list after the `SET` at this token. */
-export function setListAt(tokens: Tokens, at: number): Assignment[] {
-  return itemsAt(tokens, at + 1, 0).flatMap(({ from, to }): Assignment[] => {
-    if (tokens[from]?.keyword !== '(') return [{ column: nameAt(tokens, from), from: from + 2, to }]
-    const names = namesAt(tokens, from)
-    const start = from + 2 * names.length + 2
-    const open = tokens[start]?.keyword === 'row' ? start + 1 : start
-    const isRow = tokens[open]?.keyword === '(' && (open > start || names.length > 1)
-    const items = isRow ? itemsAt(tokens, open + 1, 1) : []
-    const ranges = items.length === names.length ? items : []
-    return names.map((column, i) => ({ column, ...(ranges[i] ?? { from: start, to }) }))
-  })
-}
-
-/** The rows after the `VALUES` at this token. */
-export function rowsAt(tokens: Tokens, at: number, columns?: readonly string[]): Assignment[][] {
-  const rows: Assignment[][] = []
-  while (tokens[at + 1]?.keyword === '(' && (rows.length === 0 || tokens[at]?.keyword === ',')) {
-    const items = itemsAt(tokens, at + 2, 1)
-    rows.push(items.map((item, i) => ({ ...item, column: columns?.[i] ?? i })))
-    at = (items.at(-1) as Range).to + 1
-  }
-  return rows
-}
+connection.registerScalarFunction(
+  DuckDBScalarFunction.create({
+    name: 'logloom_convert',
+    parameterTypes: [INTEGER, ANY],
+    returnType: VARCHAR,
+    volatile: true,
+    mainFunction(info, input, output) {
+      try {
+        // The API's own vectors do not tell JSON from text.
+        const vector = bindings.data_chunk_get_vector(input.chunk, 1)
+        const type = DuckDBLogicalType.create(bindings.vector_get_column_type(vector)).asType()
+        const kind = cellKindOf(typeName(type))
+        let row = 0
+        for (const [id, cell = null] of cellsOf(input, [INTEGER, type])) {
+          const converter = current?.converterAt(Number(id))
+          if (converter === undefined) return info.setError('logloom_convert is internal')
+          output.setItem(row++, converter.convert(cellJson(kind, cell), type))
+        }
+        output.flush()
+      } catch (error) {
+        if (current !== undefined) current.failure ??= error
+        info.setError((error as Error).message)
+      }
+    },
+  }),
+)

@@ -1,26 +1,41 @@
 // Encodes the rows that a statement has written as records. A value is a JSON object whose members have the forms of
-// wire/sql.ts. An update replaces only the members that it has changed, and keeps the source text of all others.
+// wire/sql.ts. An update replaces only what it has changed, and keeps the source text of all else.
 
 import { isUtf8 } from 'node:buffer'
+import type { DuckDBType } from '@duckdb/node-api'
 import { hasSchema } from '../../../../../wire/schemas.ts'
 import { cellJson, cellKindOf, type SqlCell } from '../../../../../wire/sql.ts'
-import { membersOf } from '../../../../../wire/text/json-text.ts'
 import { sqlError } from '../../session/errors.ts'
+import { quoteName } from '../../session/lexer.ts'
 import type { Change } from '../../session/messages.ts'
 import { conversionTo } from '../conversions.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
-import type { TypedRelation } from '../relations.ts'
-import type { Write } from './parse-write.ts'
+import type { Column, TypedRelation } from '../relations.ts'
+import { type Node, nodesOf } from '../syntax/tree.ts'
+import { type MemberPatch, type PatchOptions, patchObject, patchValue } from './json-patch.ts'
+import { namesOf, type SetList } from './parse-write.ts'
+import { warnOnce } from './warnings.ts'
 
 type Cells = readonly SqlCell[]
 
+interface Field {
+  readonly index: number
+  readonly name: string
+  readonly type: DuckDBType
+  /** The quoted name, and a colon. */
+  readonly start: string
+  readonly options: PatchOptions
+  readonly encode: (cell: SqlCell) => string
+}
+
 export class ChangeEncoder {
+  /** The number of new rows whose fields, apart from the key, are all null. */
+  emptyRows = 0
   private readonly relation: TypedRelation
-  private readonly fields: readonly {
-    index: number
-    name: string
-    encode: (cell: SqlCell) => string
-  }[]
+  private readonly fields: readonly Field[]
+  private readonly nonKeyFields: readonly Field[]
+  /** The names of the fields, if they are declared. */
+  private readonly declared: readonly string[]
   /** The index of each metadata column. */
   private readonly metadata = new Map<string, number>()
   private isSchemaChecked = false
@@ -29,7 +44,7 @@ export class ChangeEncoder {
   /** For each update that sets `_value`, the indexes of the fields that it also sets. */
   private readonly setWithValue: readonly number[][]
 
-  constructor(relation: TypedRelation, { updates }: Write) {
+  constructor(relation: TypedRelation, updates: readonly SetList[], alias: string) {
     this.relation = relation
     this.setWithValue = updates
       .filter(update => update.has('_value'))
@@ -43,7 +58,8 @@ export class ChangeEncoder {
         'the actions that set _value must all set the same fields',
         'use a statement for each',
       )
-    this.fields = relation.columns.flatMap(({ name, type, field }, index) => {
+    this.fields = relation.columns.flatMap((column, index) => {
+      const { name, type, field } = column
       if (field === undefined) this.metadata.set(name, index)
       if (field === undefined) return []
       const kind = cellKindOf(type)
@@ -57,10 +73,12 @@ export class ChangeEncoder {
         // Every later scan of the column would fail.
         if (cell !== null && read !== undefined && read(json) === undefined)
           throw sqlError('dataException', `cannot store ${json.slice(0, 100)} in ${name} (${type})`)
-        return start + json
+        return json
       }
-      return { index, name: field.name, encode }
+      return { ...field, index, start, encode, options: patchOptionsOf(column, updates, alias) }
     })
+    this.nonKeyFields = this.fields.filter(({ index }) => relation.columns[index] !== relation.key)
+    this.declared = relation.definition === undefined ? [] : this.fields.map(({ name }) => name)
   }
 
   /** Takes the names in a `RETURNING` clause, which sees the row before it is encoded. */
@@ -108,8 +126,15 @@ export class ChangeEncoder {
       )
     let value = whole !== undefined ? whole : stored === undefined ? null : this.textOf(stored, key)
     if (fields.length > 0 || (before === undefined && !this.metadata.has('_value'))) {
-      const members = fields.map(({ index, encode }) => encode(after[index] ?? null))
-      value = `{${(value === null ? members : this.merge(value, key, fields, members)).join()}}`
+      const old = whole === undefined ? before : undefined
+      value =
+        value === null
+          ? `{${fields.map(({ index, start, encode }) => start + encode(after[index] ?? null)).join()}}`
+          : this.merge(value, key, fields, after, old)
+      const isNull = ({ index }: Field): boolean => after[index] === null
+      const isEmpty =
+        this.nonKeyFields.every(isNull) && (this.nonKeyFields.length > 0 || fields.length === 0)
+      if (before === undefined && whole === undefined && isEmpty) this.emptyRows++
     }
     if (before === undefined && value !== null) this.checkNoSchema()
     if (isTable) {
@@ -138,20 +163,27 @@ export class ChangeEncoder {
     throw this.notAnObject(key)
   }
 
-  /** The members of `value`, with `members` in place of those named by `fields`, or after them. */
+  /** Writes `fields` into `value`. `before` has what SQL read from that value, if it did. */
   private merge(
     value: string,
     key: string | null,
-    fields: readonly { name: string }[],
-    members: readonly string[],
-  ): string[] {
+    fields: readonly Field[],
+    after: Cells,
+    before: Cells | undefined,
+  ): string {
     const text = value.trim()
     if (!text.startsWith('{') || !isJson(text)) throw this.notAnObject(key)
-    const merged = new Map<string, string>()
-    for (const { nameFrom, nameTo, to } of membersOf(text))
-      merged.set(JSON.parse(text.slice(nameFrom, nameTo)) as string, text.slice(nameFrom, to))
-    for (const [i, { name }] of fields.entries()) merged.set(name, members[i] as string)
-    return [...merged.values()]
+    const patches = new Map<string, MemberPatch>()
+    for (const { index, name, type, encode, options } of fields) {
+      const json = encode(after[index] ?? null)
+      patches.set(name, stored => {
+        if (before !== undefined)
+          return patchValue(stored, encode(before[index] ?? null), json, type, options)
+        if (stored === undefined) return json === 'null' ? undefined : json
+        return /[.eE]/.test(stored) && Number(stored) === Number(json) ? stored : json
+      })
+    }
+    return patchObject(text, patches, this.declared)
   }
 
   /** Consumers that expect a schema could not read JSON. */
@@ -171,6 +203,36 @@ export class ChangeEncoder {
     const message = `the value of ${JSON.stringify(key)} in ${this.relation.name} is not a JSON object`
     return sqlError('dataException', message, 'write _value as a whole, or delete the row')
   }
+}
+
+/** How the statement computes a column says which of its old items the new ones are. */
+function patchOptionsOf(
+  { name }: Column,
+  updates: readonly SetList[],
+  alias: string,
+): PatchOptions {
+  const column = name.toLowerCase()
+  const nodes = [...nodesOf(updates.map(update => update.get(column)))]
+  const isDerived = nodes
+    .map(namesOf)
+    .some(([first, second]) => first === column || (first === alias && second === column))
+  const calls = nodes.map(
+    ({ function_name, type }: Node) => (function_name as string | undefined) ?? type ?? '',
+  )
+  const isTransform = (call: string): boolean =>
+    /^((list|array)_(transform|apply)|apply)$/.test(call)
+  const mayReorder = (call: string): boolean =>
+    /^(list_|array_|filter$|flatten$|subquery$)/i.test(call) && !isTransform(call)
+  const isMapped = isDerived && calls.some(isTransform) && !calls.some(mayReorder)
+  const onAmbiguous = (): void => {
+    const subject = `items of ${quoteName(name)} have members that its type does not declare`
+    if (!isDerived) return warnOnce(subject, `the replaced ${subject}, and those were not kept`)
+    throw unsupported(
+      `cannot tell which items were changed, and some ${subject}`,
+      'change items with list_transform() alone, add or remove them in another statement, or declare all members',
+    )
+  }
+  return { isDerived, isMapped, onAmbiguous }
 }
 
 function unsupported(message: string, hint = 'write the columns instead'): Error {

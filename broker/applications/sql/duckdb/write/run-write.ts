@@ -2,23 +2,49 @@
 // the target too, are already views of the log, so its subqueries see neither the copy nor its own writes.
 
 import type { DuckDBDataChunk, DuckDBResult } from '@duckdb/node-api'
-import type { SqlColumn } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
 import { quoteName } from '../../session/lexer.ts'
 import type { Job, ScanFilter } from '../../session/messages.ts'
 import { connection, query, sideConnection } from '../duckdb.ts'
 import { withBound } from '../parameters.ts'
 import type { Plan } from '../plan.ts'
+import { readAll } from '../read-all.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { columnsOf } from '../results.ts'
-import { CastGuard } from './lossy-casts.ts'
-import type { Source, Write } from './parse-write.ts'
-import { WorkTable, workSchema } from './work-table.ts'
+import { nameMergeColumns } from '../syntax/merge-columns.ts'
+import {
+  columnRef,
+  type Node,
+  nodesOf,
+  parse,
+  render,
+  replace,
+  selectOf,
+  template,
+} from '../syntax/tree.ts'
+import { Assignments } from './assignments.ts'
+import { warnOfLostParts } from './copies.ts'
+import {
+  actionsOf,
+  isRowWise,
+  namesOf,
+  type SetList,
+  setListOf,
+  setSchema,
+  updatesOf,
+  type Write,
+} from './parse-write.ts'
+import { WorkTable, type WriteContext, workSchema } from './work-table.ts'
 
 const partRowsMax = 32_768
 const partBytesMax = 8 << 20
 const sourceTable = 'logloom source'
+
+interface Outcome {
+  readonly rowCount: number
+  readonly table: WorkTable
+}
 
 /** @returns the row count */
 export async function runWrite(
@@ -34,45 +60,97 @@ export async function runWrite(
       `${target.name} is a topic, so it takes only a plain INSERT`,
       'CREATE TABLE with a primary key makes a table, whose rows can change',
     )
-  const casts = new CastGuard(job, target)
-  // A bulk import checks the whole file before it commits any of it.
-  if (!isInsert || (job.isBulk && casts.readsFile))
-    for (const source of write.sources) write = withUpdate(write, source, await casts.check(source))
-  const [source] = write.sources
-  if (isInsert && source !== undefined) return insertQuery(job, write, source, target, casts)
-  const text = textOf(write, target, casts)
-  const canSplit = !isInsert && write.isRowWise
-  const table = new WorkTable(job, write, target, canSplit ? sideConnection : connection)
-  const parts = isInsert ? [[]] : partsOf(target, plan.scans.get(target.name) ?? {}, canSplit)
-  let rowCount = 0
-  for (const rows of parts)
-    rowCount += await table.withSchemas(() => table.run(text, rows, write.valuesCount))
+  const readsFile = job.readsFile ?? /\b(read_(csv|json|ndjson)|parquet)/i.test(job.text)
+  const assignments = new Assignments(target, job.values, readsFile)
+  const source = structuredClone(write.query ?? write.tree['source'])
+  const run = write.query === undefined ? runOnRows : insertQuery
+  const { rowCount, table } = await assignments.during(() =>
+    run({ job: { ...job, readsFile }, write, target, assignments }, plan),
+  )
+  const topics = job.relations.filter(({ name, isTable }) => !isTable && plan.scans.has(name))
+  if (source !== undefined)
+    warnOfLostParts([source, write.tree['cte_map']], topics, target, table.emptyRows)
   return rowCount
 }
 
-/** Only the columns of a `BY NAME` source show what it updates. */
-function withUpdate(write: Write, source: Source, columns: readonly SqlColumn[]): Write {
-  if (!source.isUpdate || source.columns !== 'byName') return write
-  const update = new Map(columns.map(({ name }) => [name.toLowerCase(), name]))
-  return { ...write, updates: [...write.updates, update] }
+async function runOnRows(context: WriteContext, plan: Plan): Promise<Outcome> {
+  const { job, write, target, assignments } = context
+  const { tree, rows = [] } = write
+  await nameMergeColumns(tree, actionsOf(write), namesIn(target), async select => {
+    const text = await render(withCtes(select, tree))
+    return (await readAll(`from (${text}) limit 0`, job.values)).columns.map(({ name }) => name)
+  })
+  const columns = insertedColumns(context)
+  const inserts = actionsOf(write)
+    .filter(({ action_type }) => action_type === 'MERGE_INSERT')
+    .map(({ insert_columns, expressions }) => setListOf(insert_columns, expressions))
+  const canSplit = isRowWise(write)
+  const table = new WorkTable(
+    context,
+    setListsOf(write, columns),
+    canSplit ? sideConnection : connection,
+  )
+  await assignments.apply([...inserts, ...rows.map(row => setListOf(columns, row))])
+  const text = await textOf(context)
+  const parts =
+    write.command === 'INSERT' ? [[]] : partsOf(target, plan.scans.get(target.name) ?? {}, canSplit)
+  let rowCount = 0
+  for (const part of parts)
+    rowCount += await table.withSchemas(() => table.run(text, part, rows.length))
+  return { rowCount, table }
 }
 
-function textOf(
-  write: Write,
-  { columns }: TypedRelation,
-  casts: CastGuard,
-  source?: string,
-): string {
-  return write.textFor({
-    schema: workSchema,
-    source,
-    assigned: (expression, column) => casts.guard(expression, column),
-    // The copy has one more column. A column of the same name takes precedence.
-    row: alias =>
-      columns.some(({ name }) => name.toLowerCase() === alias)
-        ? undefined
-        : `struct_pack(${columns.map(({ name }) => `${quoteName(alias)}.${quoteName(name)}`).join()})`,
-  })
+const namesIn = ({ columns }: TypedRelation): string[] => columns.map(({ name }) => name)
+
+/** @param sourceNames those of the columns of its query */
+function insertedColumns({ write, target }: WriteContext, sourceNames: string[] = []): string[] {
+  const { column_order, columns = [] } = write.tree
+  if (column_order === 'INSERT_BY_NAME') return sourceNames
+  const listed = columns as string[]
+  return listed.length > 0 ? listed : write.tree['default_values'] ? [] : namesIn(target)
+}
+
+/** `OR REPLACE` is short for setting each column that it inserts. */
+function setListsOf(write: Write, inserted: readonly string[]): SetList[] {
+  if (!write.isReplace) return updatesOf(write)
+  return [
+    setListOf(
+      inserted,
+      inserted.map(name => columnRef('excluded', name)),
+    ),
+  ]
+}
+
+function withCtes(select: Node, statement: Node): Node {
+  const { cte_map } = statement
+  const subquery = { type: 'SUBQUERY', subquery: { node: select } }
+  return { ...selectOf([{ class: 'STAR', type: 'STAR' }], subquery), cte_map }
+}
+
+/** The statement for the work table. */
+async function textOf({ write, target, assignments }: WriteContext): Promise<string> {
+  const { tree, alias } = write
+  const updates = updatesOf(write)
+  // The work table has one more column. A column of the same name takes precedence over the row.
+  if (write.command !== 'INSERT' && namesIn(target).every(name => name.toLowerCase() !== alias))
+    for (const root of [
+      ...updates.flatMap(list => [...list.values()]),
+      tree['returning_list'],
+    ].flat())
+      await expandRows(root as Node, alias, namesIn(target))
+  await assignments.apply(updates)
+  setSchema(write, workSchema)
+  return render(tree)
+}
+
+/** An expression with a subquery is left alone, since the name may mean a table there. */
+async function expandRows(expression: Node, alias: string, columns: string[]): Promise<void> {
+  const nodes = [...nodesOf(expression)]
+  const rows = nodes.filter(node => namesOf(node).join('\0') === alias)
+  if (rows.length === 0 || nodes.some(node => node.class === 'SUBQUERY')) return
+  const members = columns.map(name => `${quoteName(alias)}.${quoteName(name)}`)
+  const pack = await template(`struct_pack(${members.join()})`)
+  for (const row of rows) replace(row, () => pack())
 }
 
 /** At least one part. */
@@ -97,32 +175,45 @@ function* partsOf(
 }
 
 /** A streamed result occupies its connection, so the side connection inserts its parts. */
-function insertQuery(
-  job: Job,
-  write: Write,
-  from: Source,
-  target: TypedRelation,
-  casts: CastGuard,
-): Promise<number> {
+async function insertQuery(context: WriteContext): Promise<Outcome> {
+  const { job, write, assignments } = context
+  const { tree } = write
   const source = `${workSchema}."${sourceTable}"`
-  return withBound(from.query, job.values, async prepared => {
+  const text = await render(withCtes(write.query as Node, tree))
+  const converted = (result: Pick<DuckDBResult, 'columnNames' | 'columnType'>): string[] => {
+    const names = result.columnNames()
+    const columns = insertedColumns(context, names)
+    return names.map((name, i) => assignments.ofColumn(name, result.columnType(i), columns[i]))
+  }
+  // A bulk import checks the whole file before it commits any of it.
+  if (job.isBulk && job.readsFile === true) {
+    const checks = await withBound(`from (${text}) limit 0`, job.values, async prepared => {
+      const result = await prepared.run()
+      try {
+        return converted(result).filter(each => !each.startsWith('"'))
+      } finally {
+        result.closeSync()
+      }
+    })
+    if (checks.length > 0)
+      await readAll(
+        `select ${checks.map(each => `count(${each})`).join()} from (${text})`,
+        job.values,
+      )
+  }
+  return withBound(text, job.values, async prepared => {
     const result = await prepared.stream()
     const columns = columnsOf(result)
     const list = columns.map(({ name, type }) => `${quoteName(name)} ${type}`)
-    const guarded = casts
-      .guardAll(from, columns)
-      .map((each, i) => `${each} as ${quoteName(columns[i]?.name ?? '')}`)
-    const insert = textOf(
-      write,
-      target,
-      casts,
-      `select ${guarded.join()} from ${source} where true`,
+    const updates = setListsOf(write, insertedColumns(context, result.columnNames()))
+    const table = new WorkTable(context, updates, sideConnection)
+    const selected = converted(result).map(
+      (each, i) => `${each} as ${quoteName(result.columnName(i))}`,
     )
-    const table = new WorkTable(job, withUpdate(write, from, columns), target, sideConnection)
     let chunk: DuckDBDataChunk | undefined
     // Small parts come first, since the size of the rows is unknown.
     let rowsMax = 1
-    const insertPart = async (): Promise<number> => {
+    const insertPart = async (insert: string): Promise<number> => {
       await query(`create table ${source} (${list.join()})`, undefined, sideConnection)
       const appender = await sideConnection.createAppender(sourceTable, workSchema)
       let rows = 0
@@ -142,11 +233,14 @@ function insertQuery(
       return count
     }
     try {
+      const node = await parse(`select ${selected.join()} from ${source} where true`)
+      Object.assign(tree, { cte_map: {}, select_statement: { node } })
+      const insert = await textOf(context)
       chunk = await nextChunk(result)
       let rowCount = 0
       for (;;) {
-        rowCount += await table.withSchemas(insertPart)
-        if (chunk === undefined) return rowCount
+        rowCount += await table.withSchemas(() => insertPart(insert))
+        if (chunk === undefined) return { rowCount, table }
       }
     } finally {
       result.closeSync()

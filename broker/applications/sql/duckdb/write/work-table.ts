@@ -6,8 +6,9 @@ import { isUtf8 } from 'node:buffer'
 import type { DuckDBConnection } from '@duckdb/node-api'
 import type { SqlCell } from '../../../../../wire/sql.ts'
 import { duplicateKey, sqlError } from '../../session/errors.ts'
-import { quoteName } from '../../session/lexer.ts'
+import { quoteName, quoteString } from '../../session/lexer.ts'
 import type { Change, Job, ResultEvent } from '../../session/messages.ts'
+import { spellingsOf } from '../../session/read/key-spellings.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { ResultReturnType } from '../duckdb-api.ts'
 import { withBound } from '../parameters.ts'
@@ -16,9 +17,12 @@ import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { cellsOf, streamResult } from '../results.ts'
 import { selectRecords } from '../scan.ts'
+import { nodesOf } from '../syntax/tree.ts'
+import type { Assignments } from './assignments.ts'
 import { ChangeEncoder } from './changes.ts'
 import { type KeyChange, linkKeyChanges } from './key-changes.ts'
-import type { Write } from './parse-write.ts'
+import { otherSpellings } from './keys.ts'
+import { namesOf, type SetList, type Write } from './parse-write.ts'
 
 export const workSchema = 'logloom_work'
 /** Has the copy from before the statement, and the table with all constraints. */
@@ -28,38 +32,62 @@ const before = `${sideSchema}."logloom before"`
 const storedKey = 'logloom key'
 const callLengthMax = 1 << 19
 
+export interface WriteContext {
+  readonly job: Job
+  readonly write: Write
+  readonly target: TypedRelation
+  readonly assignments: Assignments
+}
+
 export class WorkTable {
   /** Roughly the bytes of all changes so far. */
   lengthWritten = 0
   private readonly job: Job
   private readonly write: Write
   private readonly relation: TypedRelation
+  private readonly assignments: Assignments
   private readonly connection: DuckDBConnection
   private readonly encoder: ChangeEncoder
   private readonly table: string
   /** The column that has the key, if any. */
   private readonly key: string | undefined
+  /** Whether the copy has {@link storedKey}. An `INSERT` may assign its columns by position. */
+  private readonly hasStoredKey: boolean
+  /** The names in the `RETURNING` clause. */
+  private readonly returned: readonly string[]
   /** Whether it may change keys without {@link storedKey}, so that any two changes may belong together. */
   private readonly isAtomic: boolean
   private hasSentColumns = false
   private changes: Change[] = []
   private length = 0
 
-  constructor(job: Job, write: Write, relation: TypedRelation, connection: DuckDBConnection) {
+  /** Call it before the expressions in `updates` are changed. */
+  constructor(
+    { job, write, target: relation, assignments }: WriteContext,
+    updates: readonly SetList[],
+    connection: DuckDBConnection,
+  ) {
+    this.assignments = assignments
+    this.hasStoredKey = write.command !== 'INSERT'
+    this.returned = [...nodesOf(write.tree['returning_list'])].flatMap(namesOf)
     this.job = job
     this.write = write
     this.relation = relation
     this.connection = connection
-    this.encoder = new ChangeEncoder(relation, write)
+    this.encoder = new ChangeEncoder(relation, updates, write.alias)
     this.table = `${workSchema}.${quoteName(relation.name)}`
     const key = relation.key ?? relation.columns.find(({ name }) => name === '_key')
     this.key = key && quoteName(key.name)
     const name = key?.name.toLowerCase() ?? ''
     // `SET id = excluded.id` only repeats the key of the source's row.
-    const isComputed = (text?: string): boolean =>
-      text !== undefined && text.replace(/^[\w"]+\.|["\s]/g, '').toLowerCase() !== name
-    this.isAtomic =
-      !write.namesColumns && write.updates.some(update => isComputed(update.get(name)))
+    const isComputed = (update: SetList): boolean =>
+      update.has(name) && namesOf(update.get(name)).at(-1) !== name
+    this.isAtomic = !this.hasStoredKey && updates.some(isComputed)
+  }
+
+  /** The number of new rows whose fields are all null. */
+  get emptyRows(): number {
+    return this.encoder.emptyRows
   }
 
   /**
@@ -70,7 +98,9 @@ export class WorkTable {
     const isSide = this.connection === sideConnection
     if (isSide) await this.query('begin')
     try {
-      await this.query(`create schema ${workSchema}; create schema ${sideSchema}`)
+      await this.query(
+        `${this.assignments.definitions} create schema ${workSchema}; create schema ${sideSchema}`,
+      )
       return await work()
     } finally {
       if (isSide) await this.query('rollback')
@@ -97,13 +127,11 @@ export class WorkTable {
           `an upsert into ${relation.name} has several rows with the same key`,
           'combine them first, with GROUP BY or DISTINCT ON',
         )
-      // In bulk mode the commit finds duplicates, without a lookup for each key.
-      const [met, ...others] =
-        relation.isTable && (write.isUpsert || !job.isBulk) ? await this.findAdded(stored) : []
+      const [met, ...others] = relation.isTable ? await this.findAdded(stored) : []
       if (met !== undefined && !write.isUpsert) throw duplicateKey(relation.name, this.keyOf(met))
       if (met !== undefined) return await this.run(text, [...rows, met, ...others])
       const names = hasRows ? result.columnNames() : []
-      this.encoder.setReturned([...write.returned, ...names])
+      this.encoder.setReturned([...this.returned, ...names])
       await this.sendChanges(stored)
       if (!hasRows) return result.rowsChanged
       return await streamResult(result, event => this.emit(event, names))
@@ -119,12 +147,12 @@ export class WorkTable {
     if (definition !== undefined)
       await this.query(`create or replace table ${checked} (${definition}\n)`)
     const described = definition === undefined ? [] : await this.query(`describe ${checked}`)
-    const list = columns.map(({ name, type }, i) => {
+    const list = columns.map((column, i) => {
       const fallback = described[i]?.[4] as string | null | undefined
-      return `${quoteName(name)} ${type}${fallback ? ` default (${fallback})` : ''}`
+      const clause = fallback ? ` default (${this.assignments.ofDefault(fallback, column)})` : ''
+      return `${quoteName(column.name)} ${column.type}${clause}`
     })
-    const { namesColumns } = this.write
-    if (namesColumns) list.push(`"${storedKey}" varchar`)
+    if (this.hasStoredKey) list.push(`"${storedKey}" varchar`)
     if (isTable && this.write.command !== 'DELETE') list.push(`primary key (${key})`)
     await this.query(`create or replace table ${table} (${list.join()})`)
     if (!isTable) return
@@ -134,32 +162,58 @@ export class WorkTable {
     const chunks = [[...rows]]
     const source = selectRecords(relation, {}, keyed, chunks.values())
     const names = columns.map(({ name }) => quoteName(name)).join()
-    await this.query(`
-      create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source});
-      insert into ${table} select ${namesColumns ? '*' : names} from ${before}`)
+    await this.query(
+      `create or replace table ${before} as select ${names}, _key as "${storedKey}" from (${source})`,
+    )
+    if (this.write.command !== 'DELETE') this.rejectDuplicates(rows)
+    await this.query(
+      `insert into ${table} select ${this.hasStoredKey ? '*' : names} from ${before}`,
+    )
     // The scan keeps its iterator until the job ends.
     chunks.length = 0
+  }
+
+  private rejectDuplicates(rows: readonly ScannedRecord[]): void {
+    const spellings = spellingsOf(this.relation.key?.type ?? '')
+    const byIdentity = new Map<string, string>()
+    for (const key of spellings ? rows.map(row => this.keyOf(row)) : []) {
+      const identity = spellings?.identityOf(key) as string
+      const other = byIdentity.get(identity)
+      byIdentity.set(identity, key)
+      if (other !== undefined)
+        throw sqlError(
+          'uniqueViolation',
+          `${this.relation.name} has two rows for one key: ${quoteString(other)} and ${quoteString(key)}`,
+          `delete one of them, with WHERE _key = ${quoteString(key)}`,
+        )
+    }
   }
 
   /** The rows that exist under keys which the statement has added to the copy. */
   private async findAdded(stored: ReadonlyMap<string, ScannedRecord>): Promise<ScannedRecord[]> {
     const { key, relation, table } = this
+    // In bulk mode the commit finds duplicates, without a lookup for each key.
+    const isChecked = this.job.isBulk && !this.write.isUpsert
+    if (isChecked && spellingsOf(relation.key?.type ?? '') === undefined) return []
     const added = await this.query(
       `select ${key}::varchar from ${table} anti join ${before} using (${key})`,
     )
-    const keys = added.map(([text]) => text as string).filter(text => !stored.has(text))
+    const canonical = added.map(([text]) => text as string).filter(text => !stored.has(text))
+    const keys = [...(isChecked ? [] : canonical), ...otherSpellings(relation, canonical, true)]
     return keys.length === 0 ? [] : [...recordsOf(relation, { keys, isForInsert: true })].flat()
   }
 
   private async sendChanges(stored: ReadonlyMap<string, ScannedRecord>): Promise<void> {
     const { encoder, key, relation, table } = this
     const names = relation.columns.map(({ name }) => quoteName(name))
-    const identity = this.write.namesColumns ? `"${storedKey}"` : key
+    const identity = this.hasStoredKey ? `"${storedKey}"` : key
     // As text, because 0.0 equals -0.0, and a month equals 30 days.
     const differences = names.map(name => `n.${name}::varchar is distinct from o.${name}::varchar`)
-    const changed = relation.isTable
-      ? `${table} n left join ${before} o on n.${identity} = o.${identity} where ${differences.join(' or ')}`
-      : `${table} n`
+    const changedWith = (join: string): string =>
+      relation.isTable
+        ? `${table} n left join ${before} o on n.${identity} = o.${identity} ${join} where ${differences.join(' or ')}`
+        : `${table} n`
+    const changed = changedWith('')
     const fields = relation.columns.flatMap(({ field }, i) => (field ? `n.${names[i]}` : []))
     if (relation.definition !== undefined)
       await this.query(
@@ -167,8 +221,10 @@ export class WorkTable {
       )
     const after = names.map(name => `n.${name}`).join()
     const newKey = key === undefined ? 'null::varchar' : `n.${key}::varchar`
+    // A row that takes the key of another also takes its spelling.
     const select = relation.isTable
-      ? `select if(n.${key} = o.${key}, o."${storedKey}", ${newKey}), ${after}, o.* from ${changed} order by n.rowid`
+      ? `select coalesce(r."${storedKey}", ${newKey}), ${after}, o.*
+         from ${changedWith(`left join ${before} r on n.${key} = r.${key}`)} order by n.rowid`
       : `select ${newKey}, ${after} from ${changed}`
     const keyChanges = new Map<string | undefined, KeyChange>()
     for await (const rows of this.rowsOf(select))
@@ -180,9 +236,11 @@ export class WorkTable {
         if (old === replaced) this.add(change)
         else keyChanges.set(text ?? '', { change, from })
       }
+    // Other clients may have stored two spellings of a key, of which a DELETE can remove one.
+    const vacated = this.write.command === 'DELETE' ? identity : key
     if (stored.size > 0)
       for await (const rows of this.rowsOf(
-        `select "${storedKey}" from ${before} anti join ${table} using (${key}) order by 1`,
+        `select "${storedKey}" from ${before} anti join ${table} using (${vacated}) order by 1`,
       ))
         for (const [text] of rows as Iterable<[string]>)
           keyChanges.set(text, {

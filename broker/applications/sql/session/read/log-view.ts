@@ -1,9 +1,18 @@
 // Topics and tables as they were at one position of the log (docs/sql.md, "Consistency").
 
+import { mapSliced } from '../../../../../wire/async/time-slice.ts'
 import { LogloomError } from '../../../../../wire/errors.ts'
-import type { DecodeRequest, ParentCalls, Relation, ScanChunk, ScanFilter } from '../messages.ts'
+import type {
+  DecodeRequest,
+  ParentCalls,
+  Relation,
+  ScanChunk,
+  ScanFilter,
+  SpellingRequest,
+} from '../messages.ts'
 import { decode } from './decode.ts'
 import { interleave } from './interleave.ts'
+import { type KeyRange, mergeRanges, type Spellings, spellingsOf } from './key-spellings.ts'
 import { PartitionReader, type Source } from './partition-reader.ts'
 import { findRelations, whyMissing } from './relations.ts'
 import type { Requester } from './requester.ts'
@@ -32,6 +41,8 @@ const fetchBytesMax = 1 << 20
 /** Fetches are sized for records of this size. */
 const recordBytesEstimate = 256
 const sampleFetchesInFlightMax = 8
+/** A request for a range of keys costs about as much as reading this many rows. */
+const rangeCostRows = 16
 
 export class LogView {
   readonly position: number
@@ -40,6 +51,8 @@ export class LogView {
   private readonly openedAt = Date.now()
   /** Each partition's start or end at the position. */
   private readonly offsets = new Map<string, readonly number[]>()
+  /** The searches of a whole table that have found all its keys spelled as SQL does. */
+  private readonly canonical = new Set<string>()
   /** Why a sample of the current statement is empty. */
   private sampleError: LogloomError | undefined
 
@@ -101,6 +114,33 @@ export class LogView {
     return relation.isTable
       ? this.scanTable(relation, filter, context)
       : this.scanTopic(relation, filter, context)
+  }
+
+  /** See `ParentCalls.findSpellings`. */
+  async findSpellings(
+    table: Relation,
+    { type, keys, isForInsert }: SpellingRequest,
+    signal?: AbortSignal,
+  ): Promise<string[]> {
+    const search = `${table.topicId} ${isForInsert}`
+    if (this.canonical.has(search)) return []
+    const spellings = spellingsOf(type) as Spellings
+    const byIdentity = new Map<string, string>()
+    const needed: KeyRange[] = []
+    await mapSliced(keys, key => byIdentity.set(spellings.identityOf(key), key))
+    const fits = (count: number): boolean => count * rangeCostRows < table.recordsEstimate
+    if (fits(keys.length))
+      await mapSliced(keys, key => needed.push(...spellings.rangesOf(key, keys.length)))
+    const ranges = needed.length > 0 && fits(needed.length) ? mergeRanges(needed) : [{}]
+    const found = new Set<string>()
+    let isCanonical = ranges[0]?.from === undefined
+    await (await this.readerOf(table, signal)).visitKeys(ranges, !isForInsert, key => {
+      if (spellings.isCanonical(key)) return
+      isCanonical = false
+      if ((byIdentity.get(spellings.identityOf(key)) ?? key) !== key) found.add(key)
+    })
+    if (isCanonical) this.canonical.add(search)
+    return [...found]
   }
 
   /** See `ParentCalls.decode`. */
@@ -176,20 +216,24 @@ export class LogView {
     { first, keys, last }: ScanFilter,
     { isSample, progress, signal }: ScanContext,
   ): Chunks {
-    const [[start = 0], end] = await Promise.all([
-      this.offsetsAt(table, 'beginning', signal),
-      this.endOf(table, signal),
-    ])
-    const time = this.isPinned ? 0 : this.openedAt
-    const { recordsEstimate, topicId } = table
-    const reader = new TableReader({ ...this.sourceOf(table, signal), topicId, start, end, time })
-    progress.recordsTotal += keys?.length ?? recordsEstimate
+    const reader = await this.readerOf(table, signal)
+    progress.recordsTotal += keys?.length ?? table.recordsEstimate
     let pages = keys === undefined ? reader.all() : reader.byKey(keys)
     if (isSample === true) pages = reader.sample(last ?? first ?? Infinity, last !== undefined)
     for await (const rows of interleave([pages], 1)) {
       progress.recordsRead += rows.length
       if (rows.length > 0) yield { rows }
     }
+  }
+
+  private async readerOf(table: Relation, signal: AbortSignal | undefined): Promise<TableReader> {
+    const [[start = 0], end] = await Promise.all([
+      this.offsetsAt(table, 'beginning', signal),
+      this.endOf(table, signal),
+    ])
+    const time = this.isPinned ? 0 : this.openedAt
+    const { topicId } = table
+    return new TableReader({ ...this.sourceOf(table, signal), topicId, start, end, time })
   }
 
   private sourceOf({ name }: Relation, signal: AbortSignal | undefined): Source {

@@ -6,6 +6,7 @@
 // A row whose revision is below `end` has not changed. A key that was written between `end` and its lookup gets its
 // value from the history instead, which is read backward until all such keys are found.
 
+import { forEachConcurrent } from '../../../../../wire/async/map-concurrent.ts'
 import type { BatchRecord } from '../../../../../wire/batches/batch.ts'
 import { utf8 } from '../../../../../wire/batches/batch-body.ts'
 import { crc32 } from '../../../../../wire/bytes/crc32.ts'
@@ -22,6 +23,7 @@ import {
 } from '../../../../../wire/tables.ts'
 import { walkStored } from '../../../../batches/stored-batch.ts'
 import type { ScannedRow } from '../messages.ts'
+import type { KeyRange } from './key-spellings.ts'
 import { type Page, PartitionReader, type Source } from './partition-reader.ts'
 
 export interface TableSource extends Source {
@@ -98,6 +100,28 @@ export class TableReader {
     const { end } = this.source
     if (until > end && (await this.history.isCompacted(end))) throw this.compacted()
     yield* this.changed(until, key => uncertain.has(keyText(key)))
+  }
+
+  /** Visits the keys in these ranges, and with `hasChanges` all that were written since the position. */
+  async visitKeys(
+    ranges: readonly KeyRange[],
+    hasChanges: boolean,
+    visit: (key: string) => void,
+  ): Promise<void> {
+    let until = 0
+    await forEachConcurrent(ranges, lookupsInFlightMax, async range => {
+      for (let fields: Frame | undefined = { ...range }; fields !== undefined; ) {
+        const { end, more, rows } = await this.lookup(fields)
+        for (const { key } of rows) visit(keyText(key))
+        until = Math.max(until, end)
+        fields = more && { ...range, from: keyAfter((rows.at(-1) as Row).key) }
+      }
+    })
+    if (!hasChanges || until <= this.source.end) return
+    await this.changedKeys(until, key => {
+      visit(keyText(key))
+      return false
+    })
   }
 
   /** The first or last of the current rows. */

@@ -209,7 +209,7 @@ export class Transaction {
   }
 
   /** Whether it did not exist at the position, so that it has only this transaction's rows. */
-  private isNew(name: string): boolean {
+  isNew(name: string): boolean {
     return this.redefined.has(name) || this.ddl.creations.has(name)
   }
 
