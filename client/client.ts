@@ -90,6 +90,7 @@ export class Client {
     this.#tables = {
       connection,
       committer: new Committer(connection, deliveryTimeoutMs),
+      waiters: new UpdateQueue(connection.clock, Infinity),
       leases: new Leases(connection),
       updates: new UpdateQueue(connection.clock, deliveryTimeoutMs),
     }

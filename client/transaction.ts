@@ -97,9 +97,9 @@ export class Transaction {
   }
 
   /**
-   * Adds a put to the transaction. `ifRevision` refers to the row before this transaction's writes. If it does not
-   * match, the transaction fails with CONFLICT and is not retried.
-   * @throws INVALID_REQUEST, LIMIT_EXCEEDED
+   * Adds a put to the transaction. If `ifRevision` does not match, the transaction fails with CONFLICT and is not
+   * retried. It sees the transaction's own writes: no revision matches after a put, and only null after a delete.
+   * @throws CONFLICT, INVALID_REQUEST, LIMIT_EXCEEDED
    */
   put<V, K, Input = V>(
     table: Table<V, K, Input>,
@@ -136,13 +136,14 @@ export class Transaction {
     options: { readonly partition?: number } = {},
   ): void {
     this.#attempt.assertOpen()
-    topicName(topic)
+    const name = topicName(topic)
     checkRecord(record, true)
     checkOptions(sendOptions, options)
     // A record that was read from a topic is partitioned by its key, not by its original partition.
     const isRead = 'offset' in record
     const entry = { ...record, ...(isRead && { partition: undefined }), topic, ...options }
     this.#entries.push(entry as BatchEntry<unknown>)
+    if (record.key) this.#attempt.send(name, record.key)
   }
 
   /**
@@ -239,10 +240,7 @@ export class Transaction {
   }
 
   #write<V, K>(context: TableContext<V, K>, write: Write, options: DeleteOptions): void {
-    const view = this.#attempt.view(context.name)
-    const requirement = requirementOf(context, write.key, options)
-    if (requirement) view.require(requirement)
-    view.write(write)
+    this.#attempt.write(context, write, requirementOf(context, write.key, options))
   }
 
   #contextOf<V, K>(table: Table<V, K, never>): TableContext<V, K> {

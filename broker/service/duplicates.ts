@@ -38,9 +38,11 @@ export function resultOf<Result extends Frame>(
 /**
  * The base offsets of a publish's batches. With `partitionedByBroker`, a retry may have chosen different partitions
  * than the original, and the result names those that were actually written.
- * @throws INVALID_REQUEST if the cached response belongs to a different request
+ * @throws INVALID_REQUEST if the cached response belongs to a different request; OUTCOME_UNKNOWN if that cannot
+ * be told, because a topic that it names was deleted
  */
 export function offsetsOf(
+  { broker }: GatewayContext,
   decision: Accepted,
   batches: readonly Pick<PartitionOffset, 'topicId' | 'partition'>[],
   partitionedByBroker: boolean,
@@ -58,8 +60,16 @@ export function offsetsOf(
         (!partitionedByBroker && partition !== requested.partition)
       )
     })
-  if (isMismatch) throw sequenceReused()
-  return offsets
+  if (!isMismatch) return offsets
+  if (offsets.every(({ topicId }) => broker.topicById(topicId) !== undefined))
+    throw sequenceReused()
+  throw new LogloomError(
+    'OUTCOME_UNKNOWN',
+    'a request with this sequence has taken effect, probably an earlier attempt of this one, ' +
+      'but a topic that it wrote was deleted since',
+    { decided: true },
+    { hint: 'check its other writes before you repeat it' },
+  )
 }
 
 /** Whether a retry was prepared for a topic that had been deleted, and the original went to a newer one. */

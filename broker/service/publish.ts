@@ -182,7 +182,7 @@ async function publishInSlot(
       prepared = await prepareRecords(context, request, caller, decision.lsn)
   }
   const written = prepared.batches.concat(added)
-  const offsets = offsetsOf(decision, written, isRecords, action !== undefined)
+  const offsets = offsetsOf(context, decision, written, isRecords, action !== undefined)
   // A duplicate has written nothing new.
   if (decision.duplicate !== true)
     for (const { topicId, header, batch } of written) {

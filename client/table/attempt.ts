@@ -8,9 +8,10 @@ import { fullJitterMs } from '../../wire/async/backoff.ts'
 import { type Frame, LogloomError } from '../../wire/index.ts'
 import { sleep } from '../base/clock.ts'
 import { invalidRequest } from '../base/failures.ts'
-import type { CommitRequest } from './commit-request.ts'
-import type { TableClient, TableContext } from './context.ts'
+import type { CommitRequest, Write } from './commit-request.ts'
+import type { Requirement, TableClient, TableContext } from './context.ts'
 import { lookup, type Page } from './lookup.ts'
+import { toBytes } from './row.ts'
 import { TableView, type TransactionRow } from './table-view.ts'
 
 const conflictBackoff = { baseMs: 2, maxMs: 250 }
@@ -19,6 +20,8 @@ export class Attempt {
   readonly client: TableClient
   readonly #signal: AbortSignal | undefined
   readonly #views = new Map<string, TableView>()
+  /** The keys of the records for topics that have no view, at least so far. */
+  readonly #sent = new Map<string, (string | Uint8Array)[]>()
   #pendingReads = 0
   #hasEnded = false
 
@@ -36,7 +39,25 @@ export class Attempt {
     this.assertOpen()
     const view = this.#views.get(table) ?? new TableView(table, fields => this.#lookup(fields))
     this.#views.set(table, view)
+    for (const key of this.#sent.get(table) ?? []) view.send(toBytes('key', key))
+    this.#sent.delete(table)
     return view
+  }
+
+  /** Notes a record of the transaction, whose topic may be a table. */
+  send(topic: string, key: string | Uint8Array): void {
+    const keys = this.#sent.get(topic) ?? []
+    keys.push(key)
+    this.#sent.set(topic, keys)
+    if (this.#views.has(topic)) this.view(topic)
+  }
+
+  /** @throws CONFLICT; INVALID_REQUEST if the value has a rounded number of the row that was read */
+  write<V, K>({ name, codec }: TableContext<V, K>, write: Write, condition?: Requirement): void {
+    const view = this.view(name)
+    const stored = view.seen(write.key)
+    if (stored && write.value) codec.checkNumbers(stored, write.value)
+    view.write(write, condition)
   }
 
   /** Reads a row through a handle, which notes the table that the revision belongs to. */

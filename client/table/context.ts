@@ -11,6 +11,8 @@ export interface TableClient {
   readonly connection: Connection
   readonly committer: Committer
   readonly updates: UpdateQueue
+  /** The calls that wait for a lock. */
+  readonly waiters: UpdateQueue
   readonly leases: Leases
 }
 

@@ -1,9 +1,13 @@
 // Locks and leader election. A lock is a row with a lease: put if absent, or else watch until it is gone and try again.
 // The row's revision is the fencing token. Locks are neither fair nor reentrant.
+//
+// Only one of a client's waiters for a key watches it, and the broker wakes one such watch per release. Mutual
+// exclusion depends on neither: the conditional put alone decides.
 
 import { abortable, linkSignals, onFirstAbort } from '../../wire/async/abortable.ts'
 import { classifyFailure } from '../../wire/failure-kind.ts'
 import { LogloomError } from '../../wire/index.ts'
+import { compareKeys } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { asLogloomError, closedError, invalidRequest, isMissingTopic } from '../base/failures.ts'
 import { numberOption } from '../base/validate-number.ts'
@@ -11,8 +15,9 @@ import { typeName } from '../base/values.ts'
 import { uintAt } from '../connection/validate-response.ts'
 import { type Requirement, requirements, type TableContext } from './context.ts'
 import { Lease } from './lease.ts'
+import { lookup } from './lookup.ts'
 import { encodeKey, quoteKey, RowCodec } from './row.ts'
-import { watchTable } from './watch.ts'
+import { watchRows } from './watch.ts'
 
 /** A lock while it is held. Pass it to `tx.require` to fence a transaction. */
 export interface Lock {
@@ -58,7 +63,14 @@ interface LockRow extends Requirement {
   readonly revision: number
 }
 
+interface Acquisition {
+  readonly row: LockRow
+  readonly lease: Lease
+}
+
 const defaultValue = new TextEncoder().encode('null')
+/** For each lease, the puts of the locks that are being acquired or held with it. */
+const putsByLease = new WeakMap<Lease, Set<Promise<LockRow>>>()
 
 /** One call of {@link Table.lock} or {@link Table.tryLock}. */
 export class LockRequest<V, K, R> {
@@ -67,6 +79,7 @@ export class LockRequest<V, K, R> {
   readonly #value: Uint8Array
   readonly #work: (lock: Lock) => R | PromiseLike<R>
   readonly #options: LockOptions<unknown>
+  #lastPut: Promise<LockRow> | undefined
 
   /** @throws INVALID_REQUEST, LIMIT_EXCEEDED, CONNECTION_CLOSED */
   constructor(
@@ -104,31 +117,58 @@ export class LockRequest<V, K, R> {
     const { signal, lease } = this.#options
     const stop = linkSignals(signal, lease?.signal, timeout.signal)
     try {
-      for (;;) {
-        const { acquired, result } = await this.tryRun(stop.signal)
-        if (acquired) return result
-        await this.#untilRevision(revision => revision === undefined, stop.signal)
-      }
+      const { waiters, name } = this.#context
+      const acquired =
+        (await this.#acquire(stop.signal)) ??
+        (await waiters.run(name, this.#key, () => this.#wait(stop.signal), stop.signal))
+      return await this.#runWith(acquired, stop.signal)
     } finally {
       cancelTimeout()
       stop.release()
     }
   }
 
-  /** Each attempt gets a new lease, so a client that waits has none to renew. */
   async tryRun(signal: AbortSignal | undefined): Promise<TryLockResult<R>> {
+    const acquired = await this.#acquire(signal)
+    if (acquired === undefined) return { acquired: false }
+    return { acquired: true, result: await this.#runWith(acquired, signal) }
+  }
+
+  async #wait(signal: AbortSignal): Promise<Acquisition> {
+    for (;;) {
+      await this.#untilChange(undefined, signal)
+      const acquired = await this.#acquire(signal)
+      if (acquired !== undefined) return acquired
+    }
+  }
+
+  /** Each attempt gets a new lease, so a client that waits has none to renew. */
+  async #acquire(signal: AbortSignal | undefined): Promise<Acquisition | undefined> {
     const { ttlMs, lease: given } = this.#options
     signal?.throwIfAborted()
     const lease = given ?? (await this.#context.leases.grant(ttlMs, signal))
+    let row: LockRow | undefined
     try {
-      const row = await this.#put(lease, signal)
-      if (row === undefined) return { acquired: false }
-      return { acquired: true, result: await this.#hold(row, lease) }
+      row = await this.#put(lease, signal)
+      return row && { row, lease }
     } finally {
-      // After an abort, the log may be too slow to wait for.
-      const ended = given === undefined ? abandon(lease) : undefined
-      if (signal?.aborted !== true) await ended
+      if (row === undefined) await this.#endAttempt(lease, signal)
     }
+  }
+
+  async #runWith({ row, lease }: Acquisition, signal: AbortSignal | undefined): Promise<R> {
+    try {
+      return await this.#hold(row, lease)
+    } finally {
+      await this.#endAttempt(lease, signal)
+    }
+  }
+
+  async #endAttempt(lease: Lease, signal: AbortSignal | undefined): Promise<void> {
+    if (this.#lastPut !== undefined) putsByLease.get(lease)?.delete(this.#lastPut)
+    const ended = lease === this.#options.lease ? undefined : abandon(lease)
+    // After an abort, the log may be too slow to wait for.
+    if (signal?.aborted !== true) await ended
   }
 
   /** @returns undefined if the lock is taken */
@@ -147,6 +187,8 @@ export class LockRequest<V, K, R> {
         revision: uintAt(response, 'revisions', 0),
         lease: lease.id,
       }))
+    this.#lastPut = put
+    putsByLease.set(lease, (putsByLease.get(lease) ?? new Set()).add(put))
     try {
       return await abortable(put, signal, lease.signal)
     } catch (error) {
@@ -174,10 +216,7 @@ export class LockRequest<V, K, R> {
     requirements.set(lock, row)
     const end = (reason: unknown): void => void (lock.signal.aborted || ended.abort(reason))
     const unsubscribe = onFirstAbort([lease.signal], end)
-    this.#untilRevision(revision => revision !== row.revision, ended.signal).then(
-      () => end(this.#lostError()),
-      end,
-    )
+    this.#untilChange(row.revision, ended.signal).then(() => end(this.#lostError()), end)
     let result: R
     let lost: unknown
     try {
@@ -202,6 +241,8 @@ export class LockRequest<V, K, R> {
     try {
       await abortable(this.#context.committer.commit({ tables, leases: [lease.id] }), lease.signal)
     } catch (error) {
+      if (hasCode(error, 'CONFLICT') && lease === this.#options.lease)
+        await this.#releaseRewritten(row, lease).catch(() => abandon(lease))
       if (hasCode(error, 'CONFLICT') || isMissingTopic(error)) return this.#lostError()
       // The lease's own signal says only that the response took too long.
       if (hasCode(error, 'LEASE_EXPIRED') && error !== lease.signal.reason) return error
@@ -210,12 +251,57 @@ export class LockRequest<V, K, R> {
     return undefined
   }
 
-  /** Watches the row until its revision, which is undefined without a row, passes `test`. */
-  async #untilRevision(test: (revision?: number) => boolean, signal: AbortSignal): Promise<void> {
+  /**
+   * After a forced trim, the broker puts rows again, with their leases. Such a row has a new revision but no holder, so
+   * it would block the lock until the caller's lease ends.
+   */
+  async #releaseRewritten(row: LockRow, lease: Lease): Promise<void> {
+    const { connection, committer } = this.#context
+    const { table, key } = row
+    try {
+      const { topicId, rows, hasLease } = await lookup(
+        connection,
+        { table, key, lease: lease.id },
+        lease.signal,
+      )
+      const [found] = rows
+      if (
+        !hasLease ||
+        topicId !== row.topicId ||
+        found === undefined ||
+        compareKeys(found.value, this.#value) !== 0
+      )
+        return
+      // The row may instead belong to a later call with the same lease.
+      const puts = putsByLease.get(lease) ?? new Set<Promise<LockRow>>()
+      for (const put of await Promise.allSettled(puts)) {
+        const other = put.status === 'fulfilled' ? put.value : row
+        if (
+          other.topicId === topicId &&
+          other.revision > row.revision &&
+          compareKeys(other.key, key) === 0
+        )
+          return
+      }
+      const checks = [{ key, revision: found.revision }]
+      await abortable(
+        committer.commit({ tables: [{ table, topicId, checks, writes: [{ key }] }] }),
+        lease.signal,
+      )
+    } catch (error) {
+      if (!hasCode(error, 'CONFLICT') && !isMissingTopic(error)) throw error
+    }
+  }
+
+  /** Watches the row until it no longer has the revision `held`. Without one, waits its turn until there is no row. */
+  async #untilChange(held: number | undefined, signal: AbortSignal): Promise<void> {
     // Other holders' values need not suit this handle's codec.
     const codec = new RowCodec<Uint8Array, Uint8Array>(this.#context.name, { as: 'bytes' })
-    const states = watchTable({ ...this.#context, codec }, { key: this.#key, signal })
-    for await (const { rows } of states) if (test([...rows.values()][0]?.revision)) return
+    const request = { key: this.#key, ...(held === undefined && { queued: true }) }
+    for await (const { rows } of watchRows({ ...this.#context, codec }, request, signal)) {
+      const [row] = rows.values()
+      if (held === undefined ? row === undefined : row?.revision !== held) return
+    }
     throw closedError('client')
   }
 

@@ -47,6 +47,8 @@ export interface Page {
   readonly topicId: number
   readonly rows: readonly RawRow[]
   readonly more: boolean
+  /** Whether the first row has the request's `lease`. */
+  readonly hasLease: boolean
 }
 
 /** Sends one `lookup`. @throws UNKNOWN_TOPIC, NOT_A_TABLE, TIMEOUT */
@@ -63,6 +65,7 @@ export async function lookup(
     uintOf(row, 'revision')
   }
   return {
+    hasLease: response['hasLease'] === true,
     topicId: uintOf(response, 'topicId'),
     rows: rows as readonly unknown[] as readonly RawRow[],
     more: response['more'] === true,

@@ -11,6 +11,7 @@ import { stringifyStrict } from '../base/stringify.ts'
 import { hasSchema, type PlainValue, serializePlain, type Topic, topicName } from '../base/topic.ts'
 import { typeName } from '../base/values.ts'
 import { type DecodeOptions, type Decoder, decoderOf, decodingError } from '../reader/decoder.ts'
+import { roundedNumber } from './lossy-numbers.ts'
 
 /** A row of a table. */
 export interface Row<V, K = string> {
@@ -95,6 +96,20 @@ export class RowCodec<V, K> {
     return bytes
   }
 
+  /** Call it for a row that was read before `written` was encoded. @throws INVALID_REQUEST if a number was rounded */
+  checkNumbers({ key, value }: RawRow, written: Uint8Array): void {
+    const reencode = (): Uint8Array => this.encodeValue(this.#decoder.value(new Uint8Array(value)))
+    const number = roundedNumber(value, written, reencode)
+    if (number === undefined) return
+    const message =
+      `row ${quoteKey(key)} of ${this.#table} has the number ${number.slice(0, 100)}, ` +
+      `which JavaScript rounds to ${Number(number)}`
+    throw invalidRequest(message, {
+      field: 'value',
+      hint: "nothing was written; store such numbers as strings, or change the row with as: 'text' or in SQL",
+    })
+  }
+
   /** The value of a row that was written as `value` and encoded as `bytes`. A schema may have transformed it. */
   writtenValue(value: unknown, bytes: Uint8Array): V {
     return (this.#hasSchema ? this.#decoder.value(bytes) : value) as V
@@ -119,7 +134,8 @@ export class RowCodec<V, K> {
   }
 }
 
-function toBytes(field: string, given: unknown): Uint8Array {
+/** Copies bytes. @throws INVALID_REQUEST for another type */
+export function toBytes(field: string, given: unknown): Uint8Array {
   if (typeof given === 'string') return encoder.encode(given)
   const bytes = bytesOf(given)
   if (bytes !== undefined) return new Uint8Array(bytes)

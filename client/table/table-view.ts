@@ -4,12 +4,13 @@
 // check, computed from the broker's response alone, because a range check is only sound for rows from one moment. If
 // all checks hold at commit, everything that the transaction has seen is the table's state at that moment.
 
-import type { Frame } from '../../wire/index.ts'
+import { type Frame, LogloomError } from '../../wire/index.ts'
 import { compareKeys, type KeyRange, keyText } from '../../wire/tables.ts'
+import { invalidRequest } from '../base/failures.ts'
 import type { Check, TableCommit, Write } from './commit-request.ts'
 import type { Requirement } from './context.ts'
 import { isInRange, type Page, pagesOf, type Scan, splitAfter } from './lookup.ts'
-import { checkLimit, type RawRow, type Row } from './row.ts'
+import { checkLimit, quoteKey, type RawRow, type Row } from './row.ts'
 
 /** A row in a transaction. One that the transaction has written has no revision yet. */
 export interface TransactionRow<V, K = string> extends Omit<Row<V, K>, 'revision'> {
@@ -35,6 +36,8 @@ export class TableView {
   readonly #keyReads = new Map<string, Uint8Array>()
   readonly #rangeReads = new Set<RangeRead>()
   readonly #writes = new Map<string, Write>()
+  /** The keys whose last change is a record from `tx.send`. Only the producer knows its bytes. */
+  readonly #sent = new Map<string, Uint8Array>()
   #topicId: number | undefined
 
   constructor(table: string, lookup: (fields: Frame) => Promise<Page>) {
@@ -52,6 +55,7 @@ export class TableView {
 
   async get(key: Uint8Array): Promise<VisibleRow | undefined> {
     const id = keyText(key)
+    this.#assertNotSent(this.#sent.get(id))
     const write = this.#writes.get(id)
     if (write) return rowOfWrite(write)
     if (this.#isKnown(id, key)) return this.#seen.get(id)
@@ -67,6 +71,7 @@ export class TableView {
   /** Writes that are made during the iteration do not affect it. */
   async *list(scan: Scan): AsyncGenerator<VisibleRow, void, void> {
     const { reverse } = scan
+    this.#assertNotSent([...this.#sent.values()].find(key => isInRange(key, scan.range)))
     const writes = new Map([...this.#writes].filter(([, { key }]) => isInRange(key, scan.range)))
     const deletes = [...writes.values()].filter(({ value }) => value === undefined).length
     let left = scan.limit
@@ -93,9 +98,34 @@ export class TableView {
     }
   }
 
-  /** Only the last write of a key is sent. */
-  write(write: Write): void {
-    this.#writes.set(keyText(write.key), write)
+  /** The stored row, if the transaction has read it. */
+  seen(key: Uint8Array): RawRow | undefined {
+    return this.#seen.get(keyText(key))
+  }
+
+  /** Only the last write of a key is sent. @throws CONFLICT if an earlier write of the key fails `condition` */
+  write(write: Write, condition?: Requirement): void {
+    const id = keyText(write.key)
+    const earlier = this.#writes.get(id)
+    if (condition !== undefined) {
+      this.#assertNotSent(this.#sent.get(id))
+      if (earlier === undefined) this.require(condition)
+      else if (earlier.value !== undefined || condition.revision !== null) {
+        const message =
+          `row ${quoteKey(write.key)} of table ${this.#table} does not match ifRevision, ` +
+          `because this transaction has already written it`
+        const hint = 'give only the first write of a key a condition'
+        throw new LogloomError('CONFLICT', message, { table: this.#table }, { hint })
+      }
+    }
+    this.#sent.delete(id)
+    this.#writes.set(id, write)
+  }
+
+  /** Notes a record for the table. The broker applies records before writes, so it replaces an earlier write. */
+  send(key: Uint8Array): void {
+    this.#writes.delete(keyText(key))
+    this.#sent.set(keyText(key), key)
   }
 
   require(requirement: Requirement): void {
@@ -136,6 +166,12 @@ export class TableView {
   /** If the table was recreated in between, the lower ID belongs to the deleted one, and makes the commit fail. */
   #dependOn(topicId: number): void {
     this.#topicId = Math.min(topicId, this.#topicId ?? topicId)
+  }
+
+  #assertNotSent(key: Uint8Array | undefined): void {
+    if (key === undefined) return
+    const message = `cannot read or check row ${quoteKey(key)} of ${this.#table} after a tx.send of that key`
+    throw invalidRequest(message, { hint: 'write it with tx.put or tx.delete' })
   }
 
   #isKnown(id: string, key: Uint8Array): boolean {

@@ -128,7 +128,8 @@ export class Table<V = string, K = string, in Input = V> {
    * again after a conflict. If it returns undefined, nothing is written. Like {@link put}, an update removes the row's
    * TTL or lease unless the options give one.
    * @returns the value and revision after the update, or undefined if there is no row
-   * @throws the error of `change`; CONFLICT if every attempt within the delivery timeout conflicted
+   * @throws the error of `change`; CONFLICT if every attempt within the delivery timeout conflicted;
+   * INVALID_REQUEST if the new value has a rounded form of a number that JavaScript cannot hold
    */
   async update(
     key: K,
@@ -152,15 +153,17 @@ export class Table<V = string, K = string, in Input = V> {
     change: Change<V, Input>,
     options: UpdateOptions,
   ): Promise<UpdatedRow<V, K> | undefined> {
-    const { name, codec, committer } = this.#context
+    const { codec, committer } = this.#context
     const { signal } = options
     return retryOnConflict(this.#context, signal, attempt => ({
       work: async () => {
         const row = await attempt.get(this.#context, key)
         const value = await change(row?.value)
-        if (value === undefined) return { row, written: undefined }
+        // `change` may have modified the value in place, so decode it again.
+        if (value === undefined)
+          return { row: await attempt.get(this.#context, key), written: undefined }
         const bytes = codec.encodeValue(value)
-        attempt.view(name).write(putOf(key, bytes, options))
+        attempt.write(this.#context, putOf(key, bytes, options))
         return { row, written: { value: codec.writtenValue(value, bytes) } }
       },
       commit: async ({ row, written }) => {

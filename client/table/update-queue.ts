@@ -1,4 +1,5 @@
-// Runs a client's updates of one row one at a time, in call order. Concurrent updates would mostly conflict.
+// Runs a client's updates of one row one at a time, in call order. Concurrent updates would mostly conflict, and so
+// would concurrent attempts to acquire a lock.
 
 import { abortable } from '../../wire/async/abortable.ts'
 import { LogloomError } from '../../wire/index.ts'

@@ -3,6 +3,7 @@
 // Changes are staged until a push marks a state of the table, so the application never sees part of a snapshot or of
 // a transaction. A snapshot after the first one is yielded as its difference from the replica.
 
+import type { Frame } from '../../wire/index.ts'
 import { keyText } from '../../wire/tables.ts'
 import { checkOptions, type KnownOptions } from '../base/check-options.ts'
 import { invalidRequest } from '../base/failures.ts'
@@ -48,14 +49,26 @@ export function watchTable<V, K>(
   options: WatchOptions<K>,
 ): AsyncGenerator<TableState<V, K>, void, void> {
   checkOptions(watchOptions, options)
-  const { connection, name } = context
   const { key, prefix = '', signal } = options
   if ('key' in options && options.prefix !== undefined)
     throw invalidRequest('watch takes key or prefix, not both', { field: 'key' })
-  if (connection.closedBy) throw connection.closedBy
   const keys =
     'key' in options ? { key: encodeKey(key) } : { prefix: encodeBound('prefix', prefix) }
-  return statesOf(new Replica(context), streamChanges(connection, { table: name, ...keys }, signal))
+  return watchRows(context, keys, signal)
+}
+
+/** Like {@link watchTable}, with the fields of the request. */
+export function watchRows<V, K>(
+  context: TableContext<V, K>,
+  request: Frame,
+  signal: AbortSignal | undefined,
+): AsyncGenerator<TableState<V, K>, void, void> {
+  const { connection, name } = context
+  if (connection.closedBy) throw connection.closedBy
+  return statesOf(
+    new Replica(context),
+    streamChanges(connection, { table: name, ...request }, signal),
+  )
 }
 
 async function* statesOf<V, K>(

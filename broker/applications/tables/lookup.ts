@@ -23,6 +23,8 @@ export type LookupResponse = {
   readonly end: number
   readonly rows: readonly ClientRow[]
   readonly more?: true
+  /** Whether the first row has the request's lease. */
+  readonly hasLease?: true
 }
 
 const { pageBytesMax, pageRowsMax, rowKeyBytesMax, rowValueBytesMax } = tableLimits
@@ -80,7 +82,8 @@ export async function lookup(
   context.stats.fetched(topic.name, rows.length, call.readBytes)
   const end = (topic.partitions[0] as PartitionState).next
   const page = { topicId: topic.id, end, rows: rows.map(toClientRow) }
-  return more ? { ...page, more } : page
+  const hasLease = request.lease !== undefined && rows[0]?.lease === request.lease
+  return { ...page, ...(more && { more }), ...(hasLease && { hasLease }) }
 }
 
 function pageOf(row: Row | undefined): Page {

@@ -29,6 +29,8 @@ export interface LookupRequest extends TableRef {
   readonly range?: KeyRange | undefined
   readonly reverse?: boolean | undefined
   readonly limit?: number | undefined
+  /** Asks whether the first row has this lease. */
+  readonly lease?: string | undefined
 }
 
 export interface Write {
@@ -73,6 +75,7 @@ export function parseLookup(frame: Frame): LookupRequest {
     range,
     reverse: optBool(frame, 'reverse'),
     limit: optUint(frame, 'limit'),
+    lease: optStr(frame, 'lease'),
   }
 }
 

@@ -26,7 +26,8 @@ export function readMessage(file: DescFile, payload: Buffer): { type: DescMessag
   const [only, other] = [type, generated].filter(each => matchesType(each, bytes))
   if (only !== undefined && other === undefined) return { type: only, bytes }
   throw new Error(
-    `its message indexes select ${type.name} or ${generated.name}, depending on the serializer: declare the map fields after the nested messages`,
+    `its message indexes select ${type.name} or ${generated.name}, depending on the serializer: ` +
+      'declare the map fields after the nested messages',
   )
 }
 

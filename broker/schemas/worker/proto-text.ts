@@ -38,7 +38,8 @@ export function parseProtoText(source: string): FileDescriptorProto {
   const label = syntax === 'proto2' ? 'optional' : ''
   text = replace(text, /\bmap\s*<\s*(\w+)\s*,([\w.\s]+)>\s*(\w+)/, (_, key, value, field) => {
     const entry = field + implicitEntrySuffix
-    return `message ${entry} { option map_entry = true; ${label} ${key} key = 1; ${label} ${value} value = 2; } repeated ${entry} ${field}`
+    const fields = `${label} ${key} key = 1; ${label} ${value} value = 2;`
+    return `message ${entry} { option map_entry = true; ${fields} } repeated ${entry} ${field}`
   })
   const { nestedType = [], enumType = [] } = typesIn(protobuf.parse(text, { keepCase: true }).root)
   const dependency = Array.from(

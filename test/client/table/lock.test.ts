@@ -1,9 +1,11 @@
 import { once } from 'node:events'
 import { setImmediate } from 'node:timers/promises'
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { leaseState } from '../../../broker/applications/leases/state/lease-machine.ts'
 import { tableBatch } from '../../../broker/applications/tables/build-batch.ts'
+import { WaitQueues } from '../../../broker/applications/tables/watch/wait-queues.ts'
 import type { Lock, LockOptions, Table } from '../../../client/index.ts'
+import { RawClient } from '../../broker/gateway/raw-client.ts'
 import { until } from '../../until.ts'
 import { BreakableProxy } from '../breakable-proxy.ts'
 import { useMemoryBroker } from '../memory-broker.ts'
@@ -128,7 +130,66 @@ describe('a lock', () => {
   })
 })
 
+describe('a contended lock', () => {
+  /** Resolves once the broker has queued `count` more watches. */
+  function queued(count: number): Promise<unknown> {
+    const add = vi.spyOn(WaitQueues.prototype, 'add')
+    return until(() => add.mock.calls.length >= count).finally(() => add.mockRestore())
+  }
+
+  it.each([
+    ['separate clients', 20],
+    ['one client', 1],
+  ])('takes a constant number of attempts per waiter with %s', async (_, clients) => {
+    const tables = await Promise.all(range(clients).map(async () => numbers(await client())))
+    const { release } = await hold(await numbers(await client()))
+    const propose = vi.spyOn(broker().broker, 'propose')
+    onTestFinished(() => propose.mockRestore())
+    const waiting = queued(clients)
+    const calls = range(20).map(i =>
+      (tables[i % clients] as Table<number>).lock('k', () => i, { ttlMs }),
+    )
+    await waiting
+    await release()
+    expect(await Promise.all(calls)).toEqual(range(20))
+    // Each has a failed put, a successful one and a release. Waking all waiters would add 190.
+    expect(propose.mock.calls.filter(([{ type }]) => type === 'publish').length).toBeLessThan(100)
+  })
+
+  it('passes over waiters that give up or do not respond', async () => {
+    const { release } = await hold(await numbers(await client()))
+    const silent = await RawClient.connect(broker().url)
+    onTestFinished(() => silent.close())
+    await silent.call('watch', { table: 't', key: 'k', queued: true, credit: 1000 })
+    const table = await numbers(await client())
+    const [abort, first] = [new AbortController(), queued(1)]
+    const aborted = table
+      .lock('k', never, { signal: abort.signal })
+      .catch((error: unknown) => error)
+    await first
+    const [last, second] = [table.lock('k', () => 'mine', { ttlMs }), queued(1)]
+    abort.abort('enough')
+    await second
+    await release()
+    expect([await aborted, await last]).toEqual(['enough', 'mine'])
+  })
+})
+
 describe('a lost lock', () => {
+  it('is released if its row was put again with its lease, unless another call holds it', async () => {
+    const one = await client()
+    const [table, lease] = [await numbers(one), await one.lease({ ttlMs })]
+    const rewritten = await hold(table, { lease, value: 1 })
+    await table.put('k', 1, { lease })
+    await expect(rewritten.release()).rejects.toMatchObject({ code: 'CONFLICT' })
+    const deleted = await hold(table, { lease, value: 1 })
+    await table.delete('k')
+    const next = await hold(table, { lease, value: 1 })
+    await expect(deleted.release()).rejects.toMatchObject({ code: 'CONFLICT' })
+    await next.release()
+    expect(lease.signal.aborted).toBe(false)
+  })
+
   it('aborts, fences transactions without a retry, and leaves the new row alone', async () => {
     const one = await client()
     const table = await numbers(one)

@@ -173,6 +173,34 @@ describe('a transaction over tables', () => {
     expect(await keysOf(table.list())).toEqual(['a'])
   })
 
+  it('applies the conditions and the records of one key in call order', async () => {
+    const one = await client()
+    const table = await numbers(one)
+    const { revision } = await table.put('a', 0)
+    for (const [key, ifRevision] of [
+      ['a', revision],
+      ['b', null],
+    ] as const) {
+      const twice = one.transaction(tx => {
+        for (const value of [1, 2]) tx.put(table, key, value, { ifRevision })
+      })
+      await expect(twice).rejects.toMatchObject({ code: 'CONFLICT' })
+    }
+    await one.transaction(async tx => {
+      tx.delete(table, 'a')
+      tx.put(table, 'a', 3, { ifRevision: null })
+      tx.put(table, 'b', 1)
+      tx.send('t', { key: 'b', value: '4' })
+      await expect(tx.get(table, 'b')).rejects.toMatchObject({ code: 'INVALID_REQUEST' })
+      tx.send('t', { key: 'c', value: '1' })
+      tx.put(table, 'c', 5)
+    })
+    const values = await Promise.all(
+      ['a', 'b', 'c'].map(async key => (await table.get(key))?.value),
+    )
+    expect(values).toEqual([3, 4, 5])
+  })
+
   it('stops retrying at the delivery timeout, or when its signal aborts', async () => {
     let skippedMs = 0
     const clock = { ...systemClock, nowMs: () => systemClock.nowMs() + skippedMs }

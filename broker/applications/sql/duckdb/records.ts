@@ -1,29 +1,12 @@
 // Reads the records of a scan, and decodes their keys and values with their schemas. All of it blocks.
 
-import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { type RecordField, recordFields, schemaIdOf } from '../../../../wire/schemas.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedRow } from '../session/messages.ts'
+import type { Relation, ScanChunk, ScanFilter } from '../session/messages.ts'
 import { decodeField } from './decode-field.ts'
 import { resolveValues } from './schema-versions.ts'
-import { chunksOf, storedRecordsOf } from './stored-records.ts'
+import { chunksOf, type ScannedRecord, storedRecordsOf } from './stored-records.ts'
 
-/** A record, or a row. */
-export interface ScannedRecord extends Omit<ScannedRow, 'key' | 'value'> {
-  /** With a schema, its JSON, or its text if it is a string. A table's keys are never decoded. */
-  key: Uint8Array | null
-  /** With a schema, its JSON as the newest version reads it. What does not match its schema stays as it is stored. */
-  value: Uint8Array | null
-  /** Whether `value` was decoded. */
-  isDecoded?: true
-  /** The JSON according to the record's own schema, if `value` differs from it. */
-  written?: Uint8Array
-  readonly headers: BatchRecord['headers']
-  /** Undefined for a row. */
-  readonly partition?: number
-  readonly offset?: number
-  /** Unix ms. */
-  readonly timestamp?: number
-}
+export type { ScannedRecord }
 
 export interface RecordOptions {
   readonly isSample?: boolean

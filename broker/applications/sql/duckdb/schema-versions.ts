@@ -12,8 +12,7 @@ import {
 import { quoteName } from '../session/lexer.ts'
 import type { DecodeResult, Relation } from '../session/messages.ts'
 import { decodeField } from './decode-field.ts'
-import type { ScannedRecord } from './records.ts'
-import { chunksOf, storedRecordsOf } from './stored-records.ts'
+import { chunksOf, type ScannedRecord, storedRecordsOf } from './stored-records.ts'
 
 interface Versions {
   /** The schemas that have decoded a value, in the order of their appearance. */
@@ -63,7 +62,10 @@ export function resolveValues(
     const { resolutions = [] } = decode(earlier.map(({ record }) => record))
     const newer = resolutions.find((each, i) => each?.reader !== earlier[i]?.reader)
     if (newer)
-      versions.warning ??= `${quoteName(relation.name)} has records with the newer schema ${[...versions.ids][newer.reader]}, but not among its last ones, so other records were read without its defaults and names`
+      versions.warning ??=
+        `${quoteName(relation.name)} has records with the newer schema ${[...versions.ids][newer.reader]}, ` +
+        `but not among its last ones, ` +
+        `so other records were read without its defaults and names`
   }
   if (versions.ids.size > 1 && result.resolutions === undefined)
     warn(
@@ -128,5 +130,8 @@ function describeFailure(
             .slice(0, 100),
         )}`
       : `partition ${partition}, offset ${offset}`
-  return `has records that its newest schema (${[...ids][reader]}) cannot read, so they were read with their own; the first is at ${location}: ${error}`
+  return (
+    `has records that its newest schema (${[...ids][reader]}) cannot read, ` +
+    `so they were read with their own; the first is at ${location}: ${error}`
+  )
 }

@@ -4,10 +4,33 @@ import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { noHeaders } from '../../../../wire/batches/batch-body.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { decodeBlocking } from '../../../batches/decode-blocking.ts'
-import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../session/messages.ts'
+import type {
+  Relation,
+  ScanChunk,
+  ScanFilter,
+  ScannedBatch,
+  ScannedRow,
+} from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
 import { call } from './parent.ts'
-import type { ScannedRecord } from './records.ts'
+
+/** A record, or a row. */
+export interface ScannedRecord extends Omit<ScannedRow, 'key' | 'value'> {
+  /** With a schema, its JSON, or its text if it is a string. A table's keys are never decoded. */
+  key: Uint8Array | null
+  /** With a schema, its JSON as the newest version reads it. What does not match its schema stays as it is stored. */
+  value: Uint8Array | null
+  /** Whether `value` was decoded. */
+  isDecoded?: true
+  /** The JSON according to the record's own schema, if `value` differs from it. */
+  written?: Uint8Array
+  readonly headers: BatchRecord['headers']
+  /** Undefined for a row. */
+  readonly partition?: number
+  readonly offset?: number
+  /** Unix ms. */
+  readonly timestamp?: number
+}
 
 /** Compressed batches can expand a thousandfold, so a chunk of the parent may become many. */
 const chunkBytes = 1 << 20

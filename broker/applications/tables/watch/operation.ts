@@ -1,7 +1,7 @@
 // `watch` on a WebSocket (protocol.md 14.4). A watch is a subscription, so `credit` and `unsubscribe` apply to it.
 
 import { joinBytes } from '../../../../wire/bytes/join-bytes.ts'
-import { optStr, str, uint } from '../../../../wire/frames/fields.ts'
+import { optBool, optStr, str, uint } from '../../../../wire/frames/fields.ts'
 import { arrayHeader, type Frame, packField } from '../../../../wire/frames/frame.ts'
 import type { FrameOperation } from '../../../gateway/operations.ts'
 import { invalid } from '../../../gateway/parse/fields.ts'
@@ -21,6 +21,7 @@ export interface WatchRequest {
   readonly keys: KeySelector
   /** The position to resume from. */
   readonly after: string | undefined
+  readonly isQueued?: boolean
   readonly credit: number
 }
 
@@ -35,6 +36,8 @@ export function parseWatch(frame: Frame): WatchRequest {
   const [key, prefix] = [optBytes(frame, 'key'), optBytes(frame, 'prefix')]
   if (key !== undefined && prefix !== undefined)
     throw invalid(frame, 'field key cannot be combined with prefix', 'key')
+  const isQueued = optBool(frame, 'queued') === true
+  if (isQueued && key === undefined) throw invalid(frame, 'field queued needs key', 'queued')
   // A copy, because the frame is a view of the socket's buffer.
   const bytes = Uint8Array.from(key ?? prefix ?? [])
   if (key === undefined) checkRange({ from: bytes })
@@ -44,6 +47,7 @@ export function parseWatch(frame: Frame): WatchRequest {
     table: str(frame, 'table'),
     keys,
     after: optStr(frame, 'after'),
+    isQueued,
     credit: uint(frame, 'credit'),
   }
 }
@@ -54,7 +58,7 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
     parse: parseWatch,
     hasByteStrings: () => true,
     rule: mayWatch,
-    handle: async (context, { table, keys, after, credit }, session) => {
+    handle: async (context, { table, keys, after, credit, isQueued = false }, session) => {
       // The client may have seen more on another broker than this one has applied.
       await context.broker.fresh()
       const topic = tableNamed(context, table)
@@ -67,6 +71,7 @@ export function watchOperation(watchers: Watchers): FrameOperation<WatchRequest>
             topic,
             keys,
             from,
+            isQueued,
             credit: Math.min(credit, context.settings.creditBytesMax),
             caller: session,
             scheduler: session.pushes,

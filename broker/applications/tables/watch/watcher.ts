@@ -14,8 +14,9 @@ import { deferRequest } from '../../../load/request-scheduler.ts'
 import type { Call, Caller } from '../../../service/caller.ts'
 import { toClientError } from '../../../service/request-pipeline.ts'
 import type { PartitionState, TopicState } from '../../../state/topics/topics.ts'
-import { lookup } from '../lookup.ts'
+import { type ClientRow, lookup } from '../lookup.ts'
 import { requireRows } from '../permissions.ts'
+import { tableState } from '../state/table-machine.ts'
 import { type Change, sizeOf } from './change.ts'
 import { changesOf } from './history.ts'
 import type { KeySelector } from './key-index.ts'
@@ -25,6 +26,9 @@ import type { ChangeListener, Watchers } from './watchers.ts'
 /** Queue limits: for the changes of one event loop iteration or one read, and while the watcher cannot push. */
 const queueBytesMax = 2 << 20
 const stalledQueueBytesMax = 16 << 10
+/** On a read-only broker, the least time between two snapshots, and what each row adds to it. */
+const reloadIntervalMs = 1000
+const reloadMsPerRow = 0.1
 
 export interface Push {
   /** The changes from here on start from no rows. */
@@ -39,6 +43,8 @@ export interface WatcherOptions {
   readonly keys: KeySelector
   /** The offset to resume from. Default: start with a snapshot. */
   readonly from: number | undefined
+  /** Starts only when the key has no row, and after the key's earlier such watches (wait-queues.ts). */
+  readonly isQueued?: boolean
   readonly credit: number
   readonly caller: Caller
   readonly scheduler: PushScheduler
@@ -77,11 +83,21 @@ export class Watcher implements PushSource, ChangeListener {
   private queueFrom: number | undefined
   /** The changes that the quota has kept out of the last push. */
   private rest: Pick<Push, 'changes' | 'position'> | undefined
+  /** The earliest expiry time in the snapshot, and its number of rows. */
+  private snapshot = { expiresAt: Infinity, rows: 0 }
+  private cancelReload: (() => void) | undefined
+  private readonly leaveQueue: (() => void) | undefined
+  private isQueued: boolean
   private isReading = false
   private isEnded = false
 
   constructor(watchers: Watchers, options: WatcherOptions) {
-    const { id, topic, keys, from, credit, scheduler } = options
+    const { id, topic, keys, credit, scheduler, isQueued = false } = options
+    const { broker } = watchers.context
+    // The log of a read-only broker has no deletes for the rows that have expired since.
+    const mayMissExpiry =
+      broker.isReadOnly && broker.machineOf(tableState).stats(topic.id).expiring > 0
+    const from = mayMissExpiry || isQueued ? undefined : options.from
     this.id = id
     this.watchers = watchers
     this.options = options
@@ -91,7 +107,13 @@ export class Watcher implements PushSource, ChangeListener {
     this.unsent = from === undefined ? this.rows : undefined
     this.next = from ?? 0
     this.stopListening = watchers.add(topic.id, keys, this)
-    scheduler.pumpSoon(this)
+    this.isQueued = isQueued
+    const start = (): void => {
+      this.isQueued = false
+      scheduler.pumpSoon(this)
+    }
+    if (isQueued) this.leaveQueue = watchers.waitQueues.add(topic.id, keys.bytes, start)
+    else start()
   }
 
   get isAtTail(): boolean {
@@ -126,9 +148,12 @@ export class Watcher implements PushSource, ChangeListener {
   end(): void {
     this.isEnded = true
     this.stopListening()
+    this.leaveQueue?.()
+    this.cancelReload?.()
   }
 
   pump(): void {
+    if (this.isQueued) return
     this.boundQueue()
     const isIdle = this.isAtTail && this.queue.length === 0 && !this.owesPosition
     if (this.isReading || (isIdle && this.rest === undefined) || this.credit <= 0) return
@@ -200,9 +225,30 @@ export class Watcher implements PushSource, ChangeListener {
       const isComplete = last === undefined && this.next === end
       const changes = rows.map(row => ({ row }))
       this.guard(() => this.send(changes, isComplete, reset))
+      if (this.watchers.context.broker.isReadOnly) this.reloadAtExpiry(rows, reset)
     } finally {
       caller.output.release(call)
     }
+  }
+
+  /** A read-only broker cannot delete a row that expires, so the watch gets a new snapshot without it. */
+  private reloadAtExpiry(page: readonly ClientRow[], isFirstPage: boolean): void {
+    const { broker, timers } = this.watchers.context
+    if (isFirstPage) this.snapshot = { expiresAt: Infinity, rows: 0 }
+    const { snapshot } = this
+    snapshot.rows += page.length
+    for (const { expiresAt = Infinity } of page)
+      snapshot.expiresAt = Math.min(snapshot.expiresAt, expiresAt)
+    this.cancelReload?.()
+    if (this.isEnded || this.unsent !== undefined || snapshot.expiresAt === Infinity) return
+    const delayMs = Math.max(
+      snapshot.expiresAt - broker.now,
+      reloadIntervalMs + snapshot.rows * reloadMsPerRow,
+    )
+    this.cancelReload = timers.after(delayMs, () => {
+      this.unsent = this.rows
+      this.options.scheduler.pumpSoon(this)
+    })
   }
 
   private async sendFromLog(): Promise<void> {

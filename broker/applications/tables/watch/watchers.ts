@@ -7,6 +7,7 @@ import { tableState } from '../state/table-machine.ts'
 import { type Change, changeOf } from './change.ts'
 import { History } from './history.ts'
 import { KeyIndex, type KeySelector } from './key-index.ts'
+import { WaitQueues } from './wait-queues.ts'
 
 const progressIntervalMs = 5000
 
@@ -26,6 +27,7 @@ interface WatchedTable {
 export class Watchers {
   readonly context: GatewayContext
   readonly history: History
+  readonly waitQueues: WaitQueues
   count = 0
   private readonly tables = new Map<number, WatchedTable>()
   private isTimerSet = false
@@ -33,20 +35,23 @@ export class Watchers {
   constructor(context: GatewayContext) {
     this.context = context
     this.history = new History(context.broker)
+    this.waitQueues = new WaitQueues(context, (topicId, bytes, onChange) =>
+      this.add(topicId, { bytes, isPrefix: false }, { onChange, reportProgress: () => {} }, false),
+    )
     context.broker.machineOf(tableState).onAppended = (...append) => this.dispatch(...append)
   }
 
-  /** @returns a function that removes the listener */
-  add(topicId: number, keys: KeySelector, listener: ChangeListener): () => void {
+  /** Only a client's watch counts in {@link count}. @returns a function that removes the listener */
+  add(topicId: number, keys: KeySelector, listener: ChangeListener, isWatch = true): () => void {
     const table = this.tables.get(topicId) ?? this.open(topicId)
     table.listeners.add(listener)
     table.index.add(keys, listener)
-    this.count++
+    if (isWatch) this.count++
     this.scheduleProgress()
     return () => {
       if (!table.listeners.delete(listener)) return
       table.index.remove(keys, listener)
-      this.count--
+      if (isWatch) this.count--
       if (table.listeners.size > 0) return
       table.stopListening()
       this.tables.delete(topicId)

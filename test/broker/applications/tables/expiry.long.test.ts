@@ -5,7 +5,7 @@ import { keysOf, range } from '../../../client/table/setup.ts'
 import { until } from '../../../until.ts'
 import { storageBrokers } from '../../cluster/storage-brokers.ts'
 import { putExpired } from './put-expired.ts'
-import { openClient, partitionOf, startWorld } from './watch-helpers.ts'
+import { openClient, partitionOf, startWorld, watchAsText } from './watch-helpers.ts'
 
 it('a range over 100,000 rows of an ended lease answers, and each gets one tombstone', async () => {
   const world = await startWorld()
@@ -46,4 +46,22 @@ it('a read-only broker hides expired rows from reads and checks, and grants no l
     ])
   })
   await expect(client.lease()).rejects.toMatchObject({ code: 'READ_ONLY' })
+})
+
+it('a watch on a read-only broker loses the rows that expire', async () => {
+  const { start } = await storageBrokers()
+  const { broker, url } = await start({ drainMs: 100 })
+  await until(() => broker.levels.has(applicationsLevel))
+  const writer = await openClient(url)
+  await writer.admin().createTable('t')
+  await writer.table('t').put('kept', '')
+  await writer.table('t').put('offer', '', { ttlMs: 3_600_000 })
+  const readOnly = await start({ readOnly: true, drainMs: 100 })
+  const table = (await openClient(readOnly.url)).table('t')
+  const expiresAt = (await table.get('offer'))?.expiresAt as number
+  const now = vi.spyOn(readOnly.broker, 'now', 'get').mockReturnValue(expiresAt - 1)
+  const next = watchAsText(table)
+  expect((await next())?.rows).toEqual(['kept=', 'offer='])
+  now.mockReturnValue(expiresAt)
+  await until(async () => (await next())?.changes.includes('-offer'))
 })

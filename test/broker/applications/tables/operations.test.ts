@@ -158,6 +158,22 @@ describe('commit', () => {
     ])
   })
 
+  it('has an unknown outcome if it is retried after its table was recreated', async () => {
+    const raw = await start()
+    const { producerId: id } = await raw.call('initProducer')
+    const request = {
+      ...writing({ key: 'k', value: 'v' }),
+      producer: { id, epoch: 0, sequence: 0 },
+    }
+    await raw.call('commit', request)
+    await raw.call('deleteTopic', { topic: 't' })
+    await raw.call('createTable', { table: 't' })
+    expect(await raw.errorOf('commit', request)).toMatchObject({
+      code: 'OUTCOME_UNKNOWN',
+      decided: true,
+    })
+  })
+
   it('is not logged if it only checks', async () => {
     const raw = await start()
     const commits = countCommits()
