@@ -323,9 +323,9 @@ describe('statements', () => {
     expect(await run('select $1 + 1, $1 || 1', '2')).toEqual([['3', '21']])
     await run('update balances set d = $1 where id <> $2', '1.239', '1.239')
     expect(await rows('select distinct d from balances')).toEqual([['1.24']])
-    const values = ['46.004', '46.004']
-    const error = await errorOf('from balances where id = $1 and d < $2', { values })
-    expect(error.message).toContain('would be rounded')
+    const both = 'select id from balances where id = $1 and d < $2'
+    expect(await run(both, '1', '1.244')).toEqual([['1']])
+    expect(await run(both, '46.004', '46.004')).toEqual([['46.004']])
   })
 
   it('hints at text extraction when a nested JSON string is compared', async () => {

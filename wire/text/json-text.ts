@@ -173,3 +173,13 @@ export function isJsonContainer(text: string): boolean {
     return false
   }
 }
+
+/** Valid JSON on one line. The input may also have, like DuckDB's and Python's JSON, trailing commas, `NaN` and `Infinity`. */
+export function strictJson(text: string): string {
+  if (!/[\n\r]|,\s*[\]}]|nan|inf/i.test(text)) return text
+  return text.replace(
+    /"[^"\\]*(?:\\.[^"\\]*)*"|(-?(?:nan|inf(?:inity)?))|[\n\r]\s*|,(?=\s*[\]}])/gi,
+    (match, number?: string) =>
+      match.startsWith('"') ? match : number === undefined ? '' : `"${number}"`,
+  )
+}

@@ -93,6 +93,7 @@ export class Runner {
       values: o.param,
       asOf: o.asOf,
       isBulk: o.bulk,
+      isExhaustive: path !== undefined,
       output: exported === 'parquet' ? { path: path as string, format: exported } : undefined,
       onProgress: ({ recordsRead: done, recordsTotal: total }) => {
         progress = { done, total: Math.max(done, total), unit: 'records' }

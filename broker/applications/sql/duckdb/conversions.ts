@@ -79,7 +79,7 @@ export function conversionTo(type: DuckDBType): Conversion {
       )
       // Like the fields of a record that are no columns, unknown members are ignored.
       return objectConversion(members =>
-        Array.from(items, ([name, item]) => [quoted(name), ':', item(members.get(name) ?? 'null')]),
+        Array.from(items, ([name, item]) => [quoted(name), ':', item(memberOf(members, name))]),
       )
     }
     case DuckDBTypeId.MAP: {
@@ -162,7 +162,11 @@ function floatConversion(
 }
 
 /** A number without an exponent, if it has at most so many significant digits before and after the point. */
-function plainDecimal(text: string, wholeMax: number, fractionMax: number): string | undefined {
+export function plainDecimal(
+  text: string,
+  wholeMax: number,
+  fractionMax: number,
+): string | undefined {
   const [, sign, whole, fraction = '', exponent = '0'] =
     /^(-?)(\d+)(?:\.(\d+))?(?:[eE]([+-]?\d+))?$/.exec(text) ?? []
   if (whole === undefined) return undefined
@@ -201,6 +205,12 @@ function itemConversion(type: DuckDBType): Conversion {
     const text = convert(json)
     return text === undefined || isNested ? text : quoted(text)
   }
+}
+
+/** Like the name of a declared column, that of a struct's member ignores case if there is no exact match. */
+function memberOf(members: ReadonlyMap<string, string>, name: string): string {
+  const isSimilar = ([each]: readonly [string, string]) => each.toLowerCase() === name.toLowerCase()
+  return members.get(name) ?? [...members].findLast(isSimilar)?.[1] ?? 'null'
 }
 
 function objectConversion(

@@ -40,6 +40,10 @@ const clauseHints = [
   ],
 ] as const
 
+/** Whether DuckDB has rejected the names or types of a statement. */
+export const isBindError = (error: unknown): boolean =>
+  /^(Failed to [a-z ]+: )?Binder Error/.test((error as Error).message)
+
 export function toSqlError(error: unknown, job: Job): LogloomError {
   if (error instanceof LogloomError) return error
   const text = (error as Error).message.replace(/^Failed to [a-z ]+: (?=[\w ]+ Error: )/, '')
@@ -90,7 +94,7 @@ function hintOf(state: string, summary: string, statement: string): string | und
     )
   if (summary.startsWith('Malformed JSON'))
     return state === 'invalidTextRepresentation'
-      ? "a.b and a->'b' are JSON, in which a string has quotes: read it as text with (a->>'b')"
+      ? "a->'b' is JSON, in which a string has quotes: read it as text with (a->>'b')"
       : 'skip such records with json_valid(_value), or use try(…)'
   if (summary.includes('best candidate')) return 'cast the string or parameter, as in $1::int'
   const column = /(?:column|named) "([^"]+)"/.exec(summary)?.[1]

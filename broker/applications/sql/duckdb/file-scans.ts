@@ -1,38 +1,50 @@
-// DuckDB cannot serialize a plan that reads a file, so such a statement is planned with placeholders for its files.
+// DuckDB cannot serialize a plan that reads a file, so such a statement is planned with empty tables for its files.
 
-import { quoteName, tokenize } from '../session/lexer.ts'
-import { sideConnection, withPrepared } from './duckdb.ts'
+import { namesIn, quoteName } from '../session/lexer.ts'
+import { query, sideConnection, withPrepared } from './duckdb.ts'
 import { columnsOf } from './results.ts'
+import {
+  type Node,
+  nodesOf,
+  parse,
+  pathOf,
+  render,
+  replace,
+  selectOf,
+  star,
+  tableRef,
+} from './syntax/tree.ts'
 
 const fileFunction = /^(read_(csv|json|ndjson|parquet)\w*|parquet_scan)$/i
 
-/** Replaces each call that reads files by a subquery with the same columns, about which the optimizer knows nothing. */
-export async function withoutFileScans(text: string): Promise<string> {
-  let result = ''
-  let copied = 0
-  for (const [from, to] of fileCallsIn(text)) {
-    // An error would abort the job's transaction on the main connection. The statement itself reports it.
-    const columns = await withPrepared(
-      `from ${text.slice(from, to)}`,
-      columnsOf,
-      sideConnection,
-    ).catch(() => undefined)
-    if (columns === undefined) return text
-    const list = columns.map(({ name, type }) => `${quoteName(name)} ${type}`)
-    result += `${text.slice(copied, from)}(select unnest(r) from unnest([]::struct(${list.join()})[]) t(r))`
-    copied = to
-  }
-  return result + text.slice(copied)
-}
+export const isFileScan = (node: Node): boolean =>
+  node.type === 'TABLE_FUNCTION' && fileFunction.test(pathOf(node['function'] as Node).at(-1) ?? '')
 
-function* fileCallsIn(text: string): Generator<readonly [from: number, to: number]> {
-  let from = -1
-  let depth = 0
-  for (const token of tokenize(text))
-    if (token.text === '(' && from >= 0) depth++
-    else if (depth === 0) from = fileFunction.test(token.text) ? token.start : -1
-    else if (token.text === ')' && --depth === 0) {
-      yield [from, token.start + 1]
-      from = -1
+/** Creates those tables. `restore` puts the calls that read files back into a tree of the returned text. */
+export async function withoutFileScans(
+  text: string,
+): Promise<{ text: string; restore: (tree: Node) => void }> {
+  const calls = new Map<string | undefined, Node>()
+  const restore = (tree: Node): void => {
+    for (const node of [...nodesOf(tree)]) {
+      const call = node.type === 'BASE_TABLE' ? calls.get(pathOf(node)[0]) : undefined
+      if (call !== undefined) replace(node, () => call)
     }
+  }
+  const tree = [...namesIn(text)].some(name => fileFunction.test(name))
+    ? await parse(text)
+    : undefined
+  for (const node of [...nodesOf(tree)].filter(isFileScan)) {
+    // An error would abort the job's transaction on the main connection. The statement itself reports it.
+    const select = await render(selectOf([star()], node))
+    const columns = await withPrepared(select, columnsOf, sideConnection).catch(() => undefined)
+    if (columns === undefined) return { text, restore }
+    const name = `logloom file ${calls.size}`
+    const list = columns.map(column => `${quoteName(column.name)} ${column.type}`)
+    await query(`create or replace table "${name}" (${list.join()})`)
+    calls.set(name, { ...node })
+    node.alias ||= pathOf(node['function'] as Node).at(-1) as string
+    replace(node, ({ sample }) => ({ ...tableRef(name), sample }))
+  }
+  return { text: calls.size > 0 ? await render(tree as Node) : text, restore }
 }

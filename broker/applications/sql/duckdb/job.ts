@@ -1,5 +1,5 @@
-// Runs one statement: declares its relations as empty tables, plans it on them, replaces those that it reads with views
-// of the log, and then runs its unchanged text. The caller rolls all of that back.
+// Runs one statement: prepares it on empty tables, replaces those that it reads with views of the log, and runs it. If
+// a record widens an inferred type, it starts over. The caller rolls all of that back.
 
 import type { DuckDBPreparedStatement } from '@duckdb/node-api'
 import { sqlError } from '../session/errors.ts'
@@ -8,17 +8,19 @@ import type { Job, JobResult } from '../session/messages.ts'
 import { describeStatement } from './describe.ts'
 import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
-import { withNumericOperands, withoutRoundedStrings } from './numeric-strings.ts'
+import { isBindError } from './duckdb-errors.ts'
 import { withBound } from './parameters.ts'
-import { planOf } from './plan.ts'
+import { type Prepared, prepare } from './prepare.ts'
 import { readAll } from './read-all.ts'
-import { declareRelations, type TypedRelation } from './relations.ts'
 import { streamResult } from './results.ts'
-import { selectRecords } from './scan.ts'
+import { endScans, scanFailure, selectRecords } from './scan.ts'
+import { MisfitError, Widening } from './types/widening.ts'
+import { WithheldOutput } from './withheld-output.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
-type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'>
+type Outcome = Pick<JobResult, 'command' | 'rowCount' | 'parameters'> &
+  Partial<Pick<JobResult, 'warnings'>>
 
 const queryStart =
   /^(\(|select|from|with|values|table|(un)?pivot(_\w+)?|desc|describe|show|summarize)$/
@@ -27,24 +29,43 @@ const otherCommands =
   'alter analyze attach call checkpoint comment connect copy deallocate detach drop execute export force ' +
   'import install load pragma prepare reset set use vacuum'
 
-export async function runJob(original: Job): Promise<Outcome> {
-  const { statement } = withoutExplain(original.text)
-  rejectStatefulCalls(original.text)
-  const relations = await declareRelations(original)
-  const explain = original.text.slice(0, -statement.length)
-  const text = explain + (await withNumericOperands({ ...original, text: statement }))
-  const job = { ...original, text }
-  if (job.type === 'execute') return execute(job, relations)
-  return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
+export async function runJob(job: Job): Promise<Outcome> {
+  const { statement, isExplained } = withoutExplain(job.text)
+  rejectStatefulCalls(job.text)
+  const widening = new Widening()
+  for (;;) {
+    let error: unknown
+    try {
+      const prepared = await prepare(job, statement, widening)
+      if (prepared !== undefined) {
+        const text = job.text.slice(0, -statement.length) + prepared.text
+        const outcome = await run(
+          { ...job, text, readsFile: prepared.readsFile },
+          prepared,
+          isExplained,
+        )
+        return { ...outcome, warnings: prepared.warnings() }
+      }
+    } catch (thrown) {
+      error = scanFailure() instanceof MisfitError ? scanFailure() : thrown
+    }
+    await query('rollback; begin; reset disabled_optimizers')
+    if (error instanceof MisfitError) {
+      endScans()
+      if (!widening.afterMisfit(error)) throw error.cause
+    } else if (error !== undefined && !(isBindError(error) && widening.afterBindError()))
+      throw error
+  }
 }
 
-async function execute(job: Job, relations: readonly TypedRelation[]): Promise<Outcome> {
-  const { statement, isExplained } = withoutExplain(job.text)
-  const plan = await planOf(statement, job.values, relations)
-  // Reports an invalid statement in terms of tables, not of the views below.
-  if (!plan.isKnown) await withPrepared(job.text, () => {})
-  const exact = withoutRoundedStrings(job, plan.root)
-  if (exact !== job.text) return execute({ ...job, text: exact }, relations)
+async function run(
+  job: Job,
+  { relations, plan, hasChecks }: Prepared,
+  isExplained: boolean,
+): Promise<Outcome> {
+  if (plan === undefined || job.type === 'describe')
+    return { command: 'DESCRIBE', rowCount: 0, parameters: await describeStatement(job) }
+  const { statement } = withoutExplain(job.text)
   const write = isExplained ? undefined : await parseWrite(statement)
   const target = relations.find(({ name }) => name.toLowerCase() === write?.target.toLowerCase())
   if (plan.targets.length > (target === undefined ? 0 : 1))
@@ -63,7 +84,9 @@ async function execute(job: Job, relations: readonly TypedRelation[]): Promise<O
   if (job.output !== undefined) return exportResult(job, job.output.path)
   return withBound(job.text, job.values, async prepared => {
     requireQuery(prepared)
-    const rowCount = await streamResult(await prepared.stream())
+    const output = new WithheldOutput(hasChecks)
+    const rowCount = await streamResult(await prepared.stream(), event => output.send(event))
+    output.flush()
     return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }
   })
 }

@@ -32,12 +32,30 @@ const nullBytes = Buffer.from('null')
 /** Returned instead of a position. */
 const invalid = 2 ** 30 - 1
 
+/** The index of a member whose name was not asked for: one to ignore, and one to report. */
+const [ignored, unknown] = [-1, -2]
+
+export interface JsonFieldsOptions {
+  /** A name that an object lacks then matches a member that differs only in case. */
+  readonly ignoresCase?: boolean
+  /** Other members than these are reported if they differ only in case from one of the names. */
+  readonly known?: { has(name: string): boolean }
+  /** Reports all members that are not `known`. */
+  readonly isClosed?: boolean
+}
+
 export class JsonFields {
   /** For each name, its value's form and its source text `[from, to)` in the last object. */
   readonly forms: Uint8Array
   readonly from: Int32Array
   readonly to: Int32Array
+  /** A member of the last object that the options report. */
+  unknown: string | undefined
   private readonly names: readonly string[]
+  private readonly options: JsonFieldsOptions
+  private readonly lowerNames: ReadonlyMap<string, number>
+  /** For each name, whether the current object has had a member with exactly that spelling. */
+  private readonly isExact: Uint8Array
   private readonly nameBytes: readonly Buffer[]
   private readonly indexesByLength: (number[] | undefined)[] = []
   private readonly cache = new MemberCache()
@@ -46,8 +64,11 @@ export class JsonFields {
   /** All bytes of all strings, ORed. */
   private bits = 0
 
-  constructor(names: readonly string[]) {
+  constructor(names: readonly string[], options: JsonFieldsOptions = {}) {
     this.names = names
+    this.options = options
+    this.lowerNames = new Map(names.map((name, i) => [name.toLowerCase(), i]))
+    this.isExact = new Uint8Array(names.length)
     this.nameBytes = names.map(name => Buffer.from(name))
     this.nameBytes.forEach(({ length }, i) => {
       this.indexesByLength[length] = [...(this.indexesByLength[length] ?? []), i]
@@ -59,8 +80,9 @@ export class JsonFields {
 
   /** @returns false unless `[start, end)` is a JSON object */
   parse(bytes: Buffer, start: number, end: number): boolean {
-    for (let i = 0; i < this.forms.length; i++) this.forms[i] = forms.absent
+    for (let i = 0; i < this.forms.length; i++) this.forms[i] = this.isExact[i] = forms.absent
     this.bits = 0
+    this.unknown = undefined
     const { cache } = this
     cache.use(bytes)
     let at = start
@@ -81,17 +103,34 @@ export class JsonFields {
         from = skipBlank(bytes, next, end) + 1
         if (from > end || bytes[from - 1] !== colon) return false
         // A cached name is not checked for UTF-8 again.
-        if (this.bits < 0x80) cache.set(member, at, from, index)
+        if (this.bits < 0x80 && index !== unknown) cache.set(member, at, from, index)
       }
       from = skipBlank(bytes, from, end)
       at = this.skipValue(bytes, from, end)
       if (at >= end) return false
-      if (index >= 0) {
-        this.forms[index] = this.form
-        this.from[index] = from
-        this.to[index] = at
-      }
+      if (index < 0) continue
+      if (index < this.forms.length) this.isExact[index] = 1
+      else if (this.isExact[(index -= this.forms.length)] === 1) continue
+      this.forms[index] = this.form
+      this.from[index] = from
+      this.to[index] = at
     }
+  }
+
+  /** Visits the items of a valid array that are not null. @returns the first result */
+  findItem<T>(
+    bytes: Buffer,
+    start: number,
+    end: number,
+    visit: (form: number, bytes: Buffer, from: number, to: number) => T | undefined,
+  ): T | undefined {
+    for (let from = skipBlank(bytes, start + 1, end); from < end - 1; ) {
+      const to = this.skipValue(bytes, from, end)
+      const result = this.form === forms.absent ? undefined : visit(this.form, bytes, from, to)
+      if (result !== undefined) return result
+      from = skipBlank(bytes, skipBlank(bytes, to, end) + 1, end)
+    }
+    return undefined
   }
 
   /** Whether the object ends at `at`, and is valid UTF-8. */
@@ -100,20 +139,32 @@ export class JsonFields {
     return this.bits < 0x80 || isUtf8(bytes.subarray(start, end))
   }
 
-  /** Of the quoted name that was just skipped, or -1. */
+  /** Of the quoted name that was just skipped. For another spelling, the number of names is added. */
   private indexOf(bytes: Buffer, from: number, to: number): number {
     if (this.form === forms.escapedString)
-      return this.names.indexOf(JSON.parse(bytes.toString('utf8', from, to)) as string)
+      return this.indexOfText(JSON.parse(bytes.toString('utf8', from, to)) as string)
     const length = to - from - 2
     const indexes = length < this.indexesByLength.length ? this.indexesByLength[length] : undefined
-    if (indexes === undefined) return -1
-    for (let i = 0; i < indexes.length; i++) {
+    let isSimilar = this.options.isClosed === true
+    for (let i = 0; indexes !== undefined && i < indexes.length; i++) {
       const name = this.nameBytes[indexes[i] as number] as Buffer
       let same = 0
       while (same < length && name[same] === bytes[from + 1 + same]) same++
       if (same === length) return indexes[i] as number
+      const [a, b] = [name[same] as number, bytes[from + 1 + same] as number]
+      isSimilar ||= (a ^ b) === 0x20 || (a & b) >= 0x80
     }
-    return -1
+    return isSimilar ? this.indexOfText(bytes.toString('utf8', from + 1, to - 1)) : ignored
+  }
+
+  private indexOfText(name: string): number {
+    const { ignoresCase, known, isClosed } = this.options
+    const similar = this.lowerNames.get(name.toLowerCase())
+    if (similar !== undefined && this.names.includes(name)) return this.names.indexOf(name)
+    if (similar !== undefined && ignoresCase === true) return similar + this.names.length
+    if (known?.has(name) !== false || (similar === undefined && isClosed !== true)) return ignored
+    this.unknown ??= name
+    return unknown
   }
 
   private skipValue(bytes: Buffer, at: number, end: number): number {

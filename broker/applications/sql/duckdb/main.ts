@@ -37,6 +37,7 @@ async function attempt(job: Job): Promise<EngineMessage> {
         : await runJob(job)
     const { recordsUnreadable, warnings: unreadable } = endScans()
     const warnings = [
+      ...(outcome.warnings ?? []),
       ...unreadable,
       ...Array.from(invalidDefinitions.values(), each => each.message),
       ...writeWarnings.values(),

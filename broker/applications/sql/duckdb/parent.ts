@@ -10,7 +10,7 @@ import {
   type ResultEvent,
 } from '../session/messages.ts'
 
-type ResponseOf<Name extends keyof ParentCalls> = Awaited<ReturnType<ParentCalls[Name]>>
+type ResponseOf<Name extends keyof ParentCalls> = Awaited<ReturnType<Required<ParentCalls>[Name]>>
 
 interface PendingCall {
   response?: unknown
@@ -19,14 +19,20 @@ interface PendingCall {
 /** The call whose response is next in the pipe. */
 let pending: PendingCall | undefined
 
+let hasOutput = false
+
+/** Whether the current job has sent a part of its result, or changes. */
+export const hasSentOutput = (): boolean => hasOutput
+
 export function nextJob(): Job {
+  hasOutput = false
   return receive() as Job
 }
 
 /** @throws after a conflict, which must fail the job. After any other error, the parent kills this process. */
 export function call<Name extends keyof ParentCalls>(
   name: Name,
-  request: Parameters<ParentCalls[Name]>[0],
+  request: Parameters<Required<ParentCalls>[Name]>[0],
 ): ResponseOf<Name> {
   return startCall(name, request)()
 }
@@ -34,8 +40,9 @@ export function call<Name extends keyof ParentCalls>(
 /** Lets the parent work meanwhile. @returns a function that waits for the response, like {@link call} */
 export function startCall<Name extends keyof ParentCalls>(
   name: Name,
-  request: Parameters<ParentCalls[Name]>[0],
+  request: Parameters<Required<ParentCalls>[Name]>[0],
 ): () => ResponseOf<Name> {
+  hasOutput ||= name === 'write'
   send({ type: 'call', name, request })
   const started: PendingCall = {}
   pending = started
@@ -53,6 +60,7 @@ function finishPendingCall(): void {
 
 /** Blocks while the client is slow. */
 export function emit(event: ResultEvent): void {
+  hasOutput = true
   send(event)
   receive()
 }

@@ -10,6 +10,7 @@ import { withoutFileScans } from './file-scans.ts'
 import { withLiterals } from './parameters.ts'
 import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
 import type { TypedRelation } from './relations.ts'
+import type { Node } from './syntax/tree.ts'
 
 export interface Plan {
   /** False if DuckDB gave no plan for the unchanged statement. All relations are then read, and none is a target. */
@@ -18,8 +19,8 @@ export interface Plan {
   readonly targets: readonly string[]
   /** By relation. There is no entry for those that it does not read. */
   readonly scans: ReadonlyMap<string, ScanFilter>
-  /** Before optimization. */
-  readonly root?: PlanNode | undefined
+  /** The plan before optimization, the text that its locations refer to, and how to make a tree of that executable. */
+  readonly bound?: { root: PlanNode; text: string; restore: (tree: Node) => void } | undefined
 }
 
 /**
@@ -44,11 +45,11 @@ export async function planOf(
   relations: readonly TypedRelation[],
 ): Promise<Plan> {
   const scans = new Map<string, ScanFilter>()
-  if (relations.length === 0) return { isKnown: true, targets: [], scans }
-  const text = withLiterals(statement, values)
-  const withoutFiles = await withoutFileScans(text)
-  const bound = withoutFiles === text ? await serializePlan(text, false) : undefined
-  const optimized = options.isPushdownDisabled ? undefined : await optimizedPlan(withoutFiles)
+  const withValues = withLiterals(statement, values)
+  const { text, restore } = await withoutFileScans(withValues)
+  if (relations.length === 0 && text === withValues) return { isKnown: true, targets: [], scans }
+  const bound = await serializePlan(text, false)
+  const optimized = options.isPushdownDisabled ? undefined : await optimizedPlan(text)
   for (const relation of relations) {
     const isScan = ({ node }: Operator): boolean => node.function_data?.table === relation.name
     // The optimizer only narrows a scan: a relation whose scans it has removed is still not left empty.
@@ -56,7 +57,8 @@ export async function planOf(
       scans.set(relation.name, filterOf(relation, optimized?.filter(isScan) ?? []))
   }
   const targets = bound?.flatMap(({ node }) => node.table_info?.table ?? []) ?? []
-  return { isKnown: bound !== undefined, targets, scans, root: bound?.[0]?.node }
+  const root = bound?.[0]?.node
+  return { isKnown: bound !== undefined, targets, scans, bound: root && { root, text, restore } }
 }
 
 async function optimizedPlan(text: string): Promise<Operator[] | undefined> {

@@ -5,6 +5,7 @@ import type { BatchRecord } from '../../../../wire/batches/batch.ts'
 import { type RecordField, schemaIdOf } from '../../../../wire/schemas.ts'
 import type { Relation, ScanChunk, ScanFilter, ScannedBatch } from '../session/messages.ts'
 import { BatchIndex } from './batch-index.ts'
+import { recordsOfFile } from './file-records.ts'
 import { call, startCall } from './parent.ts'
 import { recordsOfChunk, type ScannedRecord } from './records.ts'
 
@@ -36,6 +37,8 @@ export interface CursorOptions {
   /** Those to decode with their schemas. */
   readonly fields?: readonly RecordField[]
   readonly needsHeaders?: boolean
+  /** It does not count as a read. */
+  readonly isSample?: boolean
   /** Records that were already read, instead of those of the filter. */
   readonly chunks?: Iterator<ScannedRecord[], void> | undefined
 }
@@ -57,6 +60,7 @@ export class RecordCursor {
   private readonly filter: ScanFilter
   private readonly fields: readonly RecordField[]
   private readonly needsHeaders: boolean
+  private readonly isSample: boolean
   private readonly isPreloaded: boolean
   private readonly fromTimestamp: number
   /** By their hash, which saves making a string of every key. */
@@ -74,12 +78,14 @@ export class RecordCursor {
   private count = 0
 
   constructor(relation: Relation, filter: ScanFilter, options: CursorOptions = {}) {
-    const { fields = [], needsHeaders = false, chunks } = options
+    const { fields = [], needsHeaders = false, isSample = false } = options
+    const { chunks = relation.file && recordsOfFile(relation.file.copy) } = options
     const keys = relation.isTable ? undefined : filter.keys
     this.relation = relation
     this.filter = filter
     this.fields = keys === undefined ? fields : [...new Set(['key' as const, ...fields])]
     this.needsHeaders = needsHeaders
+    this.isSample = isSample
     this.isPreloaded = chunks !== undefined
     this.parts = chunks ?? [].values()
     this.fromTimestamp = filter.fromTimestamp ?? 0
@@ -98,7 +104,8 @@ export class RecordCursor {
   /** Waits for more records. @returns false at the end of the scan */
   load(): boolean {
     if (this.isPreloaded) return false
-    this.scan ??= call('openScan', { relation: this.relation.name, filter: this.filter })
+    const { relation, filter, isSample } = this
+    this.scan ??= call('openScan', { relation: relation.name, filter, isSample })
     const request = { scan: this.scan }
     const chunk = (this.nextChunk ?? startCall('readScan', request))()
     const isLong = chunk !== undefined && ++this.chunksRead >= chunksBeforePrefetch
@@ -155,7 +162,11 @@ export class RecordCursor {
     }
     const rest = chunk.rows ? chunk : { batches: batches.slice(indexed) }
     const keys = this.keys && new Set(this.filter.keys)
-    yield* recordsOfChunk(this.relation, rest, { fields: this.fields, keys })
+    yield* recordsOfChunk(this.relation, rest, {
+      fields: this.fields,
+      keys,
+      isSample: this.isSample,
+    })
   }
 
   /** In the data, a schema id follows a zero byte. */

@@ -4,10 +4,12 @@ import type { DuckDBType } from '@duckdb/node-api'
 import type { LogloomError } from '../../../../wire/errors.ts'
 import { sqlError } from '../session/errors.ts'
 import { nameOf, namesIn, quoteName, tokenize } from '../session/lexer.ts'
-import type { Job, Relation } from '../session/messages.ts'
-import { inferColumns } from './columns.ts'
+import type { Relation } from '../session/messages.ts'
 import { query, withPrepared } from './duckdb.ts'
 import { typeName } from './results.ts'
+import { columnsOf, type Inference } from './types/inference.ts'
+import { isScalar } from './types/shape.ts'
+import type { Widening } from './types/widening.ts'
 
 export interface Column {
   readonly name: string
@@ -23,6 +25,16 @@ export interface TypedRelation extends Relation {
   readonly columns: readonly Column[]
   /** The declared primary key of a table. It is read from the row's key. */
   readonly key: Column | undefined
+  /** Undefined if its columns are declared, and none is JSON. */
+  readonly inference?: Inference | undefined
+}
+
+export interface Declaration {
+  /** The lower-case names in the statement. */
+  readonly names: ReadonlySet<string>
+  readonly widening: Widening
+  /** Which of the inferred types `null` and `mixed` are JSON rather than VARCHAR, so that values keep their types. */
+  readonly asJson: readonly string[]
 }
 
 const topicMetadata: readonly Column[] = [
@@ -46,16 +58,18 @@ export const invalidDefinitions = new Map<string, LogloomError>()
  * Creates the tables in the schema `public`. Any word of a statement may have brought a relation into the job, so an
  * invalid definition only leaves that one out.
  */
-export async function declareRelations(job: Job): Promise<TypedRelation[]> {
-  const names = namesIn(job.text)
+export async function declareRelations(
+  all: readonly Relation[],
+  declaration: Declaration,
+): Promise<TypedRelation[]> {
   const relations: TypedRelation[] = []
   // Those with a definition come first, so that starting over does not sample the others again.
-  const pending = job.relations
+  const pending = all
     .filter(({ name }) => !invalidDefinitions.has(name.toLowerCase()))
     .sort((a, b) => Number(a.definition === undefined) - Number(b.definition === undefined))
   for (const relation of pending)
     try {
-      relations.push(await declare(relation, names))
+      relations.push(await declare(relation, declaration))
     } catch (error) {
       if (relation.definition === undefined) throw error
       const [reason] = (error as Error).message
@@ -68,7 +82,7 @@ export async function declareRelations(job: Job): Promise<TypedRelation[]> {
       )
       // DuckDB has aborted the transaction.
       await query('rollback; begin')
-      return declareRelations(job)
+      return declareRelations(all, declaration)
     }
   return relations
 }
@@ -104,17 +118,28 @@ function checkDefinition(definition: string): void {
 const forbiddenCalls =
   /^(json_\w*serialize\w*|current_setting|current_query|getenv|getvariable|union|setseed)$/
 
-async function declare(relation: Relation, names: ReadonlySet<string>): Promise<TypedRelation> {
-  const { definition, isTable } = relation
+async function declare(
+  relation: Relation,
+  { names, widening, asJson }: Declaration,
+): Promise<TypedRelation> {
+  const { definition, isTable, file } = relation
   if (definition !== undefined) checkDefinition(definition)
   const isNameOnly = [...names].join() === 'show,tables'
-  const inferred = definition === undefined && !isNameOnly ? inferColumns(relation) : []
+  let inference =
+    definition === undefined && !isNameOnly ? widening.inferenceOf(relation) : undefined
+  const inferred = (inference ? columnsOf(inference.record, file === undefined) : []).map(
+    column => {
+      const isUntyped = asJson.includes(column.type)
+      const type = isScalar(column.type) ? column.type : 'VARCHAR'
+      return { ...column, isUntyped, type: isUntyped || file?.isCopied ? 'JSON' : type }
+    },
+  )
   const isKeyedByText = isTable && !namesIn(definition ?? '').has('primary')
   const isDefault = (name: string): boolean =>
     (name === '_key' && isKeyedByText) ||
     (definition === undefined &&
       (name === '_value' ? inferred.length === 0 : name !== '_headers' && name !== '_revision'))
-  const metadata = (isTable ? tableMetadata : topicMetadata).filter(
+  const metadata = (file ? [] : isTable ? tableMetadata : topicMetadata).filter(
     ({ name }) => names.has(name) || isDefault(name),
   )
   const leading = metadata.filter(({ name }) => isTable && name === '_key' && isDefault(name))
@@ -128,15 +153,18 @@ async function declare(relation: Relation, names: ReadonlySet<string>): Promise<
     (await create.run()).closeSync(),
   )
 
-  const fields = new Map(inferred.map(({ name, field }) => [name, field]))
+  const fields = new Map(inferred.map(column => [column.name, column]))
   const columns = await withPrepared(`from ${table}`, select =>
     Array.from({ length: select.columnCount }, (_, i): Column => {
       const [name, type] = [select.columnName(i), select.columnType(i)]
-      const field = { name: fields.get(name) ?? name, type }
-      return metadata.find(each => each.name === name) ?? { name, type: typeName(type), field }
+      const { field = name, isUntyped = false } = fields.get(name) ?? {}
+      const column = { name, type: typeName(type), field: { name: field, type }, isUntyped }
+      return metadata.find(each => each.name === name) ?? column
     }),
   )
   const described = isTable && !isKeyedByText ? await query(`describe ${table}`) : []
   const keys = columns.filter((_, i) => described[i]?.[3] === 'PRI')
-  return { ...relation, columns, key: keys.length === 1 ? keys[0] : undefined }
+  const json = columns.flatMap(({ name, type, field }) => (field && type === 'JSON' ? name : []))
+  if (definition !== undefined && json.length > 0) inference = widening.inferenceOf(relation, json)
+  return { ...relation, columns, inference, key: keys.length === 1 ? keys[0] : undefined }
 }

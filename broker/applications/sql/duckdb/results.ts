@@ -14,6 +14,7 @@ import type {
   DuckDBVariantValue,
 } from '@duckdb/node-api'
 import { cellJson, cellKindOf, type SqlCell, type SqlColumn } from '../../../../wire/sql.ts'
+import { strictJson } from '../../../../wire/text/json-text.ts'
 import { quoteName } from '../session/lexer.ts'
 import { bindings, DuckDBTimestampTZValue, DuckDBTupleValue, DuckDBTypeId } from './duckdb-api.ts'
 import { emit } from './parent.ts'
@@ -234,14 +235,4 @@ function jsonFormatOf(type: DuckDBType): Format {
 
 function member(name: string, format: Format, value: DuckDBValue | undefined): string {
   return `${JSON.stringify(name)}:${format(value ?? null)}`
-}
-
-/** Valid JSON on one line. DuckDB's JSON may also have trailing commas, `NaN` and `Infinity`. */
-function strictJson(text: string): string {
-  if (!/[\n\r]|,\s*[\]}]|nan|inf/i.test(text)) return text
-  return text.replace(
-    /"[^"\\]*(?:\\.[^"\\]*)*"|(-?(?:nan|inf(?:inity)?))|[\n\r]\s*|,(?=\s*[\]}])/gi,
-    (match, number?: string) =>
-      match.startsWith('"') ? match : number === undefined ? '' : `"${number}"`,
-  )
 }

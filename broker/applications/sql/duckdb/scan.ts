@@ -27,6 +27,11 @@ import { RecordCursor } from './record-cursor.ts'
 import type { ScannedRecord } from './records.ts'
 import type { Column, TypedRelation } from './relations.ts'
 import { takeSchemaWarnings } from './schema-versions.ts'
+import { canonicalJson } from './types/canonical-json.ts'
+import type { Misfit } from './types/checks.ts'
+import type { Inference } from './types/inference.ts'
+import type { Shape } from './types/shape.ts'
+import { isTolerable, MisfitError, misfitError } from './types/widening.ts'
 import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
 
 interface Source {
@@ -40,8 +45,17 @@ interface Source {
 /** Sets a row from the cursor's record. */
 type Writer = (row: number) => void
 
+/** What to do about a record that does not fit an inferred type. */
+export interface ScanPolicy {
+  /** Whether the job can start over with wider types. */
+  canWiden(misfit: Misfit): boolean
+  /** Whether it is otherwise an error even if the value can be read as text, or the field be left out. */
+  readonly isStrict: boolean
+}
+
 const chunkBytesMax = 4 << 20
 const quotedLengthMax = 100
+const warningsMax = 10
 const nativeTypes = {
   _partition: INTEGER,
   _offset: BIGINT,
@@ -52,6 +66,7 @@ const nativeTypes = {
 let sources: Source[] = []
 let scans: Scan[] = []
 let failure: unknown
+let policy: ScanPolicy
 
 /** The text of a `SELECT` that reads these columns of a relation. It is valid until {@link endScans}. */
 export function selectRecords(
@@ -66,6 +81,14 @@ export function selectRecords(
   })
   return `select ${list.join()} from logloom_scan(${sources.push({ relation, filter, columns, chunks }) - 1})`
 }
+
+export function beginScans(next: ScanPolicy): void {
+  endScans()
+  policy = next
+}
+
+/** The error that has ended a scan, or will once DuckDB asks for more rows. */
+export const scanFailure = (): unknown => failure ?? scans.find(scan => scan.error)?.error
 
 /** Forgets the scans of a job. `failure` is the error that ended one, of which DuckDB passes on only the message. */
 export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & {
@@ -82,6 +105,7 @@ export function endScans(): Pick<JobResult, 'recordsUnreadable' | 'warnings'> & 
     return `${quoteName(relation.name)} has ${records}, read as nulls; the first is at ${firstProblem}`
   })
   warnings.push(...takeSchemaWarnings())
+  warnings.push(...new Set(scans.flatMap(scan => [...scan.warnings.values()])))
   const recordsUnreadable = [...worst.values()].reduce((sum, scan) => sum + scan.unreadable, 0)
   const result = { recordsUnreadable, warnings, failure }
   sources = []
@@ -139,6 +163,7 @@ class Scan {
   readonly relation: TypedRelation
   unreadable = 0
   firstProblem = ''
+  readonly warnings = new Map<unknown, string>()
   private readonly cursor: RecordCursor
   private readonly builders: VectorBuilder[] = []
   private readonly texts: TextVectorBuilder[] = []
@@ -154,7 +179,17 @@ class Scan {
   constructor({ relation, filter, chunks }: Source, columns: readonly (Column | undefined)[]) {
     this.relation = relation
     const parsed = columns.filter(column => column?.field !== undefined && column !== relation.key)
-    this.fields = new JsonFields(parsed.map(column => column?.field?.name as string))
+    const { definition, inference } = relation
+    const record = definition === undefined ? inference?.record : undefined
+    this.fields = new JsonFields(
+      parsed.map(column => column?.field?.name as string),
+      record === undefined
+        ? { ignoresCase: true }
+        : {
+            known: record.members,
+            isClosed: inference?.needs.get(record) === 'members' && !record.isMap,
+          },
+    )
     const needs = (field: RecordField): boolean =>
       columns.some(column => column?.name === `_${field}`) ||
       (field === 'value' && parsed.length > 0)
@@ -192,6 +227,10 @@ class Scan {
     // DuckDB processes the chunk on another thread.
     if (count > 0 && this.cursor.isPrefetching) this.immediate = setImmediate(() => this.prefetch())
     return count
+  }
+
+  get error(): Error | undefined {
+    return this.prefetched instanceof Error ? this.prefetched : undefined
   }
 
   stop(): void {
@@ -233,7 +272,12 @@ class Scan {
   private parse(): boolean {
     const { bytes, from, to } = this.cursor.value
     if (from < 0) return false
-    if (this.fields.parse(bytes, from, to)) return true
+    if (this.fields.parse(bytes, from, to)) {
+      const { unknown: member } = this.fields
+      if (member !== undefined)
+        this.report({ shape: this.relation.inference?.record as Shape, member })
+      return true
+    }
     this.problem = this.cursor.isEncoded()
       ? 'its value could not be decoded with a schema'
       : 'its value is not a JSON object'
@@ -284,23 +328,43 @@ class Scan {
     const convert = conversionTo(type)
     const isJson = column.type === 'JSON'
     const fitsAsItIs = quickCheckOf(type)
+    const { check, isCompared } = this.relation.inference?.checksOf(name) ?? {}
+    // For other inferred types, the conversion is the check.
+    const isChecked = isJson || column.type === 'VARCHAR'
     return row => {
       const form = fields.forms[index] as number
       if (form === forms.absent) return
       const from = fields.from[index] as number
       const to = fields.to[index] as number
-      if (fitsAsItIs(form, value.bytes, from, to)) {
+      const misfit = isChecked ? check?.(form, value.bytes, from, to) : undefined
+      if (misfit !== undefined) this.report(misfit)
+      if (isCompared !== true && fitsAsItIs(form, value.bytes, from, to)) {
         const quotes = form === forms.string && !isJson ? 1 : 0
         return builder.setBytes(row, value.bytes, from + quotes, to - quotes)
       }
       const json = value.bytes.toString('utf8', from, to)
-      let text = convert(json)
+      let text = (isCompared === true && canonicalJson(json)) || convert(json)
       // ProtoJSON quotes all 64-bit integers.
       if (text === undefined && this.cursor.isDecoded() && /^"-?\d+"$/.test(json))
         text = convert(json.slice(1, -1))
-      if (text === undefined) throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
-      builder.setText(row, text)
+      if (text !== undefined) return builder.setText(row, text)
+      const wider = check?.(form, value.bytes, from, to)
+      if (wider !== undefined) this.report(wider)
+      throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
     }
+  }
+
+  /** @throws unless the job can do with a warning */
+  private report(misfit: Misfit): void {
+    const { shape, member } = misfit
+    const canWiden = policy.canWiden(misfit)
+    const isTolerated = !canWiden && !policy.isStrict && isTolerable(misfit)
+    const id = member ?? shape
+    if (isTolerated && (this.warnings.has(id) || this.warnings.size === warningsMax)) return
+    const inference = this.relation.inference as Inference
+    const error = misfitError(inference, misfit, this.location())
+    if (!isTolerated) throw canWiden ? new MisfitError(inference, this.cursor, error) : error
+    this.warnings.set(id, `${error.message}; ${error.hint}`)
   }
 
   private mismatch({ name, type }: Column, json: string, alternative: string): Error {
@@ -315,6 +379,7 @@ class Scan {
 
   private location(): string {
     const { key, partition, offset } = this.cursor
+    if (this.relation.file !== undefined) return `line ${offset}`
     if (this.relation.isTable)
       return `key ${JSON.stringify(key.bytes.toString('utf8', key.from, Math.min(key.to, key.from + quotedLengthMax)))}`
     return offset < 0 ? 'a record of this transaction' : `partition ${partition}, offset ${offset}`

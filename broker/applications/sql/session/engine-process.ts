@@ -98,7 +98,7 @@ export class EngineProcess implements Engine {
           throw outOfMemory(memoryBytes)
         }
         if (message.type === 'call') {
-          const response = calls[message.name](message.request as never)
+          const response = (calls as Required<ParentCalls>)[message.name](message.request as never)
           send(await abortable<unknown>(response, signal).catch(passConflict))
         } else {
           // The engine computes one chunk ahead.

@@ -22,6 +22,8 @@ export interface Relation {
   readonly definition?: string | undefined
   /** Which of `create`, `write` and `delete` the caller may not do. Brokers before 0.10.0 do not say. */
   readonly denied?: readonly string[] | undefined
+  /** For a JSON file, which the engine reads itself. With `isCopied`, its columns are the JSON of its fields. */
+  readonly file?: { readonly copy: string; readonly isCopied: boolean }
 }
 
 export interface Job {
@@ -37,6 +39,10 @@ export interface Job {
   readonly isBulk: boolean
   /** Whether the statement reads a file, so that a write rounds nothing. */
   readonly readsFile?: boolean
+  /** Infers types from all records that it reads before it starts, as a write does. */
+  readonly isExhaustive?: boolean | undefined
+  /** Whether the parent responds to `openFile`. */
+  readonly hasFiles?: boolean
   /** Writes the result to a file instead of sending it. A confined engine cannot. */
   readonly output?: ExportTarget | undefined
 }
@@ -162,6 +168,30 @@ export interface Change {
   readonly isLinked?: boolean
 }
 
+/** A name in a `FROM` clause that may be the path of a file. */
+export interface FileRequest {
+  readonly path: string
+  /** If an `INSERT` takes all of its columns, as in `INSERT INTO t FROM 'f.csv'`. */
+  readonly insert:
+    | {
+        readonly target: string
+        readonly isDeclared: boolean
+        readonly targetColumns: readonly SqlColumn[]
+        /** In lower case. Undefined for all, by position. */
+        readonly columns: readonly string[] | 'byName' | undefined
+      }
+    | undefined
+  /** The columns of a Parquet file, if there is an `insert`. */
+  readonly names: readonly string[] | undefined
+  readonly isUnfilteredWrite: boolean
+}
+
+/** A query for its rows, or the copy of a JSON file (duckdb/file-records.ts). */
+export type OpenedFile =
+  | { readonly query: string }
+  | { readonly copy: string; readonly records: number }
+  | { readonly error: WireError }
+
 /** What the engine asks of its parent, which does it with the caller's permissions. */
 export interface ParentCalls {
   /** A sample is for inferring columns, and does not count as a read of the transaction. @returns the scan's id */
@@ -172,6 +202,8 @@ export interface ParentCalls {
   decode(request: DecodeRequest): Promise<DecodeResult | undefined>
   /** @returns the other spellings of these keys (read/key-spellings.ts) that the table has, or had at the position */
   findSpellings(request: SpellingRequest): Promise<string[]>
+  /** @returns undefined to leave the name to DuckDB */
+  openFile?(request: FileRequest): Promise<OpenedFile | undefined>
   /** At most about 1 MiB at a time. */
   write(request: { relation: string; changes: readonly Change[] }): Promise<void>
 }

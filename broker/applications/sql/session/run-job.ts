@@ -16,6 +16,8 @@ export interface JobOptions {
   readonly values?: readonly SqlParameter[] | undefined
   /** Outside `BEGIN`, lets each statement commit by itself, in as many transactions as it needs. */
   readonly isBulk?: boolean | undefined
+  /** Infers types from all records that a query reads, so that it cannot fail halfway for lack of that. */
+  readonly isExhaustive?: boolean | undefined
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
   /** The statement reads no topic, so none is looked up or sampled, even if one of its words names one. */
@@ -106,7 +108,15 @@ export async function* runJob(
     decode: request => view.decode(request, signal),
   }
   try {
-    const job = { type, text, values, relations, isBulk, output }
+    const job = {
+      type,
+      text,
+      values,
+      relations,
+      isBulk,
+      output,
+      isExhaustive: context.isExhaustive,
+    }
     const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)
     await bulk?.flush()
     const { recordsRead } = progress

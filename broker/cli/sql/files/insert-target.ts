@@ -1,50 +1,23 @@
 // An INSERT of all of a file's columns assigns them without naming them, so they are checked against its target.
 
-import type { SqlColumn } from '../../../../wire/sql.ts'
-import { nameOf, type Token, tokenize } from '../../../applications/sql/session/lexer.ts'
-import type { Relation } from '../../../applications/sql/session/messages.ts'
+import type { FileRequest } from '../../../applications/sql/session/messages.ts'
 import { missingHeader } from './csv-suspicions.ts'
 import { type FileTable, fileError, type Suspicion } from './text-file.ts'
 
-/** Its names are in lower case. */
-interface WholeInsert {
-  readonly target: string
-  /** Undefined for all, by position. */
-  readonly columns: readonly string[] | 'byName' | undefined
-}
+type WholeInsert = NonNullable<FileRequest['insert']>
 
 /** The declared type of the column that receives a file's column, if there is one. */
 export type TargetTypes = (name: string, position: number) => string | undefined
 
-const wholeInsert = new RegExp(
-  String.raw`^insert (?:or \w+ )?into (?:\S+ \. )*(\S+) (?:as \S+ )?(?:by (name|position) )?` +
-    String.raw`(?:\( ([^()]+) \) )?(?:\( )?(?:select \* )?from$`,
-)
-
-/** Parses the text around a file's name, as in `INSERT INTO t FROM 'f.csv'`. */
-export function wholeInsertOf(before: string, after: string): WholeInsert | undefined {
-  const tokens = [...tokenize(before)]
-  // A quoted name may contain spaces, so its index stands for it.
-  const words = tokens.map(({ kind, text }, i) => (kind === 'quotedName' ? `"${i}` : text))
-  const [, target, by, list] = wholeInsert.exec(words.join(' ').toLowerCase()) ?? []
-  if (target === undefined) return undefined
-  if ([...tokenize(after)].some(({ text }) => /^(select|(un)?pivot)$/i.test(text))) return undefined
-  const name = (word: string): string =>
-    word.startsWith('"') ? nameOf(tokens[Number(word.slice(1))] as Token).toLowerCase() : word
-  return { target: name(target), columns: by === 'name' ? 'byName' : list?.split(' , ').map(name) }
-}
-
 export class InsertTarget {
   private readonly insert: WholeInsert
-  private readonly isDeclared: boolean
   /** By lower-case name, in the order of the columns. */
   private readonly types: ReadonlyMap<string, string>
   private readonly names: readonly string[]
 
-  constructor(insert: WholeInsert, relation: Relation, columns: readonly SqlColumn[]) {
+  constructor(insert: WholeInsert) {
     this.insert = insert
-    this.isDeclared = relation.definition !== undefined
-    this.types = new Map(columns.map(({ name, type }) => [name.toLowerCase(), type]))
+    this.types = new Map(insert.targetColumns.map(({ name, type }) => [name.toLowerCase(), type]))
     this.names = [...this.types.keys()]
   }
 
@@ -52,7 +25,7 @@ export class InsertTarget {
   typeOf(name: string, position: number): string | undefined {
     const { columns = this.names } = this.insert
     const target = columns === 'byName' ? name.toLowerCase() : columns[position]
-    return this.isDeclared ? this.types.get(target ?? '') : undefined
+    return this.insert.isDeclared ? this.types.get(target ?? '') : undefined
   }
 
   blobsOf({ names }: FileTable): string[] {

@@ -1,82 +1,112 @@
-// Copies a JSON or NDJSON file as UTF-8, in a form that DuckDB reads without changing values.
+// Copies a JSON or NDJSON file as UTF-8 with one record on each line, which the engine reads like a topic.
 
 import { appendFile } from 'node:fs/promises'
-import type { SqlColumn } from '../../../../wire/sql.ts'
-import { quoteName, quoteString } from '../../../applications/sql/session/lexer.ts'
-import type { TargetTypes } from './insert-target.ts'
-import { type FileTable, fileError, type TextFile } from './text-file.ts'
+import { entriesOf, strictJson } from '../../../../wire/text/json-text.ts'
+import { fileError, type TextFile } from './text-file.ts'
 
-/** Without these, DuckDB infers types from a sample, guesses the order of dates, and merges sparse fields. */
-const readOptions =
-  'sample_size = -1, dateformat = chr(1), timestampformat = chr(1), ' +
-  'map_inference_threshold = -1, field_appearance_threshold = 0'
+export interface JsonCopy {
+  readonly copy: string
+  readonly records: number
+  /** The fields of its first record. */
+  readonly names: readonly string[]
+}
 
-/** Writes the copy. `describe` returns the columns of a query. */
-export async function convertJson(
-  file: TextFile,
-  copy: string,
-  targetTypes: TargetTypes,
-  describe: (query: string) => Promise<readonly SqlColumn[]>,
-): Promise<FileTable> {
-  await writeCopy(file, copy)
-  let table = `read_json(${quoteString(copy)}, ${readOptions})`
-  const inferred = await describe(`from ${table}`)
-  const names = inferred.map(({ name }) => name)
-  const types = inferred.map(({ name, type }, i) => exactType(type, targetTypes(name, i)))
-  if (names.some(name => isGenerated(name, names))) {
-    const mixed = inferred.filter(({ type }) => type === 'JSON').map(({ name }) => quoteName(name))
-    const list = mixed.map(name => `${name} ->> '$' as ${name}`).join()
-    if (list !== '') table = `(select * replace (${list}) from ${table})`
-  } else if (inferred.some(({ type }, i) => type !== types[i])) {
-    const list = names.map((name, i) => `${quoteString(name)}: ${quoteString(types[i] as string)}`)
-    table = `read_json(${quoteString(copy)}, format = 'auto', records = true, columns = {${list.join()}})`
+const jsonRecordLengthMax = 16 * 2 ** 20
+const formatHint = 'expected an array of objects, or one per line'
+
+/** Writes the copy (duckdb/file-records.ts). @throws SQL_ERROR */
+export async function convertJson(file: TextFile, copy: string): Promise<JsonCopy> {
+  const splitter = new JsonSplitter(file.path)
+  let records = 0
+  let names: string[] | undefined
+  const write = async (values: Iterable<readonly [line: number, json: string]>): Promise<void> => {
+    let text = ''
+    for (const [line, json] of values) {
+      const object = json[0] === '{' ? json : json === 'null' ? '{}' : `{"json":${json}}`
+      if (!names?.length) names = Array.from(entriesOf(object), ([name]) => name)
+      text += `${line}\t${object}\n`
+      records++
+    }
+    await appendFile(copy, text)
   }
-  return { table, names, suspicions: [] }
+  for await (const chunk of file.chunks()) await write(splitter.split(chunk, false))
+  await write(splitter.split('', true))
+  if (splitter.state === 'start') throw fileError(`${file.path} is empty`, formatHint)
+  // A relation needs a column.
+  if (!names?.length) throw fileError(`${file.path} has no fields`, formatHint)
+  return { copy, records, names }
 }
 
-/** DuckDB keeps the quotes of a mixed field's strings, and rewrites strings that it takes for a UUID or a time. */
-function exactType(inferred: string, target: string | undefined): string {
-  if (target === 'VARCHAR' || target === 'JSON') return target
-  if (inferred === 'JSON') return 'VARCHAR'
-  return inferred.replace(
-    /("[^"]*")|\b(?:UUID|TIME)(?=$|[,)[])/g,
-    (_, name?: string) => name ?? 'VARCHAR',
-  )
-}
+/** Finds the items of one array, or else the values that follow each other. */
+class JsonSplitter {
+  state: 'start' | 'values' | 'array' | 'end' = 'start'
+  private readonly path: string
+  private text = ''
+  private line = 1
 
-/** Whether DuckDB may have made the name up: for values that are no objects, or fields that differ only in case. */
-function isGenerated(name: string, names: readonly string[]): boolean {
-  if (name === 'json') return names.length === 1
-  const isRenamed = (other: string): boolean =>
-    !name.startsWith(other) && name.toLowerCase().startsWith(`${other.toLowerCase()}_`)
-  return /_\d+$/.test(name) && names.some(isRenamed)
-}
-
-async function writeCopy(file: TextFile, copy: string): Promise<void> {
-  let isInString = false
-  const quoteLongNumbers = (text: string): string =>
-    text.replace(/\\.|"|[-\d][\d.eE+-]{15,}/gs, token => {
-      if (token === '"') isInString = !isInString
-      return !isInString && isTooPrecise(token) ? `"${token}"` : token
-    })
-  let rest = ''
-  let isEmpty = true
-  for await (const chunk of file.chunks()) {
-    const text = rest + chunk
-    isEmpty &&= chunk.trim() === ''
-    // A number or an escape may continue in the next chunk.
-    let end = text.length
-    while (end > 0 && /[\d.eE+\\-]/.test(text.charAt(end - 1))) end--
-    await appendFile(copy, quoteLongNumbers(text.slice(0, end)))
-    rest = text.slice(end)
+  constructor(path: string) {
+    this.path = path
   }
-  if (isEmpty)
-    throw fileError(`${file.path} is empty`, 'expected an array of objects, or one per line')
-  await appendFile(copy, quoteLongNumbers(rest))
+
+  /** Yields each as valid JSON without line breaks. */
+  *split(chunk: string, isLast: boolean): Generator<readonly [line: number, json: string]> {
+    const text = this.text + chunk
+    let at = 0
+    while (at < text.length) {
+      const char = text[at] as string
+      if (char === '\n') this.line++
+      if (char <= ' ' || (char === ',' && this.state !== 'start')) at++
+      else if (this.state === (char === '[' ? 'start' : char === ']' ? 'array' : '')) {
+        this.state = char === '[' ? 'array' : 'end'
+        at++
+      } else {
+        if (this.state === 'end') throw this.invalid(text.slice(at), 'after the end of its array')
+        if (this.state === 'start') this.state = 'values'
+        const end = endOfValue(text, at)
+        if (end === text.length && !isLast) break
+        const source = text.slice(at, end)
+        yield [this.line, this.validated(source)]
+        for (let i = source.indexOf('\n'); i >= 0; i = source.indexOf('\n', i + 1)) this.line++
+        at = end
+      }
+    }
+    this.text = text.slice(at)
+    if (this.text.length > jsonRecordLengthMax)
+      throw this.invalid(this.text, `which does not end within ${jsonRecordLengthMax} characters`)
+    if (isLast && this.state === 'array')
+      throw fileError(`${this.path} ends in line ${this.line}, before its array does`, formatHint)
+  }
+
+  private validated(source: string): string {
+    const json = strictJson(source)
+    try {
+      JSON.parse(json)
+      return json
+    } catch (error) {
+      throw this.invalid(source, `which is not JSON: ${(error as Error).message}`)
+    }
+  }
+
+  private invalid(text: string, reason: string): Error {
+    const [start = ''] = text.slice(0, 100).split(/[\n\r]/)
+    return fileError(`line ${this.line} of ${this.path} has ${start}, ${reason}`, formatHint)
+  }
 }
 
-/** True for a number that a double may not hold. One fraction in a field makes DuckDB read all of it as doubles. */
-const isTooPrecise = (token: string): boolean =>
-  /^-?\d+$/.test(token)
-    ? !Number.isSafeInteger(Number(token))
-    : /^-?\d+\.\d+$/.test(token) && token.replace(/^[-0.]+|\./g, '').length > 17
+/** The end of the text if the value may continue. */
+function endOfValue(text: string, from: number): number {
+  let depth = 0
+  for (let at = from; at < text.length; at++) {
+    const char = text[at] as string
+    if (char === '"') {
+      // A line break ends a string that lacks its closing quote.
+      for (at++; at < text.length && text[at] !== '"'; at++)
+        if (text[at] === '\\') at++
+        else if (text[at] === '\n') return at
+    } else if (char === '{' || char === '[') depth++
+    else if (char === '}' || char === ']') {
+      if (--depth <= 0) return depth < 0 && at > from ? at : at + 1
+    } else if (depth === 0 && (char <= ' ' || char === ',')) return Math.max(at, from + 1)
+  }
+  return text.length
+}

@@ -165,8 +165,7 @@ describe('JSON', () => {
 
   it("names the user's file in an error", async () => {
     await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toMatchObject({
-      message: expect.stringContaining('bad.json'),
-      hint: 'correct the file',
+      message: expect.stringMatching(/^line 2 of .*bad\.json has \{"a":,/),
     })
   })
 })

@@ -126,6 +126,30 @@ export function replace(node: Node, by: (copy: Node) => Node): void {
   const next = by({ ...node, alias: '' })
   for (const property of Object.keys(node)) delete node[property]
   Object.assign(node, next, { alias })
+  replacements++
+}
+
+let replacements = 0
+
+/**
+ * Lets `change` {@link replace} parts of a statement. Its columns keep their names, which DuckDB derives from their
+ * expressions. @returns whether anything was replaced
+ */
+export async function rewrite(statement: Node, change: () => unknown): Promise<boolean> {
+  const items = [...nodesOf(statement)]
+    .flatMap(node => (node['select_list'] ?? node['returning_list'] ?? []) as Node[])
+    .flatMap(item => (item.alias ? [] : { item, json: JSON.stringify(item) }))
+  const before = replacements
+  await change()
+  if (replacements === before) return false
+  const changed = items.filter(({ item, json }) => JSON.stringify(item) !== json)
+  for (const { item, json } of changed) {
+    const original = JSON.parse(json) as Node
+    const name = (original['column_names'] as string[] | undefined)?.at(-1)
+    if (!json.includes('"class":"STAR"') || original.class === 'SUBQUERY')
+      item.alias = name ?? (await renderExpression(original))
+  }
+  return true
 }
 
 export function selectOf(list: readonly Node[], from: Node = { type: 'EMPTY' }): Node {
@@ -141,6 +165,39 @@ export function selectOf(list: readonly Node[], from: Node = { type: 'EMPTY' }):
 export function constant(value: string | number): Node {
   const kind = typeof value === 'string' ? 'STRING' : 'INTEGER'
   return { class: 'CONSTANT', type: 'VALUE_CONSTANT', literal: { kind, text: String(value) } }
+}
+
+export function numberLiteral(text: string): Node {
+  return { ...constant(0), literal: { kind: /[.e]/i.test(text) ? 'NUMERIC' : 'INTEGER', text } }
+}
+
+export const nullLiteral = (): Node => ({ ...constant(0), literal: { kind: 'NULL_LITERAL' } })
+
+export const star = (): Node => ({ class: 'STAR', type: 'STAR', columns: false })
+
+export function tableRef(name: string): Node {
+  return { type: 'BASE_TABLE', table_name: name, qualified_name: { path: [name] } }
+}
+
+/** `type` is a name, `DECIMAL(w,s)`, or a list of either. */
+export function cast(child: Node, type: string): Node {
+  return { class: 'CAST', type: 'OPERATOR_CAST', child, try_cast: false, type_expr: typeNode(type) }
+}
+
+function typeNode(type: string): Node {
+  const [base = '', ...digits] = type.split(/[(,)]/).filter(Boolean)
+  const isList = type.endsWith('[]')
+  const name = isList ? 'list' : base
+  const children = isList
+    ? [typeNode(type.slice(0, -2))]
+    : digits.map(each => constant(Number(each)))
+  return {
+    class: 'TYPE',
+    type: 'TYPE',
+    type_name: name,
+    qualified_name: { path: [name] },
+    children,
+  }
 }
 
 export function columnRef(...names: string[]): Node {
@@ -163,6 +220,17 @@ export function functionCall(name: string, ...operands: Node[]): Node {
 
 export function argumentsOf(call: Node): Node[] {
   return ((call['arguments'] ?? []) as { expression: Node }[]).map(({ expression }) => expression)
+}
+
+/** The parts of the name of a table or a function. */
+export function pathOf({ qualified_name }: Node): string[] {
+  return (qualified_name as { path?: string[] } | undefined)?.path ?? []
+}
+
+/** The value of an integer literal. */
+export function integerOf({ literal }: Node): number | undefined {
+  const { kind, text } = (literal ?? {}) as { kind?: string; text?: string }
+  return kind === 'INTEGER' ? Number(text?.replaceAll('_', '')) : undefined
 }
 
 /** The text of a string literal. */

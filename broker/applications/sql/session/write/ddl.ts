@@ -100,7 +100,7 @@ function checkColumns(columns: readonly SqlColumn[], key: string | undefined): v
 
 /** The query's metadata columns become the metadata of the new records, as far as they can. */
 async function planCopy(context: StatementContext, name: string, query: string) {
-  const { columns = [] } = await describeJob(context, `from (${query})`)
+  const { columns = [] } = await describeJob({ ...context, isExhaustive: true }, `from (${query})`)
   const fields = columns.filter(column => !metadataName.test(column.name))
   const lost =
     fields.length > 0 ? /^_(partition|offset|revision|value)$/i : /^_(partition|offset|revision)$/i

@@ -1,0 +1,199 @@
+// Makes comparisons with text exact. DuckDB casts the text to the type of the other operand, whatever that loses.
+//
+//                      DuckDB                      here
+//   balance = 0        true for '0.40'             compared as DECIMAL(38,18)
+//   at = current_date  true for any time of today  compared as TIMESTAMPTZ
+//   d > '45.999'       rounds to the scale of d    d > 45.999
+//   n = '1.5'          rounds to an integer        an error
+//   n + '1'            finds no single operator    n + 1
+
+import type { SqlParameter } from '../../../../../wire/sql.ts'
+import { sqlError } from '../../session/errors.ts'
+import { plainDecimal } from '../conversions.ts'
+import {
+  argumentsOf,
+  cast,
+  constant,
+  functionCall,
+  type Node,
+  nodesOf,
+  numberLiteral,
+  replace,
+  stringOf,
+  template,
+} from '../syntax/tree.ts'
+
+interface BoundType {
+  readonly id: string
+  readonly type_info?: { alias?: string; width?: number; scale?: number } | null
+}
+
+/** An operator or an expression of `json_serialize_plan`. */
+interface Bound {
+  readonly type?: string
+  readonly expression_class?: string
+  readonly return_type?: BoundType
+  readonly children?: readonly Bound[]
+  readonly value?: { readonly type?: BoundType; readonly value?: unknown }
+  readonly qname?: { readonly path: readonly string[] }
+  readonly query_location?: number
+  readonly query_location_length?: number
+  readonly orders?: readonly { readonly expression: Bound }[]
+}
+
+/** A cast from text or JSON that may change the value. Only the statement's tree shows whether it is implicit. */
+export interface SuspectCast {
+  /** As {@link locationOf} gives it. An implicit cast has that of its operand. */
+  readonly location: string
+  readonly target: BoundType
+  readonly isJson: boolean
+  /** If the operand is a literal. */
+  readonly text: string | undefined
+}
+
+const integerType = /INT(EGER)?$/
+const timeType = /^(DATE|TIMESTAMP(_\w?S)?)$/
+const number = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
+const orderFunction = /^([<>]=?|min|max|least|greatest|list_(reverse_)?sort|median|quantile\w*)$/
+
+const typeOf = (node: Bound | undefined): BoundType | undefined =>
+  node?.return_type ?? node?.value?.type
+const isJson = (node: Bound | undefined): boolean => typeOf(node)?.type_info?.alias === 'JSON'
+const locationOf = (node: Bound): string => `${node.query_location},${node.query_location_length}`
+
+/** Inspects a plan before optimization. */
+export function suspectsIn(plan: unknown): { casts: SuspectCast[]; ordersJson: boolean } {
+  const casts: SuspectCast[] = []
+  let ordersJson = false
+  // A cast that is no operand is that of an assignment or a set operation.
+  const pending: [node: unknown, isOperand: boolean][] = [[plan, false]]
+  for (const [value, isOperand] of pending) {
+    if (typeof value !== 'object' || value === null) continue
+    const node = value as Bound
+    const hasOperands = isOperand || node.expression_class !== undefined || 'comparison' in node
+    for (const child of Object.values(node))
+      if (typeof child === 'object') pending.push([child, hasOperands])
+    const [operand, second] = node.children ?? []
+    const name = node.qname?.path.at(-1) ?? ''
+    ordersJson ||=
+      (orderFunction.test(name) && isJson(operand)) ||
+      (/^(arg_?m(in|ax)|m(in|ax)_by)/.test(name) && isJson(second)) ||
+      (Array.isArray(node.orders) &&
+        node.orders.some(({ expression }: Node) => isJson(expression as Bound)))
+    const target = node.return_type
+    if (node.type !== 'OPERATOR_CAST' || target === undefined || typeOf(operand)?.id !== 'VARCHAR')
+      continue
+    const text = operand?.value === undefined ? undefined : String(operand.value.value).trim()
+    const isInteger = integerType.test(target.id)
+    const isSuspect =
+      text === undefined
+        ? isOperand && (isInteger || target.id === 'DECIMAL' || timeType.test(target.id))
+        : (isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)
+    if (isSuspect) casts.push({ location: locationOf(node), target, isJson: isJson(operand), text })
+  }
+  return { casts, ordersJson }
+}
+
+function losesDigits(text: string, { type_info }: BoundType): boolean {
+  const plain = text
+    .replace(/^\+/, '')
+    .replace(/^(-?)\./, '$10.')
+    .replace(/\.(?!\d)/, '')
+  return number.test(text) && plainDecimal(plain, Infinity, type_info?.scale ?? 0) === undefined
+}
+
+/**
+ * Rewrites the implicit ones among the casts of this statement's plan.
+ * Those that have no operand in the statement get a warning. @throws SQL_ERROR
+ */
+export async function makeExact(
+  statement: Node,
+  casts: readonly SuspectCast[],
+  warnings: Set<string>,
+): Promise<void> {
+  const expressions = new Map<string, Node>()
+  const all = [...nodesOf(statement)]
+  for (const node of all) if (node.class !== undefined) expressions.set(locationOf(node), node)
+  const operands = new Map<Node, SuspectCast>()
+  for (const each of casts) {
+    const operand = expressions.get(each.location)
+    if (operand !== undefined && !isExplicit(operand)) operands.set(operand, each)
+    else if (operand === undefined && Number.parseInt(each.location, 10) > Number.MAX_SAFE_INTEGER)
+      warnings.add(
+        `text is compared with ${each.target.id} and rounded to it, as by USING; compare it with ON and =`,
+      )
+  }
+  // The plan has an expression only once if the statement also groups or orders by it.
+  const textOf = (node: Node): string => JSON.stringify(node, withoutLocations)
+  const parents = all.filter(
+    node => node.class === 'COMPARISON' || node.class === 'BETWEEN' || node.class === 'OPERATOR',
+  )
+  const childrenOf = (node: Node): Node[] => Object.values(node).flat() as Node[]
+  const rewritten = new Map(
+    parents.flatMap(node =>
+      childrenOf(node).some(each => operands.has(each)) ? [[textOf(node), node]] : [],
+    ),
+  )
+  for (const node of rewritten.size > 0 ? parents : [])
+    for (const [i, child] of childrenOf(rewritten.get(textOf(node)) ?? {}).entries())
+      if (operands.has(child))
+        operands.set(childrenOf(node)[i] as Node, operands.get(child) as SuspectCast)
+  for (const [operand, each] of operands) replace(operand, await exactOperand(each))
+}
+
+const withoutLocations = (name: string, value: unknown): unknown =>
+  name.startsWith('query_location') || name === 'alias' ? undefined : value
+
+/** A cast to text has an implicit one at the same location. */
+const isExplicit = ({ type_expr }: Node): boolean =>
+  type_expr !== undefined &&
+  !/^(varchar|text|string|bpchar|char|json)$/i.test(String((type_expr as Node)['type_name']))
+
+async function exactOperand({
+  target,
+  isJson,
+  text,
+}: SuspectCast): Promise<(operand: Node) => Node> {
+  if (text !== undefined && target.id === 'DECIMAL') return () => numberLiteral(text)
+  if (text !== undefined)
+    throw sqlError(
+      'invalidTextRepresentation',
+      `'${text.slice(0, 100)}' would be rounded to ${target.id}`,
+      'cast it with ::double to keep the fraction, or to the type of the column to round it',
+    )
+  const textOf = (operand: Node): Node =>
+    isJson ? functionCall('json_extract_string', operand, constant('$')) : operand
+  if (timeType.test(target.id))
+    return operand =>
+      cast(textOf(operand), target.id === 'TIMESTAMP_NS' ? target.id : 'TIMESTAMPTZ')
+  const { width = target.id.includes('HUGE') ? 38 : 20, scale = 0 } = target.type_info ?? {}
+  // Rounding to 18 digits changes a comparison with fewer only if the result has no more.
+  const isWidened = width - scale <= 20 && scale <= 10
+  const digits = isWidened ? 18 : scale
+  const value = `$1::decimal(38, ${digits})`
+  const isRounded = isWidened
+    ? String.raw`(regexp_matches($1, '\.\d{18,}[1-9]') and ${value} = round(${value}, 10)) or (${value} = 0 and $1::double <> 0)`
+    : `${value}::varchar::double <> $1::double or regexp_matches($1, '\\.\\d{${digits},}[1-9]\\d*\\s*$')`
+  const exact = await template(String.raw`case
+    when not regexp_matches($1, '\.\d{${digits},}[1-9]|[eE]') then ${value}
+    when ${isRounded} then error('the text ' || left($1, 100) || ' has too many digits to be compared with ${target.id}: cast it with ::double')
+    else ${value} end`)
+  return operand => exact(textOf(operand))
+}
+
+/** The strings and string parameters that are numbers, and operands of arithmetic. */
+export function numericOperands(
+  statement: Node,
+  values: readonly SqlParameter[],
+): [Node, string][] {
+  return [...nodesOf(statement)].flatMap(node =>
+    /^[-+*/%]$/.test(String(node['function_name']))
+      ? argumentsOf(node).flatMap((operand): [Node, string][] => {
+          const text = stringOf(operand) ?? values[Number(operand['identifier']) - 1]
+          return typeof text === 'string' && number.test(text.trim())
+            ? [[operand, text.trim()]]
+            : []
+        })
+      : [],
+  )
+}

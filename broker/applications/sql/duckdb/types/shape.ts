@@ -1,0 +1,184 @@
+// The type of the JSON values at one place of a relation's records, as far as they have been observed.
+
+import type { FieldType } from '../../../../../wire/schemas.ts'
+import { elementsOf, entriesOf } from '../../../../../wire/text/json-text.ts'
+import { quoteName } from '../../session/lexer.ts'
+
+/** For each object. One with more is a map rather than a record. */
+export const membersMax = 500
+/** DuckDB's limit. */
+const decimalDigitsMax = 38
+const doubleDigitsMax = 17
+const zonedTimestamp = 'TIMESTAMP WITH TIME ZONE'
+
+export class Shape {
+  /** That of the member. It is empty for items and for the record itself. */
+  readonly name: string
+  readonly parent: Shape | undefined
+  /**
+   * SQL types, `object`, `array`, `integer` (one that a DOUBLE also holds), `number` (one that no type holds), and `NaN`
+   * (a string that stands for a DOUBLE).
+   */
+  readonly kinds = new Set<string>()
+  /** Whether any record has it, even as null. */
+  isPresent = false
+  /** Whether its schema says that it is JSON, whatever its values are. */
+  isJson = false
+  /** Whether a schema gives it a type. */
+  hasSchema = false
+  readonly keepsDigits: boolean
+  private readonly memberShapes = new Map<string, Shape>()
+  private itemShape: Shape | undefined
+  private hasMoreMembers = false
+  /** Objects and arrays are taken apart only if a statement looks inside. */
+  private unexpanded: (readonly [json: string, declared: FieldType | undefined])[] | undefined = []
+
+  /** With `keepsDigits`, a fraction that has more digits than a DOUBLE is no DOUBLE. */
+  constructor(name: string, parent?: Shape, keepsDigits = parent?.keepsDigits ?? false) {
+    this.name = name
+    this.parent = parent
+    this.keepsDigits = keepsDigits
+  }
+
+  /** As in SQL, such as `after.items[].price`. */
+  get path(): string {
+    const { name, parent } = this
+    if (parent === undefined) return ''
+    if (parent.itemShape === this) return `${parent.path}[]`
+    return `${parent.path && `${parent.path}.`}${/^[a-z_]\w*$/i.test(name) ? name : quoteName(name)}`
+  }
+
+  /** Observes the source text of a valid JSON value. */
+  add(json: string, declared?: FieldType): void {
+    const [type = null, nested] = declared ?? []
+    this.isPresent = true
+    this.hasSchema ||= type !== null
+    if (type === 'JSON') this.isJson = true
+    else if (type !== null) this.kinds.add(type === 'BIGINT' ? 'integer' : type)
+    const kind = json === 'null' ? undefined : this.kindOf(json, type)
+    if (kind !== undefined) this.kinds.add(kind)
+    if (nested !== undefined) this.kinds.add('items' in nested ? 'array' : 'object')
+    if (nested === undefined && kind !== 'object' && kind !== 'array') return
+    if (this.unexpanded === undefined) this.addContent(json, declared)
+    else this.unexpanded.push([json, declared])
+  }
+
+  /** In the order of their first appearance, and then those that only a statement has named. */
+  get members(): ReadonlyMap<string, Shape> {
+    this.expand()
+    return this.memberShapes
+  }
+
+  /** Whether its objects have other members than {@link members}, and too many to list. */
+  get isMap(): boolean {
+    this.expand()
+    return this.hasMoreMembers
+  }
+
+  member(name: string): Shape {
+    const known = this.members.get(name)
+    if (known !== undefined) return known
+    const shape = new Shape(name, this)
+    this.memberShapes.set(name, shape)
+    return shape
+  }
+
+  get items(): Shape {
+    this.expand()
+    return (this.itemShape ??= new Shape('', this))
+  }
+
+  /** The members that records have, and whose names are equal to `name` except for case. */
+  spellingsOf(name: string): string[] {
+    const lower = name.toLowerCase()
+    return [...this.members].flatMap(([each, { isPresent }]) =>
+      isPresent && each.toLowerCase() === lower ? each : [],
+    )
+  }
+
+  private expand(): void {
+    const values = this.unexpanded ?? []
+    this.unexpanded = undefined
+    for (const [json, declared] of values) this.addContent(json, declared)
+  }
+
+  private addContent(json: string, [, nested]: FieldType = [null]): void {
+    const items = nested !== undefined && 'items' in nested ? nested.items : undefined
+    const values = nested !== undefined && 'values' in nested ? nested.values : undefined
+    const fields = nested !== undefined && 'members' in nested ? nested.members : []
+    const types = new Map(fields.map(([name, ...type]) => [name, type]))
+    if (items !== undefined) this.items.add('null', items)
+    if (json[0] === '[') for (const item of elementsOf(json)) this.items.add(item.trim(), items)
+    // As in `JSON.parse`, the last of two members with the same name wins.
+    const members = new Map(Array.from(types.keys(), name => [name, 'null']))
+    if (json[0] === '{') for (const [name, value] of entriesOf(json)) members.set(name, value)
+    for (const [name, value] of members)
+      if (this.memberShapes.has(name) || this.memberShapes.size < membersMax)
+        this.member(name).add(value, types.get(name) ?? values)
+      else this.hasMoreMembers = true
+  }
+
+  /** What a value adds to the type that its schema declares. */
+  private kindOf(json: string, declared: string | null): string | undefined {
+    if (declared === zonedTimestamp && /\.\d{7}/.test(json)) return 'TIMESTAMP_NS'
+    if (declared === 'DECIMAL')
+      return `DECIMAL(${decimalDigitsMax},${/\.(\d+)/.exec(json)?.[1]?.length ?? 0})`
+    const isOpen = declared === null || declared === 'JSON'
+    if (!isOpen && (declared !== 'BIGINT' || json[0] === '"')) return undefined
+    if (json === 'true' || json === 'false') return 'BOOLEAN'
+    if (json[0] === '{') return 'object'
+    if (json[0] === '[') return 'array'
+    if (json[0] === '"') return /^"(NaN|-?Infinity)"$/.test(json) ? 'NaN' : 'VARCHAR'
+    if (/[.eE]/.test(json))
+      return Number.isFinite(Number(json)) && !(this.keepsDigits && exceedsDouble(json))
+        ? 'DOUBLE'
+        : 'number'
+    if (Number.isSafeInteger(Number(json))) return 'integer'
+    if (json.length > decimalDigitsMax) return 'number'
+    return BigInt.asIntN(64, BigInt(json)) === BigInt(json) ? 'BIGINT' : 'HUGEINT'
+  }
+}
+
+export const exceedsDouble = (fraction: string): boolean =>
+  fraction.replace(/^[-0.]+|\.|[eE].*/g, '').length > doubleDigitsMax
+
+/** The SQL type that holds the values of all shapes exactly, or else `null`, `object`, `array` or `mixed`. */
+export function typeOf(...shapes: readonly Shape[]): string {
+  const kinds = [...new Set(shapes.flatMap(shape => [...shape.kinds]))]
+  const areIn = (...names: string[]): boolean => kinds.every(kind => names.includes(kind))
+  if (kinds.length === 0) return 'null'
+  if (areIn('integer', 'BIGINT')) return 'BIGINT'
+  if (areIn('integer', 'BIGINT', 'HUGEINT')) return 'HUGEINT'
+  if (areIn('VARCHAR', 'NaN')) return 'VARCHAR'
+  if (areIn('integer', 'DOUBLE', 'NaN')) return 'DOUBLE'
+  if (kinds.length > 1 && areIn(zonedTimestamp, 'TIMESTAMP_NS')) return 'TIMESTAMP_NS'
+  if (kinds.some(kind => kind.startsWith('DECIMAL'))) return commonDecimal(kinds)
+  return kinds.length === 1 && kinds[0] !== 'number' ? (kinds[0] as string) : 'mixed'
+}
+
+/** For a result of {@link typeOf}. */
+export const isScalar = (type: string): boolean => /^[A-Z]/.test(type)
+
+function commonDecimal(kinds: readonly string[]): string {
+  if (!kinds.every(kind => kind.startsWith('DECIMAL') || kind === 'integer')) return 'mixed'
+  let [whole, scale] = [0, 0]
+  for (const kind of kinds) {
+    const [, digits = decimalDigitsMax, fraction = 0] = /(\d+),(\d+)/.exec(kind) ?? []
+    whole = Math.max(whole, Number(digits) - Number(fraction))
+    scale = Math.max(scale, Number(fraction))
+  }
+  if (scale > decimalDigitsMax) return 'mixed'
+  return `DECIMAL(${Math.min(whole + scale, decimalDigitsMax) || 1},${scale})`
+}
+
+/** What the values of a mixed shape are, as in "numbers and strings". */
+export function describeKinds(...shapes: readonly Shape[]): string {
+  const names: Record<string, string> = { VARCHAR: 'strings', NaN: 'strings', BOOLEAN: 'booleans' }
+  const nameOf = (kind: string): string =>
+    names[kind] ??
+    (/^(integer|number|BIGINT|HUGEINT|DOUBLE|DECIMAL)/.test(kind)
+      ? 'numbers'
+      : `${kind.toLowerCase()}s`)
+  const all = [...new Set(shapes.flatMap(shape => [...shape.kinds].map(nameOf)))].sort()
+  return all.length === 1 ? `${all[0]} that no single type holds exactly` : all.join(' and ')
+}

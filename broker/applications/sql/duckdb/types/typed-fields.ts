@@ -1,0 +1,261 @@
+// Converts a field from JSON to its inferred type, where a statement computes with it. Objects and arrays that it only
+// passes on stay the JSON that they were, so they keep their unknown members, absent members and digits.
+
+import { sqlColumnsKey } from '../../../../../wire/sql.ts'
+import { sqlError } from '../../session/errors.ts'
+import { quoteName } from '../../session/lexer.ts'
+import {
+  argumentsOf,
+  cast,
+  constant,
+  functionCall,
+  type Node,
+  nullLiteral,
+  replace,
+} from '../syntax/tree.ts'
+import { addNeed, depthMax, type Need } from './checks.ts'
+import type { Field, Origin } from './scope.ts'
+import { describeKinds, isScalar, type Shape, typeOf } from './shape.ts'
+
+/**
+ * What a statement does with a value:
+ * - `json`: applies a JSON operator or function
+ * - `copy`: passes it on, or tests it for null
+ * - `cast`: converts it explicitly
+ * - `group`: groups by it
+ * - `compute`, `order`: anything else, and what depends on the order of values
+ * - `compare`: compares it with something that is not text
+ * - `nested`: needs a list or a struct
+ * - `edit`: needs a list, to make the new value of a column from its items
+ */
+export type Use =
+  | 'json'
+  | 'copy'
+  | 'cast'
+  | 'group'
+  | 'compute'
+  | 'order'
+  | 'compare'
+  | 'nested'
+  | 'edit'
+
+export class FieldConverter {
+  readonly warnings = new Set<string>()
+  /** Nested fields that the statement names, and that no record of the sample has. */
+  readonly absent: Origin[] = []
+
+  /** Rewrites `node`, whose value is `field`. @returns what it is afterwards */
+  convert(node: Node, field: Field, use: Use): Field | undefined {
+    if (use === 'json') return field.isJson ? field : undefined
+    if (field.declared === 'column' && use !== 'nested' && use !== 'edit') return field
+    const origins = field.origins()
+    const type = typeOfField(field)
+    if (field.declared === 'column' && type !== 'array' && type !== 'object') return field
+    if (field.isJson && isScalar(type)) {
+      need(origins, 'type')
+      // DuckDB casts JSON to the type of the other operand, as it must for a time or a number in a string.
+      if (use === 'compare' && type === 'VARCHAR') withoutJsonNull(node)
+      else toScalar(node, type)
+      return undefined
+    }
+    if (type === 'null') return this.convertNull(node, field, use)
+    if (field.isJson && isStep(node)) withoutJsonNull(node)
+    if (use === 'copy' || use === 'group') return field
+    if (type === 'mixed') this.convertMixed(node, field, use)
+    else if (use === 'edit' && /^(object|array|mixed)$/.test(typeOf(...itemsOf(origins)))) {
+      need(origins, 'type')
+      replace(node, json => cast(json, 'JSON[]'))
+    } else if (use === 'edit' && type === 'object')
+      throw sqlError(
+        'featureNotSupported',
+        `${nameOf(origins)} is JSON, so a struct function would add its absent members as nulls`,
+        "change its members with json_merge_patch(column, {'member': value})",
+      )
+    else if (use !== 'compute' && use !== 'cast') this.toNested(node, origins, use)
+    else return field
+    return undefined
+  }
+
+  /** Rewrites `node` to a member of its value. */
+  member(node: Node, field: Field, name: string): Field | undefined {
+    const type = typeOfField(field)
+    // DuckDB has the right error for these.
+    if (type === 'array' || (isScalar(type) && field.declared !== 'column') || !this.isJson(field))
+      return undefined
+    const spellings = [...new Set(field.origins().flatMap(({ shape }) => shape.spellingsOf(name)))]
+    const spelled = spellings.length === 1 ? (spellings[0] as string) : name
+    const origins = field.origins().map(each => ({ ...each, shape: each.shape.member(spelled) }))
+    if (spellings.length === 0) this.absent.push(...origins)
+    if (spellings.length > 1) this.warnings.add(spellingsMessage(origins, spellings))
+    replace(node, json =>
+      step(json, constant(`/${spelled.replaceAll('~', '~0').replaceAll('/', '~1')}`)),
+    )
+    return { origins: () => origins, isJson: true, declared: field.declared && 'inside' }
+  }
+
+  /** Rewrites `node` to an item of its value. `position` is the value of `index`, if that is a literal. */
+  item(node: Node, field: Field, index: Node, position: number | undefined): Field | undefined {
+    const { declared } = field
+    const origins = field.origins()
+    const type = typeOfField(field)
+    if (isScalar(type) || type === 'object' || !this.isJson(field)) return undefined
+    if (declared !== undefined) {
+      if (position === undefined) return undefined
+      if (position >= 0)
+        this.warnings.add(
+          `${nameOf(origins)} is declared as JSON, whose arrays start at 0, unlike lists; ` +
+            `write ->${position} to make that clear, or declare a list`,
+        )
+    } else if (position === 0)
+      throw sqlError(
+        'dataException',
+        `${nameOf(origins)} is a list, so its first item is [1], not [0]`,
+        'add 1 to each index, or use ->0 and ->>0, which count from 0',
+      )
+    const fromZero = position !== undefined && position > 0 && !declared ? position - 1 : position
+    if (fromZero !== undefined) replace(node, json => step(json, constant(fromZero)))
+    else replace(node, json => functionCall('list_extract', cast(json, 'JSON[]'), index))
+    if (!field.isJson) need(origins, 'type')
+    return this.itemsOf(field)
+  }
+
+  itemsOf({ origins, declared }: Field): Field {
+    const items = origins().map(each => ({ ...each, shape: each.shape.items }))
+    return { origins: () => items, isJson: true, declared: declared && 'inside' }
+  }
+
+  /** Rewrites `node`, an array, to its length. */
+  length(node: Node, field: Field): void {
+    need(field.origins(), 'type')
+    if (isStep(node)) withoutJsonNull(node)
+    replace(node, json => cast(functionCall('json_array_length', json), 'BIGINT'))
+  }
+
+  /** For a value that is grouped, or compared for equality. @returns whether it is an object or an array */
+  compare(field: Field | undefined): boolean {
+    this.output(field)
+    if (field?.isJson !== true || field.declared === 'column') return false
+    for (let { inference, shape } of field.origins()) {
+      while (shape.parent?.parent !== undefined) shape = shape.parent
+      if (!/^([A-Z]|null)/.test(typeOfField(field))) inference.compared.add(shape)
+    }
+    return /^(object|array)$/.test(typeOfField(field))
+  }
+
+  /** For a column of the result. */
+  output(field: Field | undefined): void {
+    if (field?.isJson === false && typeOfField(field) === 'mixed') this.warnOfText(field.origins())
+  }
+
+  /** A column without values is VARCHAR, but can be taken for JSON. */
+  private isJson(field: Field): boolean {
+    return field.isJson || typeOfField(field) === 'null'
+  }
+
+  /** The scan makes sure that it is always null, so any type that DuckDB accepts gives the right result. */
+  private convertNull(node: Node, field: Field, use: Use): Field | undefined {
+    need(field.origins(), 'type')
+    if (field.isJson) toScalar(node, 'VARCHAR')
+    if (use === 'copy' || use === 'group') return field.isJson ? { ...field, isJson: false } : field
+    const isCertain = field.origins().every(({ inference }) => inference.isComplete)
+    if (isCertain && use !== 'order') replace(node, nullLiteral)
+    else if (use === 'nested' || use === 'edit') replace(node, text => cast(text, 'VARCHAR[]'))
+    else if (use === 'compare') replace(node, text => cast(text, 'JSON'))
+    return undefined
+  }
+
+  private convertMixed(node: Node, field: Field, use: Use): void {
+    const origins = field.origins()
+    if (use === 'order' || use === 'nested' || use === 'edit') throw mixedError(origins)
+    // Each value of JSON is then compared as a number or a time, or is an error.
+    if (use === 'compare' && field.isJson) return
+    if (use !== 'cast') this.warnOfText(origins)
+    if (field.isJson) toScalar(node, 'VARCHAR')
+  }
+
+  private toNested(node: Node, origins: readonly Origin[], use: Use): void {
+    need(origins, 'all')
+    const structure = this.structureOf(origins, use, depthMax)
+    replace(node, json => functionCall('json_transform', json, constant(structure)))
+  }
+
+  /** In the form of `json_structure`. */
+  private structureOf(origins: readonly Origin[], use: Use, depth: number): string {
+    const type = typeOf(...origins.map(({ shape }) => shape))
+    const inside = (shapeOf: (shape: Shape) => Shape): string =>
+      this.structureOf(
+        origins.map(each => ({ ...each, shape: shapeOf(each.shape) })),
+        use,
+        depth - 1,
+      )
+    if (isScalar(type)) return JSON.stringify(type === 'BLOB' ? 'VARCHAR' : type)
+    if (type === 'null')
+      return origins.every(({ inference }) => inference.isComplete) ? '"NULL"' : '"VARCHAR"'
+    if (type === 'mixed') {
+      if (use === 'order' || use === 'compare') throw mixedError(origins)
+      this.warnOfText(origins)
+      return '"VARCHAR"'
+    }
+    if (depth === 0) return '"JSON"'
+    if (type === 'array') return `[${inside(shape => shape.items)}]`
+    const members = origins.flatMap(({ shape }) => [...shape.members.values()])
+    const names = [...new Set(members.flatMap(({ name, isPresent }) => (isPresent ? name : [])))]
+    // The names of a struct must not be empty, and must differ in more than case.
+    const isStruct =
+      names.length > 0 &&
+      new Set(['', ...names.map(name => name.toLowerCase())]).size > names.length &&
+      !origins.some(({ shape }) => shape.isMap)
+    if (!isStruct) return '"JSON"'
+    return `{${names.map(name => `${JSON.stringify(name)}:${inside(shape => shape.member(name))}`).join()}}`
+  }
+
+  private warnOfText(origins: readonly Origin[]): void {
+    this.warnings.add(`${kindsMessage(origins)}, which are read as text; ${mixedHint(origins)}`)
+  }
+}
+
+export const typeOfField = (field: Field): string =>
+  typeOf(...field.origins().map(({ shape }) => shape))
+
+export function nameOf([origin]: readonly Origin[]): string {
+  return `field ${origin?.shape.path} of ${quoteName(origin?.inference.relation.name.trim() ?? '')}`
+}
+
+export const spellingsMessage = (
+  origins: readonly Origin[],
+  spellings: readonly string[],
+): string =>
+  `${nameOf(origins)} is read with only one of its spellings ${spellings.map(each => JSON.stringify(each)).join(' and ')}`
+
+const kindsMessage = (origins: readonly Origin[]): string =>
+  `${nameOf(origins)} has ${describeKinds(...origins.map(({ shape }) => shape))}`
+
+function mixedHint([origin]: readonly Origin[]): string {
+  const declare = origin?.inference.relation.file ? '' : `, or declare its type in ${sqlColumnsKey}`
+  return `cast it with ::double, try_cast() or ::text${declare}`
+}
+
+const mixedError = (origins: readonly Origin[]): Error =>
+  sqlError('dataException', `${kindsMessage(origins)}, so it has no type`, mixedHint(origins))
+
+const itemsOf = (origins: readonly Origin[]): Shape[] => origins.map(({ shape }) => shape.items)
+
+function need(origins: readonly Origin[], what: Need): void {
+  for (const { inference, shape } of origins) addNeed(inference.needs, shape, what)
+}
+
+const step = (json: Node, path: Node): Node => functionCall('json_extract', json, path)
+const isStep = (node: Node): boolean => node['function_name'] === 'json_extract'
+
+function withoutJsonNull(node: Node): void {
+  replace(node, json => functionCall('json_transform', json, constant('"JSON"')))
+}
+
+function toScalar(node: Node, type: string): void {
+  replace(node, json => {
+    const operands = isStep(json) ? argumentsOf(json) : [json, constant('$')]
+    const text = functionCall('json_extract_string', ...operands)
+    if (type === 'BLOB') return functionCall('from_base64', text)
+    return type === 'VARCHAR' ? text : cast(text, type)
+  })
+}

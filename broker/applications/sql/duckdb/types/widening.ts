@@ -1,0 +1,106 @@
+// Decides when a job starts over with wider types. It can until it has sent rows or changes. A write or an export,
+// which must not fail halfway, reads its records once before it starts.
+
+import type { LogloomError } from '../../../../../wire/errors.ts'
+import { sqlColumnsKey } from '../../../../../wire/sql.ts'
+import { sqlError } from '../../session/errors.ts'
+import { quoteName } from '../../session/lexer.ts'
+import type { Relation, ScanFilter } from '../../session/messages.ts'
+import { hasSentOutput } from '../parent.ts'
+import type { RecordCursor } from '../record-cursor.ts'
+import type { Misfit } from './checks.ts'
+import { Inference } from './inference.ts'
+import { typeOf } from './shape.ts'
+import { nameOf } from './typed-fields.ts'
+
+/** A record that does not fit. The message is for the case that the job cannot start over. */
+export class MisfitError extends Error {
+  readonly inference: Inference
+  /** It is at that record. */
+  readonly cursor: RecordCursor
+
+  constructor(inference: Inference, cursor: RecordCursor, cause: Error) {
+    super(cause.message, { cause })
+    this.inference = inference
+    this.cursor = cursor
+  }
+}
+
+/** A field can be left out, and a column of text can take any value. */
+export function isTolerable({ shape, member }: Misfit): boolean {
+  if (member !== undefined) return shape.parent === undefined
+  return shape.parent?.parent === undefined && /^(VARCHAR|null)$/.test(typeOf(shape))
+}
+
+export function misfitError(
+  inference: Inference,
+  { shape, member, json = '' }: Misfit,
+  location: string,
+): LogloomError {
+  const hint = `declare the columns in the topic setting ${sqlColumnsKey}, or use --output, which infers them from all records`
+  const relation = quoteName(inference.relation.name)
+  if (member !== undefined) {
+    const owner = shape.parent === undefined ? relation : nameOf([{ inference, shape }])
+    const message = `${owner} has the field ${JSON.stringify(member.slice(0, 100))} at ${location}, which the result lacks`
+    return sqlError('dataException', message, hint)
+  }
+  const type =
+    { null: 'null', object: 'an object', array: 'an array' }[typeOf(shape)] ?? typeOf(shape)
+  const value = json.length > 100 ? `${json.slice(0, 100)}…` : json
+  const message = `${nameOf([{ inference, shape }])} was inferred as ${type}, but has the value ${value} at ${location}`
+  return sqlError('dataException', message, hint)
+}
+
+const attemptsMax = 8
+/** How far to look for more records that do not fit, and for a field that a statement needs but the sample lacks. */
+export const searchRecordsMax = 200_000
+
+export class Widening {
+  private readonly inferences = new Map<string, Inference>()
+  private readonly searched = new Set<Inference>()
+  private attempt = 1
+  private hasBindError = false
+
+  get canRestart(): boolean {
+    return this.attempt < attemptsMax && !hasSentOutput()
+  }
+
+  /** The same in each attempt. */
+  inferenceOf(relation: Relation, declared?: readonly string[]): Inference {
+    const inference = this.inferences.get(relation.name) ?? new Inference(relation, declared)
+    this.inferences.set(relation.name, inference)
+    inference.needs.clear()
+    inference.compared.clear()
+    return inference
+  }
+
+  /** Checks these records, once for each job. @returns whether the job must start over */
+  searchFirst(inference: Inference, filter: ScanFilter, recordsMax?: number): boolean {
+    if (!inference.isSampled || this.searched.has(inference)) return false
+    this.searched.add(inference)
+    const { version } = inference
+    inference.search(filter, recordsMax)
+    return inference.version !== version
+  }
+
+  /** @returns whether the job can start over */
+  afterMisfit({ inference, cursor }: MisfitError): boolean {
+    if (!this.canRestart) return false
+    const { version } = inference
+    inference.widen(cursor, searchRecordsMax * 4 ** (this.attempt++ - 1))
+    return inference.version !== version
+  }
+
+  /** The sample may lack a field that the statement names, or have only nulls in it. @returns like {@link afterMisfit} */
+  afterBindError(): boolean {
+    if (this.hasBindError || !this.canRestart) return false
+    this.hasBindError = true
+    let hasChanged = false
+    for (const inference of this.inferences.values()) {
+      const { version, isComplete, isSampled } = inference
+      if (isSampled && !isComplete) inference.search({}, searchRecordsMax)
+      hasChanged ||= inference.version !== version || inference.isComplete
+    }
+    return hasChanged
+  }
+}
