@@ -33,7 +33,7 @@ async function attempt(job: Job): Promise<EngineMessage> {
   try {
     const outcome =
       job.type === 'parse'
-        ? { command: 'PARSE', rowCount: 0, statements: await parseStatements(job) }
+        ? { command: 'PARSE', rowCount: 0, warnings: [], statements: await parseStatements(job) }
         : await runJob(job)
     const { recordsUnreadable, warnings: unreadable } = endScans()
     const warnings = [

@@ -9,6 +9,7 @@ import { withLiterals } from './parameters.ts'
 import { type Plan, planOf } from './plan.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
+import { withoutPivotLists, withPivotLists } from './syntax/pivot.ts'
 import {
   integerOf,
   isWrite,
@@ -46,7 +47,10 @@ export async function prepare(
   widening: Widening,
 ): Promise<Prepared | undefined> {
   const { values } = job
-  const tree = await parse(statement)
+  const plain = await parse(statement)
+  const listed = plain === undefined ? withPivotLists(statement) : statement
+  const tree = listed === statement ? plain : await parse(listed)
+  const isPivot = tree !== plain
   const writes = tree !== undefined && isWrite(tree)
   const isExhaustive = job.isExhaustive === true || job.output !== undefined
   const createsTable = isExhaustive && job.type === 'describe'
@@ -73,14 +77,14 @@ export async function prepare(
     )
   )
     return undefined
-  let text = isRewritten ? await render(tree) : statement
+  let text = isRewritten ? await render(tree) : isPivot ? listed : statement
   const { warnings } = converter
 
   let plan: Plan | undefined
   if (job.type === 'execute' || isExhaustive) {
     plan = await planOf(text, values, relations)
     // Reports an invalid statement in terms of tables, not of the views that replace them.
-    if (!plan.isKnown) await withPrepared(text, () => {})
+    if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
     const exact = await withExactCasts(plan, warnings)
     if (exact !== undefined && job.type === 'execute') {
       text = exact
@@ -96,6 +100,16 @@ export async function prepare(
     }
     if (isWidened) return undefined
   }
+  if (isPivot) {
+    text = text === listed ? statement : await withoutPivotLists(text)
+    // The values come from all rows, whatever the conditions on the result are.
+    plan &&= await planOf(text, values, relations)
+    if (plan !== undefined) await withPrepared(text, () => {})
+  }
+  if (tree === undefined && job.type === 'execute')
+    warnings.add(
+      'in a PIVOT with IN (SELECT …), nested fields are JSON, and DuckDB guesses the types of files',
+    )
   const inferences = relations.flatMap(({ inference }) => (inference?.isSampled ? inference : []))
   for (const { record, needs, relation } of inferences)
     if (record.isMap && needs.get(record) === 'members')

@@ -125,6 +125,21 @@ it("reports a failed cast without the copy's line number", async () => {
   )
 })
 
+it.each([
+  ['select f.a from FILE, FILE g join FILE h using (a)', '1'],
+  ['select x from (from FILE) t(x) where x in (from FILE)', '1'],
+  ['with "w.csv" as (select 2) from "w.csv"', '2'],
+  ["select trim('x' from 'x.csv'), 'a.csv' is distinct from 'b.csv'", '.csv'],
+  ['describe FILE', 'a'],
+  ['pivot FILE on a using sum(a)', '1'],
+])('finds the files of %s', async (text, first) => {
+  for (const [name, content] of [
+    ['f.csv', 'sep=;\na\n1\n'],
+    ['f.json', '\ufeff{"a":1}'],
+  ] as const)
+    expect((await run(name, content, text)).rows?.[0]?.[0]).toBe(first)
+})
+
 describe('JSON', () => {
   const records = [
     '{"id":123456789012345678901234,"zip":"01234","day":"01-02-03","note":"\\"12345678901234567890"}',

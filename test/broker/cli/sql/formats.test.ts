@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { CsvColumn } from '../../../../broker/cli/sql/files/csv-column.ts'
 import { csvRowsOf } from '../../../../broker/cli/sql/files/csv-rows.ts'
-import { fileReferencesIn } from '../../../../broker/cli/sql/files/file-references.ts'
 import { csvFormat, tableFormat } from '../../../../broker/cli/sql/result-formats.ts'
 
 const columns = [
@@ -43,17 +42,6 @@ describe('results', () => {
     expect(raw.format(rows, true)).toBe('"text","n"\n"=1+1",-5\n"",\n"007",9007199254740993\n')
     expect(raw.warning?.()).toBeUndefined()
   })
-})
-
-it.each([
-  [`select 'a.csv', 'b.csv' from 'c.csv' c, "d.csv" join e.csv using (id)`, 'c.csv d.csv* e.csv*'],
-  [`from ('a.csv' join 'b.csv' as b on x in (1, 'c.csv')) order by 1, 'd.csv'`, 'a.csv* b.csv'],
-  [`select x is distinct from 'a.csv', trim('x' from 'b.csv') from read_csv('c.csv')`, ''],
-  [`describe 'it''s.csv'`, "it's.csv"],
-  [`select distinct on (a) a from t where a in (from 'a.csv' where true)`, 'a.csv*'],
-])('finds the files of %s', (text, expected) => {
-  const found = fileReferencesIn(text).map(each => each.path + (each.needsAlias ? '*' : ''))
-  expect(found.join(' ')).toBe(expected)
 })
 
 it.each([
