@@ -12,7 +12,7 @@ export interface Expression {
 /** A field, or an item of a list. */
 export interface Path extends Expression {
   readonly spec: Spec
-  /** The same with JSON's operators, as text. Undefined for a column. */
+  /** The same with JSON's operators, as text. Undefined for a column, and for a field with several spellings. */
   readonly arrows: string | undefined
   /** Whether it or what contains it has mixed types or spellings, so that no answer is the only right one. */
   readonly isAmbiguous: boolean
@@ -50,10 +50,10 @@ function withInner(path: Path, json: string): Path[] {
         spec,
         sql: path.sql + sql,
         of: row => of(path.of(row)),
-        arrows: `(${json}->>${key})`,
+        arrows: json && spec.twist !== 'case' ? `(${json}->>${key})` : undefined,
         isAmbiguous: path.isAmbiguous || isAmbiguous(spec),
       },
-      `(${json}->${key})`,
+      json && spec.twist !== 'case' ? `(${json}->${key})` : '',
     )
   const inner = path.spec.inner.flatMap(spec =>
     path.spec.kind === 'object'

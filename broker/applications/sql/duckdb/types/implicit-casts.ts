@@ -174,9 +174,10 @@ async function exactOperand({
   const isRounded = isWidened
     ? String.raw`(regexp_matches($1, '\.\d{18,}[1-9]') and ${value} = round(${value}, 10)) or (${value} = 0 and $1::double <> 0)`
     : `${value}::varchar::double <> $1::double or regexp_matches($1, '\\.\\d{${digits},}[1-9]\\d*\\s*$')`
+  // The error is that of a cast, because error() is volatile, which some clauses reject.
   const exact = await template(String.raw`case
     when not regexp_matches($1, '\.\d{${digits},}[1-9]|[eE]') then ${value}
-    when ${isRounded} then error('the text ' || left($1, 100) || ' has too many digits to be compared with ${target.id}: cast it with ::double')
+    when ${isRounded} then (left($1, 100) || ' (too many digits for an exact comparison: cast it with ::double)')::decimal(38, ${digits})
     else ${value} end`)
   return operand => exact(textOf(operand))
 }
