@@ -65,7 +65,7 @@ describe('parameters', () => {
     ])
       expect([each, await stateOf(`set ${each}`)]).toEqual([each, '22023'])
     expect(await stateOf('set enable_external_access = true')).toBe('42704')
-    expect(await stateOf('set role admin')).toBe('42601')
+    expect(await stateOf('set role admin')).toBe('42704')
     expect(await cells("set time zone 'Etc/UTC'; select current_setting('timezone')")).toEqual([
       'UTC',
     ])
@@ -140,7 +140,7 @@ describe('the catalog', () => {
     )
     const query = `select current_role, extract(year from pg_date), 'pg_catalog.pg_class version()', '_' like '\\_', n
       from pg_class, version /* from pg_catalog.pg_proc */`
-    expect(await cells(query)).toEqual(['cook', '2026', 'pg_catalog.pg_class version()', false, 7])
+    expect(await cells(query)).toEqual(['cook', '2026', 'pg_catalog.pg_class version()', true, 7])
     expect(await cells('with pg_type(a) as (select 1) select a from pg_type')).toEqual([1])
     expect(
       await cells("select relkind from pg_catalog.pg_class where relname = 'pg_class'"),
@@ -179,7 +179,7 @@ describe('the catalog', () => {
     expect(await cells('commit; select sku from stock', other)).toEqual(['a'])
   })
 
-  it('runs one job to list 1,000 topics, and one more to describe one', async () => {
+  it('runs one job to list 1,000 topics, and two more to describe one', async () => {
     const admin = server.admin.admin()
     await Promise.all(Array.from({ length: 1000 }, (_, i) => admin.createTopic(`many.${i}`)))
     const before = await server.executions()
@@ -188,6 +188,6 @@ describe('the catalog', () => {
     ).toEqual(['1000'])
     const columns = "select count(*) from information_schema.columns where table_name = 'stock'"
     expect(await cells(columns)).toEqual(['2'])
-    expect((await server.executions()) - before).toBe(3)
+    expect((await server.executions()) - before).toBe(4)
   })
 })

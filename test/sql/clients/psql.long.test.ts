@@ -96,9 +96,7 @@ describe.skipIf(sqlToolsDirectory() === undefined)('psql', () => {
 
   it('names what is supported when another command fails', async () => {
     const { stderr } = await start(['\\df', '\\du'])
-    expect(stderr).toMatch(
-      /catalog pg_proc is not supported\nHINT: .*\\dt.*catalog pg_roles is not/s,
-    )
+    expect(stderr).toMatch(/catalog pg_proc is not supported\nHINT: .*\\dt.*catalog pg_\w+ is not/s)
   })
 
   it('cancels a statement on Ctrl-C', async () => {

@@ -10,6 +10,7 @@ import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
 import { isBindError } from './duckdb-errors.ts'
 import { withBound } from './parameters.ts'
+import { narrowCatalogJob } from './postgres/translate.ts'
 import { type Prepared, prepare } from './prepare.ts'
 import { readAll } from './read-all.ts'
 import { streamResult } from './results.ts'
@@ -29,7 +30,8 @@ const otherCommands =
   'alter analyze attach call checkpoint comment connect copy deallocate detach drop execute export force ' +
   'import install load pragma prepare reset set use vacuum'
 
-export async function runJob(job: Job): Promise<Outcome> {
+export async function runJob(received: Job): Promise<Outcome> {
+  const job = await narrowCatalogJob(received)
   const { statement, isExplained } = withoutExplain(job.text)
   rejectStatefulCalls(job.text)
   const widening = new Widening()

@@ -7,6 +7,8 @@ import { isFileScan } from './file-scans.ts'
 import { openFiles } from './files.ts'
 import { withLiterals } from './parameters.ts'
 import { type Plan, planOf } from './plan.ts'
+import { translateStrings } from './postgres/strings.ts'
+import { translateSyntax } from './postgres/translate.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
 import { withoutPivotLists, withPivotLists } from './syntax/pivot.ts'
@@ -60,6 +62,8 @@ export async function prepare(
   beginScans({ canWiden: () => widening.canRestart, isStrict: writes || isExhaustive })
   const relations = await declareRelations(job.relations, declaration)
 
+  const source = { ...job, text: listed }
+  const isTranslated = tree !== undefined && (await translateSyntax(source, tree, relations))
   let converter = new FieldConverter()
   const isRewritten =
     tree !== undefined &&
@@ -77,7 +81,9 @@ export async function prepare(
     )
   )
     return undefined
-  let text = isRewritten ? await render(tree) : isPivot ? listed : statement
+  const hasStrings = tree !== undefined && (await translateStrings(source, tree, relations))
+  const isChanged = isTranslated || isRewritten || hasStrings
+  let text = isChanged ? await render(tree) : isPivot ? listed : statement
   const { warnings } = converter
 
   let plan: Plan | undefined

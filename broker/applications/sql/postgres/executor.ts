@@ -1,4 +1,4 @@
-// Runs a client's statements in the catalog or in the SQL session, and ends the transactions of both together.
+// Runs a client's statements as commands or in the SQL session, and ends the transactions of both together.
 
 import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { runAfter } from '../../../../loglets/ports/timers.ts'
@@ -7,10 +7,12 @@ import type { SqlColumn, SqlSummary } from '../../../../wire/sql.ts'
 import { parseControl } from '../session/control.ts'
 import { sqlError } from '../session/errors.ts'
 import { commandLengthMax, parsePostgres } from '../session/postgres-parser.ts'
-import type { Description } from '../session/session.ts'
+import { loadCatalog } from './catalog/catalog-data.ts'
 import type { ClientState } from './catalog/client-state.ts'
-import { interceptStatement } from './catalog/intercept.ts'
-import { bindParameters, comparedArraysOf, inferredOid, type Parameter } from './parameters.ts'
+import { commandOf } from './catalog/commands.ts'
+import { parameterNames } from './catalog/settings.ts'
+import { translateClauses } from './clauses.ts'
+import { inferredOid, type Parameter, withCasts } from './parameters.ts'
 import type { Execution, Statement } from './portal.ts'
 
 export class Executor {
@@ -70,51 +72,41 @@ export class Executor {
     { text, declaredTypes }: Statement,
     parameters: readonly Parameter[] | undefined,
   ): Promise<{ parameterTypes: number[]; columns: readonly SqlColumn[] | undefined }> {
-    const { session, settings } = this.state
-    const interception = await this.intercept(text, parameters)
-    let description: Description = { parameters: [], columns: undefined }
-    if (interception?.type === 'handled')
-      description = { parameters: [], columns: interception.columns }
-    else if (text !== '') {
-      const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
-      const options = { ...settings.executeOptions, values: bound.values, signal: this.signal }
-      description = await session.describe(bound.text, {
-        ...options,
-        isSelfContained: interception?.isSelfContained,
-      })
-    }
-    const arrays = comparedArraysOf(text)
+    const command = await this.commandOf(text)
+    if (command !== undefined || text === '')
+      return {
+        parameterTypes: declaredTypes.map(oid => oid || inferredOid('', false)),
+        columns: command?.columns,
+      }
+    const typed = parameters ?? declaredTypes.map(oid => ({ value: null, oid }))
+    const { sql, options } = await this.prepare(text, typed, 'describe')
+    const values = parameters === undefined ? [] : options.values
+    const description = await this.state.session.describe(sql, { ...options, values })
+    const isInCatalog = options.postgres.catalog !== undefined
     const parameterTypes = declaredTypes.map(
-      (oid, i) => oid || inferredOid(description.parameters[i] ?? 'UNKNOWN', arrays.has(i)),
+      (oid, i) => oid || inferredOid(description.parameters[i] ?? 'UNKNOWN', isInCatalog),
     )
     return { parameterTypes, columns: description.columns }
   }
 
   /** Without `isPipelined`, and outside a transaction, it commits. */
   async *execute(
-    { text, declaredTypes }: Statement,
+    { text }: Statement,
     parameters: readonly Parameter[],
     isPipelined: boolean,
   ): Execution {
-    const { session, settings } = this.state
-    const interception = await this.intercept(text, parameters)
-    if (interception?.type === 'handled') {
-      const { columns, command } = interception
-      const rows = interception.run()
+    const command = await this.commandOf(text)
+    if (command !== undefined) {
+      const { columns, tag, warning } = command
+      const rows = await command.run()
+      if (warning !== undefined) this.warn(warning)
       if (columns !== undefined) yield { type: 'columns', columns }
       yield { type: 'rows', rows }
-      return command
+      return tag
     }
-    for (const warning of interception?.warnings ?? []) this.warn(warning)
-    const bound = bindParameters(interception?.text ?? text, declaredTypes, parameters)
+    const { sql, options } = await this.prepare(text, parameters, 'execute')
     this.isPipelineOpen ||= isPipelined
-    const events = session.execute(bound.text, {
-      ...settings.executeOptions,
-      values: bound.values,
-      isPipelined: this.isPipelineOpen,
-      isSelfContained: interception?.isSelfContained,
-      signal: this.signal,
-    })
+    const events = this.state.session.execute(sql, { ...options, isPipelined: this.isPipelineOpen })
     let tag = ''
     for await (const event of events)
       if (event.type === 'end') tag = await this.complete(text, event.summary)
@@ -135,7 +127,7 @@ export class Executor {
     if (session.status === 'idle') this.endTransaction(false)
   }
 
-  private intercept(text: string, parameters: readonly Parameter[] | undefined) {
+  private async commandOf(text: string) {
     this.signal.throwIfAborted()
     if (/^copy\b/i.test(text))
       throw sqlError(
@@ -143,8 +135,31 @@ export class Executor {
         'COPY is not supported',
         'use INSERT and SELECT, or import and export files with `logloom sql`',
       )
-    const values = parameters?.map(({ value }) => value)
-    return interceptStatement(text, values, this.state, this.signal)
+    // The session rejects everything in a failed transaction.
+    if (this.state.session.status === 'failed') return undefined
+    return commandOf(text, this.state, this.signal)
+  }
+
+  /** What the session gets for a statement. Its options contain the current catalog. */
+  private async prepare(
+    text: string,
+    parameters: readonly Parameter[],
+    use: 'describe' | 'execute',
+  ) {
+    const { session, settings, user, database } = this.state
+    const { signal } = this
+    const warn = use === 'execute' ? this.warn : () => {}
+    const sql = await withCasts(await translateClauses(text, warn), parameters)
+    const values = parameters.map(({ value }) => value)
+    const current = new Map(parameterNames.map(name => [name, settings.get(name)]))
+    const client = { user, database, settings: current }
+    const request = { text: sql, client, session, signal, warn }
+    const catalog =
+      session.status === 'failed'
+        ? undefined
+        : await loadCatalog({ ...request, values: use === 'execute' ? values : undefined })
+    const postgres = { ...client, catalog }
+    return { sql, options: { ...settings.executeOptions, values, postgres, signal } }
   }
 
   /** @returns the command tag */

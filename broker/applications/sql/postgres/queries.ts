@@ -8,7 +8,6 @@ import type { Clock } from '../../../../loglets/ports/ports.ts'
 import { LogloomError } from '../../../../wire/errors.ts'
 import { statementsOf } from '../query.ts'
 import { sqlError } from '../session/errors.ts'
-import { namesIn } from '../session/lexer.ts'
 import { classify, classifyAll, endsTransaction } from '../session/statement.ts'
 import type { ClientState } from './catalog/client-state.ts'
 import { Executor } from './executor.ts'
@@ -21,10 +20,9 @@ import {
   uint16,
   warningNotice,
 } from './messages.ts'
-import { comparedArraysOf, decodeParameter, needsType, placeholdersOf } from './parameters.ts'
+import { decodeParameter, parameterCountOf } from './parameters.ts'
 import { Portal, type Statement, sessionBytesMax } from './portal.ts'
 import { binaryFlags, checkColumns, rowDescription, rowEncoder } from './results.ts'
-import { postgresTypeOf } from './types/types.ts'
 
 export interface Channel {
   readonly clock: Clock
@@ -38,6 +36,7 @@ export interface Channel {
 
 export const statementsMax = 1000
 export const portalsMax = 100
+const jsonOid = 114
 const sendChunkBytes = 64 << 10
 const statusCodes = { idle: 'I', open: 'T', failed: 'E' } as const
 
@@ -49,14 +48,17 @@ export class Queries {
   private readonly executor: Executor
   private readonly statements = new Map<string, Statement>()
   private readonly portals = new Map<string, Portal>()
+  /** The portal that was started last. */
+  private current: Portal | undefined
   /** The message after the current one. */
   private next: MessageReader | undefined
   /** True if the Execute in `next` responds to a Describe as well. */
   private isDescribeDeferred = false
 
-  constructor(channel: Channel, state: Omit<ClientState, 'statements'>) {
+  constructor(channel: Channel, state: Omit<ClientState, 'statements' | 'closeCursors'>) {
     this.channel = channel
-    this.state = { ...state, statements: this.statements }
+    const closeCursors = (): Promise<void> => this.closePortals(this.current)
+    this.state = { ...state, statements: this.statements, closeCursors }
     this.executor = new Executor(this.state, channel.clock, text =>
       channel.send(warningNotice(text)),
     )
@@ -157,7 +159,7 @@ export class Queries {
       )
     if (second !== undefined)
       throw sqlError('syntaxError', 'cannot insert multiple commands into a prepared statement')
-    const length = placeholdersOf(text).reduce((n, { index }) => Math.max(n, index + 1), 0)
+    const length = await parameterCountOf(text)
     const declaredTypes = Array.from({ length: Math.max(length, declared.length) }, (_, i) =>
       // 705 is `unknown`.
       declared[i] === 705 ? 0 : (declared[i] ?? 0),
@@ -177,7 +179,7 @@ export class Queries {
     const values = request.list(() => request.value())
     const resultFormats = request.list(() => request.uint16())
     request.end()
-    const { declaredTypes, text } = statement
+    const { declaredTypes } = statement
     if (values.length !== declaredTypes.length)
       throw protocolViolation(
         `the statement has ${declaredTypes.length} parameters, but got ${values.length}`,
@@ -188,15 +190,17 @@ export class Queries {
       throw sqlError('duplicateCursor', `portal "${name}" already exists`, 'close it')
     this.checkLimits('portalsMax', this.portals.size, portalsMax, request.bytes.length)
     const isBinary = binaryFlags(parameterFormats, values.length)
-    const arrays = comparedArraysOf(text)
-    const isUnclear = (value: Buffer | null, i: number): boolean =>
-      declaredTypes[i] === 0 && needsType(value, isBinary[i] === true, arrays.has(i))
-    if (statement.parameterTypes === undefined && values.some(isUnclear))
+    const needsType = (value: Buffer | null, i: number): boolean =>
+      declaredTypes[i] === 0 && isBinary[i] === true && value !== null
+    if (statement.parameterTypes === undefined && values.some(needsType))
       await this.describeStatement(statement)
-    const parameters = values.map((value, i) => {
-      const oid = (statement.parameterTypes ?? declaredTypes)[i]
-      const fallback = arrays.has(i) ? postgresTypeOf('VARCHAR').arrayOid : 0
-      return decodeParameter(value, isBinary[i] === true, oid || fallback)
+    const parameters = values.map((bytes, i) => {
+      // Untyped text stays untyped, so that `n * $1` also takes a fraction.
+      const isText = bytes !== null && isBinary[i] !== true
+      const oid = declaredTypes[i] || (isText ? 0 : (statement.parameterTypes?.[i] ?? 0))
+      const value = decodeParameter(bytes, isBinary[i] === true, oid)
+      // Structs and maps are described as `json` too, and must not be cast to it.
+      return { value, oid: declaredTypes[i] === 0 && oid === jsonOid ? 0 : oid }
     })
     this.portals.set(name, new Portal(statement, parameters, resultFormats, request.bytes.length))
     this.channel.send(message('2'))
@@ -267,6 +271,7 @@ export class Queries {
     const { statement, parameters } = portal
     if (endsTransaction((await classifyAll([statement.text]))[0])) await this.closePortals(portal)
     else await this.releaseSession()
+    this.current = portal
     portal.execution = this.executor.execute(statement, parameters, isPipelined)
     await portal.hasRows()
   }
@@ -367,8 +372,7 @@ function targetOf(request: MessageReader): { isPortal: boolean; name: string } {
   return { isPortal: kind === 'P', name }
 }
 
+/** It may also be true of a write without one, which does no harm. */
 function isWriteWithResult(text: string): boolean {
-  return (
-    /returning/i.test(text) && classify(text).kind === 'write' && namesIn(text).has('returning')
-  )
+  return /\breturning\b/i.test(text) && classify(text).kind === 'write'
 }

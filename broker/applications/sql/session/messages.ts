@@ -45,6 +45,29 @@ export interface Job {
   readonly hasFiles?: boolean
   /** Writes the result to a file instead of sending it. A confined engine cannot. */
   readonly output?: ExportTarget | undefined
+  /** Set if the statement came over PostgreSQL's protocol, and must be translated. */
+  readonly postgres?: PostgresClient | undefined
+}
+
+export interface PostgresClient {
+  readonly user: string
+  readonly database: string
+  readonly settings: ReadonlyMap<string, string>
+  /** Set if the statement may refer to a system catalog. */
+  readonly catalog?: CatalogRows | undefined
+}
+
+/** duckdb/postgres/system-catalog.ts lists all properties of the rows. */
+export interface CatalogRows {
+  readonly relations: readonly { readonly oid: number; readonly name: string }[]
+  readonly types: readonly {
+    readonly oid: number
+    readonly name: string
+    readonly sqlName: string
+  }[]
+  readonly columns: readonly object[]
+  /** A catalog query. The job then returns the OIDs of the relations whose columns that query may need. */
+  readonly scopeOf?: string
 }
 
 export type ParsedStatement = { readonly kind: 'read' | 'write' } | CreateTable | DropTable

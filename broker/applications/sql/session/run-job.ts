@@ -20,8 +20,7 @@ export interface JobOptions {
   readonly isExhaustive?: boolean | undefined
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
-  /** The statement reads no topic, so none is looked up or sampled, even if one of its words names one. */
-  readonly isSelfContained?: boolean | undefined
+  readonly postgres?: Job['postgres']
   /** Called after each chunk that a scan has read. */
   readonly onProgress?: ((progress: Readonly<ScanProgress>) => void) | undefined
   readonly signal?: AbortSignal | undefined
@@ -73,12 +72,12 @@ export async function* runJob(
   planned?: PlannedRelation,
   type: Job['type'] = 'execute',
 ): AsyncGenerator<ResultEvent, { summary: SqlSummary; parameters: readonly string[] }> {
-  const { transaction, view, values = [], isBulk = false, output, signal } = context
-  const isListing =
-    listing.test(text) || (await spellingsIn(text, name => catalogWord.test(name))).size > 0
-  const relations = context.isSelfContained
-    ? []
-    : await transaction.relations(text, signal, isListing)
+  const { transaction, view, values = [], isBulk = false, output, postgres, signal } = context
+  // PostgreSQL's catalogs come with their rows.
+  const isCatalog = (name: string): boolean =>
+    catalogWord.test(name) && !(postgres && /^(pg_|information)/.test(name))
+  const isListing = listing.test(text) || (await spellingsIn(text, isCatalog)).size > 0
+  const relations = await transaction.relations(text, signal, isListing)
   if (planned !== undefined) relations.push(planned.relation)
   const named = (name: string): Relation => relations.find(each => each.name === name) as Relation
   const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined
@@ -115,6 +114,7 @@ export async function* runJob(
       relations,
       isBulk,
       output,
+      postgres,
       isExhaustive: context.isExhaustive,
     }
     const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)

@@ -1,18 +1,22 @@
-// The data behind the system catalogs, as the caller may see it. It is loaded on demand for one statement, since a
-// topic's columns cost a sample of its records.
+// The rows behind the system catalogs, as the caller may see them. They are loaded for one statement, and only as far
+// as its words can refer to them, since a topic's columns cost a sample of its records.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
-import type { SqlCell } from '../../../../../wire/sql.ts'
-import { quoteName, quoteString } from '../../session/lexer.ts'
-import type { Relation } from '../../session/messages.ts'
+import type { SqlCell, SqlParameter } from '../../../../../wire/sql.ts'
+import { quoteName } from '../../session/lexer.ts'
+import type { CatalogRows, PostgresClient, Relation } from '../../session/messages.ts'
+import type { ExecuteOptions, SqlSession } from '../../session/session.ts'
 import { postgresTypeOf, postgresTypes, typeModifierOf } from '../types/types.ts'
-import type { ClientState } from './client-state.ts'
-import { parameterNames } from './settings.ts'
-import { oidOf } from './system-catalog.ts'
+
+const catalogWord = /\b(pg_|information_schema|format_type|(to_)?reg(class|type)|obj_description)/i
+const relationWord =
+  /\b(pg_(class|attr|constraint|description|index|tables|get_)|information_schema|(to_)?regclass|obj_description)/i
+const columnWord = /\b(pg_(attr|constraint|index|get_(constraint|index))|columns\b)/i
 
 /** The names of the SQL standard, where they differ from those in `pg_type`. */
 const sqlNames: Readonly<Record<string, string>> = {
   bool: 'boolean',
+  char: '"char"',
   float4: 'real',
   float8: 'double precision',
   int2: 'smallint',
@@ -23,115 +27,84 @@ const sqlNames: Readonly<Record<string, string>> = {
   timestamptz: 'timestamp with time zone',
   varchar: 'character varying',
 }
+const types = postgresTypes.flatMap(({ oid, arrayOid, name, size }) => {
+  const sqlName = sqlNames[name] ?? name
+  return [
+    // JDBC takes the maximum length of a name from the size of its type.
+    { oid, name, size: name === 'name' ? 250 : size, sqlName, elementOid: 0, arrayOid },
+    {
+      oid: arrayOid,
+      name: `_${name}`,
+      size: -1,
+      sqlName: `${sqlName}[]`,
+      elementOid: oid,
+      arrayOid: 0,
+    },
+  ]
+})
 
-export class CatalogData {
-  readonly warnings: string[] = []
-  private readonly state: ClientState
-  private readonly signal: AbortSignal | undefined
-  private listing: Promise<readonly Relation[]> | undefined
+/** Above those of PostgreSQL's own objects. A table's index has the next one. */
+const oidOf = (relation: Relation): number => 16384 + 2 * relation.topicId
 
-  constructor(state: ClientState, signal: AbortSignal | undefined) {
-    this.state = state
-    this.signal = signal
-  }
-
-  relations(): Promise<readonly Relation[]> {
-    this.listing ??= this.state.session.relations(this.signal)
-    return this.listing
-  }
-
-  /** The columns of the relations with these names, all in lower case. */
-  async columnNames(names: ReadonlySet<string>): Promise<Set<string>> {
-    const columns = new Set<string>()
-    for (const relation of await this.relations())
-      if (names.has(relation.name.toLowerCase()))
-        for (const [name] of await this.describe(relation)) columns.add(name?.toLowerCase() ?? '')
-    return columns
-  }
-
-  /**
-   * The rows of `DESCRIBE`: name, type, nullability, key and default. It runs outside the client's transaction.
-   * @returns none, with a warning, if the relation cannot be described
-   */
-  private async describe({ name }: Relation): Promise<(readonly SqlCell[])[]> {
-    const rows: (readonly SqlCell[])[] = []
-    const options = { signal: this.signal }
-    try {
-      for await (const event of this.state.session
-        .fork()
-        .execute(`DESCRIBE ${quoteName(name)}`, options))
-        if (event.type === 'rows') rows.push(...event.rows)
-    } catch (error) {
-      if (this.signal?.aborted || !(error instanceof LogloomError) || error.retriable) throw error
-      this.warnings.push(`cannot describe the columns of "${name}": ${error.message}`)
-    }
-    return rows
-  }
-
-  /** The queries that yield the tables, by name. `@columns` has only the columns of `described`. */
-  async tables(
-    listed: readonly Relation[],
-    described: readonly Relation[],
-  ): Promise<[string, string][]> {
-    const { settings, database } = this.state
-    const columns: unknown[][] = []
-    for (const relation of described)
-      for (const [i, [name, type, nullable, key, initial]] of (
-        await this.describe(relation)
-      ).entries()) {
-        const { oid, size } = postgresTypeOf(type ?? '')
-        const isKey = key === 'PRI' || (relation.isTable && !relation.definition && name === '_key')
-        const isRequired = isKey || nullable === 'NO'
-        columns.push([
-          oidOf(relation),
-          i + 1,
-          name,
-          oid,
-          size,
-          typeModifierOf(type ?? ''),
-          isRequired,
-          isKey,
-          initial,
-        ])
-      }
-    const relations = listed.map(each => {
-      const remarks = each.isTable ? 'table' : `topic, partitions: ${each.partitions}`
-      return [oidOf(each), each.name, each.isTable, each.recordsEstimate, remarks]
-    })
-    return Object.entries({
-      columns: table(
-        'relid bigint, num smallint, colname text, typid bigint, typsize int, typmod int, required bool, iskey bool, ' +
-          'initial text',
-        columns,
-      ),
-      database: table('setting text', [[database]]),
-      relations: table(
-        'relid bigint, topicname text, istable bool, estimate bigint, remarks text',
-        relations,
-      ),
-      settings: table(
-        'name text, setting text',
-        parameterNames.map(name => [name, settings.get(name)]),
-      ),
-      types: table(
-        'typid bigint, typname text, typsize int, sqlname text',
-        // JDBC takes the maximum length of a name from the size of its type.
-        postgresTypes.map(({ oid, name, size }) => [
-          oid,
-          name,
-          name === 'name' ? 250 : size,
-          sqlNames[name] ?? name,
-        ]),
-      ),
-    })
-  }
+export interface CatalogRequest {
+  readonly text: string
+  /** Undefined when the statement is only described, which does not depend on the columns. */
+  readonly values: readonly SqlParameter[] | undefined
+  readonly client: PostgresClient
+  readonly session: SqlSession
+  readonly signal: AbortSignal
+  readonly warn: (text: string) => void
 }
 
-/** All rows are in one string, which parses much faster than VALUES. */
-function table(columns: string, rows: readonly (readonly unknown[])[]): string {
-  const items = columns.split(', ').map((column, i) => {
-    const [name, type] = column.split(' ')
-    return `("@row"->>${i})::${type} AS ${name}`
+/** @returns undefined if the statement cannot refer to a catalog */
+export async function loadCatalog(request: CatalogRequest): Promise<CatalogRows | undefined> {
+  const { text, values, session, signal } = request
+  if (!catalogWord.test(text)) return undefined
+  const listed = relationWord.test(text) ? await session.relations(signal) : []
+  const relations = listed.map(each => ({
+    oid: oidOf(each),
+    name: each.name,
+    isTable: each.isTable,
+    estimate: each.recordsEstimate,
+    remarks: each.isTable ? 'table' : `topic, partitions: ${each.partitions}`,
+  }))
+  const columns: object[] = []
+  const catalog = { relations, types, columns }
+  if (values === undefined || listed.length === 0 || !columnWord.test(text)) return catalog
+  const postgres = { ...request.client, catalog: { ...catalog, scopeOf: text } }
+  const scope = await rowsOf(session, 'select', { values, postgres, signal })
+  // The statement itself reports its errors.
+  const oids = new Set(scope instanceof Error ? listed.map(oidOf) : scope.flat().map(Number))
+  for (const relation of listed)
+    if (oids.has(oidOf(relation))) columns.push(...(await columnsOf(relation, request)))
+  return catalog
+}
+
+/** @returns none, with a warning, if the relation cannot be described */
+async function columnsOf(relation: Relation, { session, signal, warn }: CatalogRequest) {
+  const rows = await rowsOf(session, `DESCRIBE ${quoteName(relation.name)}`, { signal })
+  if (rows instanceof Error) {
+    warn(`cannot describe the columns of "${relation.name}": ${rows.message}`)
+    return []
+  }
+  return rows.map(([name, type, nullable, key, initial], i) => {
+    const { oid: typeOid, size: typeSize } = postgresTypeOf(type ?? '')
+    const isKey = key === 'PRI' || (relation.isTable && !relation.definition && name === '_key')
+    const isRequired = isKey || nullable === 'NO'
+    const typing = { typeOid, typeSize, typeModifier: typeModifierOf(type ?? '') }
+    return { oid: oidOf(relation), number: i + 1, name, ...typing, isRequired, isKey, initial }
   })
-  return `SELECT ${items.join(', ')} FROM unnest(${quoteString(JSON.stringify(rows))}::json::json[]) AS "@"("@row")`
+}
+
+/** Runs a query outside the client's transaction. @returns its error, unless a retry could succeed */
+async function rowsOf(session: SqlSession, text: string, options: ExecuteOptions) {
+  const rows: (readonly SqlCell[])[] = []
+  try {
+    for await (const event of session.fork().execute(text, options))
+      if (event.type === 'rows') rows.push(...event.rows)
+    return rows
+  } catch (error) {
+    if (options.signal?.aborted || !(error instanceof LogloomError) || error.retriable) throw error
+    return error
+  }
 }

@@ -1,4 +1,4 @@
-// What the catalog knows of a connection, and what it makes of a statement.
+// What is known of a connection, and what becomes of a statement before the session gets it.
 
 import type { SqlCell, SqlColumn } from '../../../../../wire/sql.ts'
 import type { SqlSession } from '../../session/session.ts'
@@ -14,25 +14,16 @@ export interface ClientState {
   readonly database: string
   /** The prepared statements by name, for DEALLOCATE and DISCARD ALL. */
   readonly statements: Map<string, unknown>
+  /** Closes the portals that wait for the client to fetch more rows. */
+  closeCursors(): Promise<void>
 }
 
-export type Interception =
-  | {
-      /** The session describes or executes `text` instead, with the same values. */
-      readonly type: 'rewritten'
-      readonly text: string
-      /** Whether it reads only system catalogs. */
-      readonly isSelfContained: boolean
-      /** To be sent as notices. */
-      readonly warnings: readonly string[]
-    }
-  | {
-      /** The session is not involved, and the statement has no parameters. */
-      readonly type: 'handled'
-      /** The whole command tag. */
-      readonly command: string
-      /** Undefined without a result set. */
-      readonly columns: readonly SqlColumn[] | undefined
-      /** Has the statement's effect. @returns its rows @throws SQL_ERROR */
-      run(): readonly (readonly SqlCell[])[]
-    }
+/** A statement that the session does not run. It has no parameters. */
+export interface Command {
+  readonly tag: string
+  /** Undefined without a result set. */
+  readonly columns: readonly SqlColumn[] | undefined
+  readonly warning?: string
+  /** Has the statement's effect. @returns its rows @throws SQL_ERROR */
+  run(): Promise<readonly (readonly SqlCell[])[]>
+}

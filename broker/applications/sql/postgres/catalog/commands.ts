@@ -1,105 +1,126 @@
-// SET, RESET, SHOW, DISCARD and DEALLOCATE.
+// The commands that only PostgreSQL has: SET, RESET, SHOW, DISCARD, DEALLOCATE, CLOSE and UNLISTEN. Also CREATE INDEX,
+// which pandas sends for each data frame.
 
 import type { SqlCell } from '../../../../../wire/sql.ts'
+import { isReadOnlyIn } from '../../session/control.ts'
 import { sqlError } from '../../session/errors.ts'
-import type { ClientState, Interception } from './client-state.ts'
-import { parameterNamed, parameterNames } from './settings.ts'
-import { type Block, literalOf, type Node, splitAt } from './token-tree.ts'
+import { leadingWords, quoteName } from '../../session/lexer.ts'
+import { type PostgresNode, parsePostgres } from '../../session/postgres-parser.ts'
+import type { ClientState, Command } from './client-state.ts'
+import { parameterNamed, parameterNames, type Settings } from './settings.ts'
 
-/** The parameters that have a syntax of their own. */
-const aliases = new Map([
-  ['time zone', 'TimeZone'],
-  ['names', 'client_encoding'],
-  ['schema', 'search_path'],
-  ['transaction isolation level', 'transaction_isolation'],
-])
+type Fields<Name extends string> = Extract<PostgresNode, Record<Name, unknown>>[Name]
 
-export function commandOf(nodes: Block, state: ClientState): Interception | undefined {
-  const [verb, ...rest] = nodes
-  const { settings, statements } = state
-  const target = rest.map(unquoted).join(' ')
-  const name = aliases.get(target) ?? target
-  const resetAll = (): void => {
-    for (const each of parameterNames) settings.set(each, undefined)
+const commandStart = /^((set|reset|show|discard|deallocate|close|unlisten) |create index$)/
+
+/**
+ * Has no effect by itself.
+ * @param text one statement, as from `splitStatements`
+ * @returns undefined if it is the session's, like `SET TRANSACTION` and DuckDB's `SHOW TABLES`
+ */
+export async function commandOf(
+  text: string,
+  state: ClientState,
+  signal: AbortSignal,
+): Promise<Command | undefined> {
+  const [verb, second] = leadingWords(text, 2).map(({ word }) => word)
+  if (!commandStart.test(`${verb} ${second}`)) return undefined
+  const node = await parsePostgres(text)
+  if (node instanceof Error) {
+    if (verb === 'show') return undefined
+    throw node
   }
-  switch (verb?.key ?? '') {
-    case 'set':
-      // SET TRANSACTION is the session's.
-      return rest[0]?.key === 'transaction' ? undefined : effect('SET', () => set(rest, state))
-    case 'reset':
-      return effect('RESET', name === 'all' ? resetAll : () => settings.set(name, undefined))
-    case 'show': {
-      if (name === 'all')
-        return result('SHOW', ['name', 'setting'], () =>
-          parameterNames.map(each => [each, settings.get(each)]),
-        )
-      if (name === 'transaction_read_only') {
-        const isReadOnly = state.session.isReadOnly ?? settings.executeOptions.isReadOnly
-        return result('SHOW', [name], () => [[isReadOnly ? 'on' : 'off']])
-      }
-      const known = parameterNamed(name)
-      // SHOW TABLES and SHOW NAME are DuckDB's.
-      return known === undefined
-        ? undefined
-        : result('SHOW', [known], () => [[settings.get(known)]])
-    }
-    case 'discard':
-      if (/^(plans|sequences|temp|temporary)$/.test(target))
-        return effect(`DISCARD ${target.toUpperCase()}`, () => {})
-      if (target !== 'all') return undefined
-      return effect('DISCARD ALL', () => {
-        if (state.session.status !== 'idle')
-          throw sqlError('activeTransaction', 'DISCARD ALL cannot run inside a transaction')
-        resetAll()
-        statements.clear()
-      })
-    case 'deallocate': {
-      const last = rest.at(-1)
-      if (last === undefined) return undefined
-      if (last.key === 'all') return effect('DEALLOCATE ALL', () => statements.clear())
-      return effect('DEALLOCATE', () => {
-        if (!statements.delete(unquoted(last)))
-          throw sqlError('invalidStatementName', `prepared statement ${last.text} does not exist`)
-      })
-    }
-    default:
-      return undefined
+  if ('VariableSetStmt' in node) {
+    const { VariableSetStmt: fields } = node
+    if (fields.name === 'TRANSACTION') return undefined
+    return effect(verb === 'set' ? 'SET' : 'RESET', () => set(fields, state.settings))
   }
+  if ('VariableShowStmt' in node) return show(node.VariableShowStmt.name ?? '', state)
+  if ('DiscardStmt' in node) {
+    const target = node.DiscardStmt.target?.replace('DISCARD_', '')
+    return effect(`DISCARD ${target}`, () => target === 'ALL' && discardAll(state))
+  }
+  if ('DeallocateStmt' in node) {
+    const { name } = node.DeallocateStmt
+    if (name === undefined) return effect('DEALLOCATE ALL', () => state.statements.clear())
+    return effect('DEALLOCATE', () => {
+      if (!state.statements.delete(name))
+        throw sqlError('invalidStatementName', `prepared statement "${name}" does not exist`)
+    })
+  }
+  if ('ClosePortalStmt' in node) {
+    if (node.ClosePortalStmt.portalname === undefined)
+      return effect('CLOSE CURSOR ALL', () => state.closeCursors())
+    throw sqlError('featureNotSupported', 'CLOSE of one cursor is not supported', 'use CLOSE ALL')
+  }
+  if ('IndexStmt' in node) return createIndex(node.IndexStmt, state, signal)
+  // There is no LISTEN to undo.
+  return 'UnlistenStmt' in node ? effect('UNLISTEN', () => {}) : undefined
 }
 
-export function result(
-  command: string,
-  names: readonly string[],
-  run: () => SqlCell[][],
-): Interception {
-  return { type: 'handled', command, columns: names.map(name => ({ name, type: 'VARCHAR' })), run }
+function result(names: readonly string[], rows: () => SqlCell[][]): Command {
+  const columns = names.map(name => ({ name, type: 'VARCHAR' }))
+  return { tag: 'SHOW', columns, run: async () => rows() }
 }
 
-function effect(command: string, perform: () => void): Interception {
-  const run = (): SqlCell[][] => {
-    perform()
+function effect(tag: string, perform: () => unknown): Command {
+  const run = async (): Promise<SqlCell[][]> => {
+    await perform()
     return []
   }
-  return { type: 'handled', command, columns: undefined, run }
+  return { tag, columns: undefined, run }
 }
 
-function set(nodes: Block, { settings }: ClientState): void {
-  const scope = /^(session|local)$/.test(nodes[0]?.key ?? '') ? nodes[0]?.key : undefined
-  const rest = nodes.slice(scope === undefined ? 0 : 1)
-  const phrase = rest.map(unquoted).join(' ')
-  if (phrase.startsWith('characteristics as transaction ')) {
-    const access = phrase.match(/ read (only|write)/g)?.at(-1)
-    if (access) settings.set('default_transaction_read_only', String(access.endsWith('only')))
-    return
+function set(fields: Fields<'VariableSetStmt'>, settings: Settings): void {
+  const { kind, name = '', args = [], is_local } = fields
+  if (kind === 'VAR_RESET_ALL') settings.resetAll()
+  else if (name === 'SESSION CHARACTERISTICS') {
+    const isReadOnly = isReadOnlyIn(args)
+    if (isReadOnly !== undefined) settings.set('default_transaction_read_only', String(isReadOnly))
+  } else if (kind !== 'VAR_SET_CURRENT') {
+    const value = args.length === 0 ? undefined : args.map(valueOf).join(', ')
+    settings.set(name, value, is_local === true)
   }
-  const [, alias = ''] = /^(time zone|names|schema) /.exec(phrase) ?? []
-  const name =
-    aliases.get(alias) ?? (/^\S+ (to|=) /.test(phrase) ? phrase.split(' ')[0] : undefined)
-  if (name === undefined) throw sqlError('syntaxError', 'expected SET name TO value')
-  const list = rest.slice(/^(names|schema)$/.test(alias) ? 1 : 2)
-  const isReset = list.length === 1 && /^(default|local)$/.test(list[0]?.key ?? '')
-  const value = splitAt(list, ',').map(item => item.map(literalOf).join(''))
-  settings.set(name, isReset ? undefined : value.join(', '), scope === 'local')
 }
 
-const unquoted = (node: Node): string => (node.kind === 'word' ? node.key : literalOf(node))
+function valueOf(node: PostgresNode | undefined): string {
+  // As in `SET TIME ZONE INTERVAL '+00:00'`.
+  if (node !== undefined && 'TypeCast' in node) return valueOf(node.TypeCast.arg)
+  if (node === undefined || !('A_Const' in node))
+    throw sqlError('syntaxError', 'SET takes only constants')
+  const { sval, fval, ival } = node.A_Const
+  return ival === undefined ? (sval?.sval ?? fval?.fval ?? '') : String(ival.ival ?? 0)
+}
+
+function show(name: string, { session, settings }: ClientState): Command | undefined {
+  if (name === 'all')
+    return result(['name', 'setting'], () => parameterNames.map(each => [each, settings.get(each)]))
+  if (name === 'transaction_read_only')
+    return result([name], () => [
+      [(session.isReadOnly ?? settings.executeOptions.isReadOnly) ? 'on' : 'off'],
+    ])
+  const known = parameterNamed(name)
+  return known === undefined ? undefined : result([known], () => [[settings.get(known)]])
+}
+
+function discardAll({ session, settings, statements }: ClientState): void {
+  if (session.status !== 'idle')
+    throw sqlError('activeTransaction', 'DISCARD ALL cannot run inside a transaction')
+  settings.resetAll()
+  statements.clear()
+}
+
+/** An index that is not unique changes no result, so it is enough to check its names. */
+function createIndex(
+  { relation, indexParams = [] }: Fields<'IndexStmt'>,
+  { session }: ClientState,
+  signal: AbortSignal,
+): Command {
+  const columns = indexParams.flatMap(each => ('IndexElem' in each && each.IndexElem.name) || [])
+  const list = ['1', ...columns.map(quoteName)].join()
+  const query = `select ${list} from ${quoteName(relation?.relname ?? '')}`
+  return {
+    ...effect('CREATE INDEX', () => session.describe(query, { signal })),
+    warning: 'no index was created: there are no secondary indexes, so queries scan the rows',
+  }
+}

@@ -21,7 +21,7 @@ interface Savepoint {
 }
 
 /** Clients choose their catalog queries by it. */
-export const serverVersion = '15.0'
+const serverVersion = '15.0'
 
 const on = /^(on|true|yes|1)$/i
 const off = /^(off|false|no|0)$/i
@@ -58,6 +58,7 @@ const parameters: Readonly<Record<string, Parameter>> = {
   client_encoding: { ...fixed('UTF8', /^'?(utf-?8|unicode|sql_ascii)'?$/i), isReported: true },
   client_min_messages: free('notice'),
   DateStyle: { ...fixed('ISO, MDY', /^iso(, *(mdy|ymd|dmy))?$/i), isReported: true },
+  default_table_access_method: { initial: 'heap' },
   default_transaction_isolation: isolation,
   default_transaction_read_only: { ...flag, isReported: true },
   extra_float_digits: free('1'),
@@ -66,6 +67,7 @@ const parameters: Readonly<Record<string, Parameter>> = {
   in_hot_standby: { initial: 'off', isReported: true },
   integer_datetimes: { initial: 'on', isReported: true },
   IntervalStyle: { ...fixed('postgres', /^postgres$/i), isReported: true },
+  jit: fixed('off', off),
   lock_timeout: timeout,
   max_identifier_length: { initial: '249' },
   max_index_keys: { initial: '1' },
@@ -137,6 +139,10 @@ export class Settings {
         : parse(name, value ?? '')
     this.local.delete(known)
     ;(isLocal ? this.local : this.pending).set(...entry)
+  }
+
+  resetAll(): void {
+    for (const name of parameterNames) this.set(name, undefined)
   }
 
   /** Call it after each `SAVEPOINT`, `RELEASE` and `ROLLBACK TO` that has succeeded. */

@@ -51,17 +51,21 @@ export function numericFromBinary(bytes: Buffer): string {
   return `${sign === 0 ? '' : '-'}${BigInt(digits(0, weight + 1))}${fraction && '.'}${fraction}`
 }
 
-/** The DuckDB type that holds a `numeric` parameter exactly. A plain DECIMAL would round it to three places. */
-export function decimalTypeOf(value: SqlParameter | undefined): string {
-  if (typeof value !== 'string') return `DECIMAL(${digitsMax},9)`
-  const [found, whole = '', fraction = '', exponent = 0] =
-    /^[+-]?(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(value.trim()) ?? []
-  // NaN and infinity. The cast rejects any other text.
-  if (found === undefined) return 'DOUBLE'
-  const scale = Math.max(0, fraction.length - Number(exponent))
-  const width = Math.max(0, whole.replace(/^0+/, '').length + Number(exponent)) + scale
-  if (width <= digitsMax) return `DECIMAL(${Math.max(1, width)},${scale})`
-  throw tooManyDigits()
+/** The DuckDB type that holds `numeric` values exactly. A plain DECIMAL would round them to three places. */
+export function decimalTypeOf(values: readonly SqlParameter[]): string {
+  const texts = values.filter(value => typeof value === 'string')
+  if (texts.length === 0) return `DECIMAL(${digitsMax},9)`
+  let [wholeDigits, scale] = [0, 0]
+  for (const text of texts) {
+    const [found, whole = '', fraction = '', exponent = 0] =
+      /^[+-]?(\d*)(?:\.(\d*))?(?:e([+-]?\d+))?$/i.exec(text.trim()) ?? []
+    // NaN and infinity. The cast rejects any other text.
+    if (found === undefined) return 'DOUBLE'
+    scale = Math.max(scale, fraction.length - Number(exponent))
+    wholeDigits = Math.max(wholeDigits, whole.replace(/^0+/, '').length + Number(exponent))
+  }
+  if (wholeDigits + scale > digitsMax) throw tooManyDigits()
+  return `DECIMAL(${Math.max(1, wholeDigits + scale)},${scale})`
 }
 
 function tooManyDigits(): Error {

@@ -15,13 +15,6 @@ export function temporalToText(cell: string): string {
   return text.includes(' (BC)') ? `${text.replace(' (BC)', '')} BC` : text
 }
 
-/** The reverse. DuckDB would ignore an era at the end, and reject a zone without a time, which JDBC sends for dates. */
-export function temporalFromText(text: string): string {
-  return text
-    .replace(/^(\d+-\d\d-\d\d)(.*) BC\b/, '$1 (BC)$2')
-    .replace(/^(\d+-\d\d-\d\d(?: \(BC\))?) (?=[+-]\d)/, '$1 00:00:00')
-}
-
 export function dateToBinary(cell: string): Buffer {
   return int32(cell === 'infinity' ? dateMax : cell === '-infinity' ? -dateMax - 1 : daysOf(cell))
 }

@@ -3,6 +3,7 @@
 import { uuidText } from '../../../../../wire/bytes/uuid-text.ts'
 import { cellKindOf, type SqlParameter } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
+import { parseBytea } from '../../session/postgres-input.ts'
 import { float32, float64, int16, int32, int64, utf8Of } from '../messages.ts'
 import { numericFromBinary, numericToBinary } from './numeric.ts'
 import * as temporal from './temporal.ts'
@@ -35,7 +36,6 @@ const integer = (encode: (value: number) => Buffer): Codec => ({
 const timestamp = (zone: string): Codec => ({
   toText: temporal.temporalToText,
   toBinary: temporal.timestampToBinary,
-  fromText: temporal.temporalFromText,
   fromBinary: bytes => temporal.timestampFromBinary(bytes, zone),
 })
 
@@ -88,7 +88,7 @@ const table: readonly (readonly [string, number, number, number, ...string[]])[]
   ['int2', 21, 1005, 2, 'SMALLINT', 'TINYINT', 'UTINYINT'],
   ['int4', 23, 1007, 4, 'INTEGER', 'USMALLINT'],
   ['int8', 20, 1016, 8, 'BIGINT', 'UINTEGER'],
-  ['float4', 700, 1021, 4, 'FLOAT'],
+  ['float4', 700, 1021, 4, 'REAL', 'FLOAT'],
   ['float8', 701, 1022, 8, 'DOUBLE'],
   ['numeric', 1700, 1231, -1, 'DECIMAL', 'UBIGINT', 'HUGEINT', 'UHUGEINT', 'BIGNUM'],
   ['date', 1082, 1182, 4, 'DATE'],
@@ -99,6 +99,8 @@ const table: readonly (readonly [string, number, number, number, ...string[]])[]
   ['uuid', 2950, 2951, 16, 'UUID'],
   ['json', 114, 199, -1, 'JSON'],
   ['text', 25, 1009, -1],
+  // Only for `pg_type.typdelim`.
+  ['char', 18, 1002, 1, "ENUM(',')"],
   // Only for parameters.
   ['varchar', 1043, 1015, -1],
   ['bpchar', 1042, 1014, -1],
@@ -110,7 +112,14 @@ const table: readonly (readonly [string, number, number, number, ...string[]])[]
 const byOid = new Map<number, PostgresType>()
 const byDuckDbType = new Map<string, PostgresType>()
 for (const [name, oid, arrayOid, size, ...duckDbTypes] of table) {
-  const type = { name, oid, arrayOid, size, cast: duckDbTypes[0], ...codecs[name] }
+  const type = {
+    name,
+    oid,
+    arrayOid,
+    size,
+    cast: name === 'char' ? undefined : duckDbTypes[0],
+    ...codecs[name],
+  }
   byOid.set(oid, type).set(arrayOid, type)
   for (const each of duckDbTypes) byDuckDbType.set(each, type)
 }
@@ -120,7 +129,7 @@ export const postgresTypes: readonly PostgresType[] = [...new Set(byOid.values()
 /** Lists, structs and maps are `json`, and types that PostgreSQL lacks are `text`. */
 export function postgresTypeOf(duckDbType: string): PostgresType {
   const name = cellKindOf(duckDbType) === 'json' ? 'JSON' : duckDbType.replace(/\(.*/s, '')
-  return byDuckDbType.get(name) ?? (byOid.get(25) as PostgresType)
+  return byDuckDbType.get(duckDbType) ?? byDuckDbType.get(name) ?? (byOid.get(25) as PostgresType)
 }
 
 /** For the OID of an array, the type of its elements. */
@@ -134,14 +143,8 @@ export function typeModifierOf(duckDbType: string): number {
   return precision === undefined ? -1 : (Number(precision) << 16) + Number(scale) + 4
 }
 
-/** Accepts the hex format, and the escape format without backslashes. */
 function byteaFromText(text: string): Uint8Array {
-  if (!text.includes('\\')) return new TextEncoder().encode(text)
-  const bytes = Buffer.from(text.slice(2), 'hex')
-  if (text.startsWith('\\x') && text.length === 2 + 2 * bytes.length) return new Uint8Array(bytes)
-  throw sqlError(
-    'dataException',
-    'invalid bytea value',
-    'write \\x and two hex digits for each byte',
-  )
+  const bytes = parseBytea(text)
+  if (bytes !== undefined) return new Uint8Array(bytes)
+  throw sqlError('dataException', 'invalid bytea value', 'write \\x and two hex digits per byte')
 }

@@ -1,0 +1,66 @@
+// Gives the statement of a PostgreSQL client the meaning that it has in PostgreSQL, where DuckDB would silently read it
+// otherwise, and adds PostgreSQL's catalogs and functions. The rest of the statement stays in DuckDB's dialect.
+//
+// No query is recognized by its text. Other versions of a client, and users' own catalog queries, therefore get right
+// answers or an error.
+
+import type { Job } from '../../session/messages.ts'
+import { type Node, nodesOf, parse, render, rewrite } from '../syntax/tree.ts'
+import { defineCatalogs, resolveCatalogs, translateObjectIds } from './catalog-references.ts'
+import { scopeQueryOf } from './catalog-scope.ts'
+import { translateExpressions } from './expressions.ts'
+import { translateFunctions } from './functions.ts'
+import { type Declared, Translation } from './translation.ts'
+
+/**
+ * Call it before the relations are declared.
+ * @returns the job without the relations that only happen to be named like a word of a catalog query, so that none is
+ * sampled; or if it asks for the scope of a catalog query, a job for that
+ */
+export async function narrowCatalogJob(job: Job): Promise<Job> {
+  const { postgres: client } = job
+  if (client?.catalog === undefined) return job
+  const { scopeOf } = client.catalog
+  if (scopeOf !== undefined) {
+    const tree = (await parse(scopeOf)) ?? {}
+    await translateNodes(new Translation({ ...job, text: scopeOf }, client, tree, []))
+    const scope = await scopeQueryOf(tree)
+    await defineCatalogs(scope, client)
+    return { ...job, text: await render(scope), relations: [], postgres: undefined }
+  }
+  const tree = job.relations.length > 0 ? await parse(job.text) : undefined
+  const tables = [...nodesOf(tree)].filter(({ type }) => type === 'BASE_TABLE')
+  const isCatalogOnly =
+    tree?.type === 'SELECT_NODE' &&
+    tables.length > 0 &&
+    tables.every(each => /^(pg_catalog|information_schema)$/i.test(String(each['schema_name'])))
+  return isCatalogOnly ? { ...job, relations: [] } : job
+}
+
+/**
+ * Translates all but strings, which need a statement that binds. Does nothing for other clients.
+ * @param tree that of `job.text`, unchanged so far
+ * @returns whether it has changed the tree
+ * @throws SQL_ERROR
+ */
+export async function translateSyntax(
+  job: Job,
+  tree: Node,
+  relations: readonly Declared[],
+): Promise<boolean> {
+  const { postgres: client } = job
+  if (client === undefined) return false
+  const translation = new Translation(job, client, tree, relations)
+  const isChanged = await rewrite(tree, () => translateNodes(translation))
+  for (const [item, name] of translation.itemNames) if (name !== '') item.alias = name
+  if (client.catalog !== undefined) await defineCatalogs(tree, client)
+  return isChanged
+}
+
+async function translateNodes(translation: Translation): Promise<void> {
+  const { catalog } = translation.client
+  if (catalog !== undefined) resolveCatalogs(translation)
+  await translateExpressions(translation)
+  await translateFunctions(translation)
+  if (catalog !== undefined) await translateObjectIds(translation, catalog)
+}
