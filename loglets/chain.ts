@@ -78,6 +78,8 @@ export interface Chain {
   readonly notes?: readonly ChainNote[]
   /** The location of the bucket that stores this chain (relocate-chain.ts); absent for other metastores. */
   readonly location?: string
+  /** Random, and present if the bucket began as a copy of another, whose history may differ from then on. */
+  readonly copyId?: string
   /** Present once a loss was accepted: the loglets that had continued the log, but are not in the chain. */
   readonly abandoned?: readonly string[]
   /** The ids by which Kafka clients know the nodes. */

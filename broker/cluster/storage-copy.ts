@@ -2,6 +2,7 @@
 // original's objects and brokers, so it gets a chain that names the copy, no registrations, and a new identity, which
 // the original's brokers and data directories reject.
 
+import { randomUUID } from 'node:crypto'
 import { type Chain, decodeChain, encodeChain } from '../../loglets/chain.ts'
 import type { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
 import { contentOf } from '../../loglets/metastore/handover.ts'
@@ -19,7 +20,7 @@ export async function detachCopy(
   const { chain: value } = await contentOf(metaStore)
   const found = value && decodeChain(value)
   if (found === undefined || !isCopied(found, name)) return
-  const chain = relocateChain({ ...found, version: found.version + 1 }, name)
+  const chain = relocateChain({ ...found, version: found.version + 1, copyId: randomUUID() }, name)
   const shared = locationsOutside(chain, name)
   if (shared.length > 0)
     throw new LogloomError(

@@ -43,6 +43,8 @@ export interface ApplicationService {
   readonly listeners?: readonly ProtocolListener[]
   /** Validates a page of its state's snapshot, and proposes it. It must be idempotent. */
   restorePage?(restore: string, page: Frame): Promise<void>
+  /** For a dry run. @throws what the first page of the restore would, given the current state */
+  checkRestore?(restore: string): void
   /** They run on each broker that is not read-only. Check `broker.isOldest` for cluster-wide work. */
   readonly jobs?: readonly Job[]
   /** For `health`. */
@@ -66,9 +68,12 @@ export interface ApplicationOperation extends Omit<FrameOperation<never>, 'parse
 
 /** The services of all applications together. `operations` includes the built-in ones. */
 export interface Services
-  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'restorePage'>> {
+  extends Required<Omit<ApplicationService, 'topics' | 'rules' | 'restorePage' | 'checkRestore'>> {
   /** By the name of the state. */
-  readonly restorers: ReadonlyMap<string | undefined, Pick<ApplicationService, 'restorePage'>>
+  readonly restorers: ReadonlyMap<
+    string | undefined,
+    Pick<ApplicationService, 'restorePage' | 'checkRestore'>
+  >
   readonly topics: readonly TopicServiceHooks[]
   readonly rules: readonly ServiceRules[]
   readonly operations: Readonly<Record<string, SessionOperation>>

@@ -83,6 +83,7 @@ export interface GatewayOptions {
   readonly nodes?: () => readonly ClusterNodeStatus[]
   readonly cluster?: ClusterChanges
   readonly kafkaClusterId?: string | undefined
+  readonly storageCopyId?: string | undefined
   readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
   readonly logDirs?: GatewayContext['logDirs']
 }
@@ -184,6 +185,7 @@ export class Gateway {
       nodes: options.nodes ?? (() => []),
       cluster: options.cluster,
       kafkaClusterId: options.kafkaClusterId,
+      storageCopyId: options.storageCopyId,
       kafkaNodeIds: options.kafkaNodeIds,
       logDirs: options.logDirs ?? (() => []),
       startedAt: this.clock.now(),

@@ -89,7 +89,10 @@ export interface GatewayContext {
     readonly operations: Readonly<Record<string, { readonly auditedFields?: readonly string[] }>>
     readonly restorers: ReadonlyMap<
       string | undefined,
-      { restorePage?(restore: string, page: Frame): Promise<void> }
+      {
+        restorePage?(restore: string, page: Frame): Promise<void>
+        checkRestore?(restore: string): void
+      }
     >
   }
   readonly logger: BrokerLogger
@@ -123,6 +126,8 @@ export interface GatewayContext {
   readonly cluster: ClusterChanges | undefined
   /** Overrides the cluster id that Kafka clients see. */
   readonly kafkaClusterId?: string | undefined
+  /** See `Chain.copyId`. */
+  readonly storageCopyId?: string | undefined
   readonly kafkaNodeIds?: (() => Chain['kafkaNodeIds']) | undefined
   /** Monotonic time in ms. */
   readonly startedAt: number

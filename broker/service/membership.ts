@@ -164,15 +164,17 @@ export class Membership {
       return rowCount(update)
     }
     this.end()
-    const isReplaced = [...(group?.members.values() ?? [])].some(
-      other => instanceId !== undefined && other.instanceId === instanceId,
-    )
+    const holder =
+      member ??
+      [...(group?.members.values() ?? [])].find(
+        other => instanceId !== undefined && other.instanceId === instanceId,
+      )
     const error =
-      member !== undefined || isReplaced
+      holder !== undefined
         ? new LogloomError(
             'MEMBER_FENCED',
             `another process took over member ${memberId} of group ${name}`,
-            { group: name, memberId },
+            { group: name, memberId, holder: holder.id },
           )
         : new LogloomError('UNKNOWN_MEMBER', `group ${name} no longer has a member ${memberId}`, {
             group: name,

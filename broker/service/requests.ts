@@ -287,6 +287,9 @@ export interface Requests {
   readonly describeRestore: {
     readonly restore?: string | undefined
     readonly from?: number | undefined
+    /** For a dry run: an application whose state would be restored, or the page of a `restoreTopic`. */
+    readonly application?: string | undefined
+    readonly page?: Uint8Array | undefined
   }
   readonly switchLog: { readonly spec: string; readonly expectedIndex?: number | undefined }
   readonly checkSwitch: { readonly spec: string }

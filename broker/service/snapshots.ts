@@ -130,8 +130,19 @@ export async function closeSnapshot(
 /** Creates a topic from its row in an archive. */
 export async function restoreTopic(
   context: GatewayContext,
-  { restore, index, page }: RestoreTopicRequest,
+  request: RestoreTopicRequest,
 ): Promise<Frame> {
+  const { command, row } = checkTopicRow(context, request)
+  const decision = await proposeOrThrow(context, command)
+  const topic = context.broker.restoredTopics(request.restore).get(request.index)
+  if (row.compactedEnds !== undefined && topic !== undefined && isHidden(topic)) {
+    await restoreCompactedEnds(context, topic, row.compactedEnds)
+  }
+  return { ...decision.result }
+}
+
+/** @throws if this broker would not propose the topic */
+function checkTopicRow(context: GatewayContext, { restore, index, page }: RestoreTopicRequest) {
   checkId(restore, 'restore')
   const row = parseOrReject(() => parseTopics(page)[0])
   if (row === undefined) throw invalid('page', 'contains no topic')
@@ -151,12 +162,7 @@ export async function restoreTopic(
     ranges: packPairs(row.ranges),
   } as const
   checkTopicChange(context, command)
-  const decision = await proposeOrThrow(context, command)
-  const topic = context.broker.restoredTopics(restore).get(index)
-  if (row.compactedEnds !== undefined && topic !== undefined && isHidden(topic)) {
-    await restoreCompactedEnds(context, topic, row.compactedEnds)
-  }
-  return { ...decision.result }
+  return { command, row }
 }
 
 export async function restoreBatches(
@@ -283,11 +289,14 @@ export async function dropRestore(
  */
 export async function describeRestore(
   context: GatewayContext,
-  { restore, from = 0 }: Requests['describeRestore'],
+  { restore, from = 0, application, page }: Requests['describeRestore'],
 ): Promise<Frame> {
   if (restore === undefined) return listUnfinished(context)
   checkId(restore, 'restore')
   await context.broker.fresh()
+  if (application !== undefined)
+    context.applications.restorers.get(application)?.checkRestore?.(restore)
+  if (page !== undefined) checkTopicRow(context, { restore, index: 0, page })
   const restoredTopics = [...context.broker.restoredTopics(restore)]
     .filter(([index]) => index >= from)
     .sort(([a], [b]) => a - b)

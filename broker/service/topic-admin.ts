@@ -49,7 +49,7 @@ import {
   settingsOf,
   topicConfigOf,
 } from './topic-config.ts'
-import { checkTopicChange, hooksOf } from './topic-hooks.ts'
+import { checkTopicChange, defaultConfigOf, hooksOf } from './topic-hooks.ts'
 import { checkTopicQuota, ownerKey, ownerOf, ownership, settableConfig } from './topic-quota.ts'
 import { checkMemberId } from './validation.ts'
 
@@ -65,7 +65,7 @@ export async function createTopic(
   const given = topicConfigOf(context, request.config, source)
   checkCompactionLags(given)
   const defaults = hooksOf(context, { config: given })?.defaults
-  const config = { ...defaults?.config, ...given, ...ownership(principal) }
+  const config = { ...defaultConfigOf(context, given), ...given, ...ownership(principal) }
   const partitions = checkPartitions(
     context,
     request.partitions ?? defaults?.partitions ?? context.settings.numPartitions,

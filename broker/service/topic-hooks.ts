@@ -26,10 +26,12 @@ export interface TopicServiceHooks {
   checkSnapshot(): void
 }
 
-/** For an application that restricts changes, but owns no topics. Each throws the reason to reject the change. */
+/** For an application that restricts changes, but owns no topics. A check throws the reason to reject the change. */
 export interface ServiceRules extends Partial<Pick<TopicServiceHooks, 'checkChange'>> {
   /** Called before the log is switched, or a segment is moved, to a loglet of this spec. It may be malformed. */
   checkLoglet?(spec: string): void | Promise<void>
+  /** The settings that a new topic gets unless `given` has them. */
+  defaultConfig?(given: TopicState['config']): TopicState['config']
   /** Whether a batch for this topic is accepted only if its records can be decoded. */
   needsDecoding?(topic: TopicState): boolean
 }
@@ -49,6 +51,16 @@ export function hooksOf(
 ): TopicServiceHooks | undefined {
   for (const hooks of applications.topics) if (hooks.owns(topic)) return hooks
   return undefined
+}
+
+/** The applications' default settings for a new topic. */
+export function defaultConfigOf(
+  context: WithHooks,
+  config: TopicState['config'],
+): TopicState['config'] {
+  const all = { ...hooksOf(context, { config })?.defaults.config }
+  for (const rules of context.applications.rules) Object.assign(all, rules.defaultConfig?.(config))
+  return all
 }
 
 /** @throws if an application rejects the command */

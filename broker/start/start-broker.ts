@@ -282,6 +282,7 @@ async function start(
     directory: directory && { path: directory.path, copyId: directory.origin.copyId },
     logDirs: logDirStatus,
     kafkaClusterId: log.chain.kafkaClusterId ?? config?.clusterId,
+    storageCopyId: log.chain.copyId,
     kafkaNodeIds: () => log.chain.kafkaNodeIds,
     openKafka: async context => {
       const { KafkaAdapter } = await import('../kafka/adapter.ts')

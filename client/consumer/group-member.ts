@@ -261,7 +261,9 @@ export class GroupMember {
     }
     const error = LogloomError.fromWire(frame['error'] as WireError)
     // No other process has this member's ID: a stalled broker has applied one of its own earlier joins late.
-    if (error.code === 'MEMBER_FENCED' && this.#settings.groupInstanceId === undefined) {
+    const isOwnJoin =
+      this.#settings.groupInstanceId === undefined || error.details['holder'] === this.#id
+    if (error.code === 'MEMBER_FENCED' && isOwnJoin) {
       void this.#join(link)
       return
     }

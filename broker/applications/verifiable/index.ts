@@ -71,6 +71,8 @@ function rulesOf(broker: Broker, signing: Signing): ServiceRules {
       requireDurableLog(broker)
       signing.key()
     },
+    defaultConfig: config =>
+      isVerifiable({ config }) ? { 'retention.ms': '-1', 'retention.bytes': '-1' } : {},
     // One undecodable batch would stop the hashing and retention of its partition.
     needsDecoding: topic => machine.sources.has(topic),
     checkLoglet(spec) {

@@ -1,7 +1,7 @@
 // Signs checkpoints. The private key is a file, and is in no log or snapshot; the state has only its public half.
 //
-// Guarantees: a tree is signed with one key under one origin until it is reset. A copy of a data directory signs
-// nothing before the log has recorded the copy, which changes all origins.
+// Guarantees: a tree is signed with one key under one origin until it is reset. A copy of a data directory or of a
+// bucket signs nothing before the log has recorded the copy, which changes all origins.
 
 import { createPrivateKey, hash, type KeyObject } from 'node:crypto'
 import { existsSync } from 'node:fs'
@@ -104,11 +104,11 @@ export class Signing {
     return { seed: this.context.broker.random.hex(idBytes), publicKey }
   }
 
-  /** Changes all origins if this broker runs on a copied directory that the log does not know yet. */
+  /** Changes all origins if this broker runs on a copied directory or bucket that the log does not know yet. */
   async registerCopy(): Promise<void> {
-    const copyId = this.context.directory?.copyId
-    if (copyId !== undefined && !this.machine.hasCopy(copyId))
-      await this.propose({ type: 'registerCopy', copyId })
+    for (const copyId of [this.context.directory?.copyId, this.context.storageCopyId])
+      if (copyId !== undefined && !this.machine.hasCopy(copyId))
+        await this.propose({ type: 'registerCopy', copyId })
   }
 
   /** The partition's trees. Creates the first one, and assigns origins if this broker has a key. */

@@ -11,7 +11,7 @@ import type { GatewayContext } from '../../service/context.ts'
 import { zookeeperLevel } from '../../state/feature-level.ts'
 import { Stats, zookeeperMetrics } from './metrics.ts'
 import { propose } from './propose.ts'
-import { restorePage } from './restore.ts'
+import { checkRestore, restorePage } from './restore.ts'
 import type { Server } from './server.ts'
 import { zookeeperState } from './state/machine.ts'
 
@@ -27,6 +27,7 @@ export const zookeeper: Application = {
       settings.zookeeperPort >= 0 || broker.machineOf(zookeeperState).nodes.totals.nodes > 0
     const common: ApplicationService = {
       restorePage: (restore, page) => restorePage(context, restore, page),
+      checkRestore: restore => checkRestore(context, restore),
       rules: {
         checkLoglet: async spec => {
           if (isInUse()) await (await import('./own-cluster.ts')).rejectOwnCluster(context, spec)

@@ -4,7 +4,9 @@ import { LogloomError } from '../../../wire/errors.ts'
 import { array, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { GatewayContext } from '../../service/context.ts'
+import { rejectionError } from '../../service/propose.ts'
 import { propose } from './propose.ts'
+import { zookeeperState } from './state/machine.ts'
 import { type NodeRow, pageNodesMax } from './state/snapshot.ts'
 
 /** Leaves room for the zxids that follow. */
@@ -23,6 +25,12 @@ export async function restorePage(
   const bytesMax = settings.zookeeperBytesMax
   const options = { rows: 3 * items.length, isBulk: true }
   await propose(broker, { type: 'zkRestore', restore, index, bytesMax, items }, options)
+}
+
+/** @throws INVALID_REQUEST if the cluster has nodes of its own */
+export function checkRestore({ broker }: GatewayContext, restore: string): void {
+  const outcome = broker.machineOf(zookeeperState).checkRestore(restore)
+  if (outcome?.ok === false) withRemedy(rejectionError({ ...outcome, decided: false }))
 }
 
 function isNodeRow(row: unknown): row is NodeRow {

@@ -6,6 +6,7 @@
 import { existsSync } from 'node:fs'
 import { basename, dirname } from 'node:path'
 import { LogloomError } from '../../../wire/errors.ts'
+import { pluralize } from '../../../wire/text/plural.ts'
 import {
   abortedEntry,
   endOfItem,
@@ -41,9 +42,10 @@ interface AuditOptions extends GlobalOptions {
   readonly key: string
   readonly state: string
   readonly full?: boolean
+  readonly failOnDeletion?: boolean
 }
 
-/** Of the leaves that an audit has read. Deleted records cannot be compared with their entries. */
+/** Of the leaves that an audit has read, but `deleted` is of the whole tree. A deleted record cannot be compared. */
 export interface Counts {
   compared: number
   aborted: number
@@ -76,6 +78,12 @@ export function audit(topic: string, o: AuditOptions): Promise<void> {
           `${tree.name} has a new origin, whose history extends that of ${last.origin}`,
           o.format,
         )
+      if (counts.deleted > 0) {
+        const problem = `retention or a trim has deleted ${pluralize(counts.deleted, 'record')} of ${tree.name}`
+        if (o.failOnDeletion === true)
+          throw proofInvalid(problem, 'if you expect that, audit without --fail-on-deletion')
+        warn(`${problem}; --fail-on-deletion makes that an error`, o.format)
+      }
       const pending = Math.max(0, tree.end - first - size)
       results.push({
         partition,
@@ -139,7 +147,8 @@ export async function auditTree(
   const { first, size, root } = tree.signed
   const [lastSize, lastRoot] = [last.size, rootOf(last)]
   const frontier = isFull ? { size: 0, hashes: [] } : last
-  const counts: Counts = { compared: 0, aborted: 0, deleted: 0 }
+  const deleted = (await endOfTrim(tree, first, first + frontier.size)) - first
+  const counts: Counts = { compared: 0, aborted: 0, deleted }
   const expected = expectedEntries(tree, first + frontier.size, first + size)
   let wanted: readonly (string | undefined)[] = []
   let at = 0
@@ -211,14 +220,22 @@ async function* expectedEntries(
 
 /** Trims delete the oldest records, so `to` can be deleted only with `[from, to)`. @throws PROOF_INVALID */
 async function requireDeleted(tree: RemoteTree, from: number, to: number): Promise<void> {
+  const kept = await endOfTrim(tree, from, to)
+  if (kept < to)
+    throw proofInvalid(
+      `the record at offset ${to} of ${tree.name} is missing, but offset ${kept} is not deleted`,
+    )
+}
+
+/** The first offset in `[from, to)` that is not trimmed, or `to`. */
+async function endOfTrim(tree: RemoteTree, from: number, to: number): Promise<number> {
   for (let next = from; next < to; ) {
     const [item] = await tree.read(next)
     if (item === undefined || !('gap' in item) || item.gap !== 'trimmed' || item.next <= next)
-      throw proofInvalid(
-        `the record at offset ${to} of ${tree.name} is missing, but offset ${next} is not deleted`,
-      )
+      return next
     next = item.next
   }
+  return to
 }
 
 /** The file is the checkpoints, one after the other. @throws PROOF_INVALID, UsageError */

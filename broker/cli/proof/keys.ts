@@ -3,6 +3,7 @@
 import { readFileSync } from 'node:fs'
 import { str } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
+import { decodeLeniently } from '../../../wire/text/text-input.ts'
 import {
   isSignedBy,
   parseVerifierKey,
@@ -57,13 +58,21 @@ export async function reset(topic: string, o: ResetOptions): Promise<void> {
   return printKeys(topic, o, 'resetOrigin', { discard })
 }
 
-/** @throws UsageError */
+/**
+ * Reads keys, checkpoints or a receipt, and undoes what editors and shells change. Only the dash that starts a
+ * signature line is not ASCII, and Windows PowerShell converts it with the console's code page.
+ * @throws UsageError
+ */
 export function readTextFile(path: string): string {
+  let text: string
   try {
-    return readFileSync(path, 'utf8')
+    text = decodeLeniently(readFileSync(path), path)
   } catch (error) {
     throw new UsageError(`cannot read ${path}: ${(error as Error).message}`, 'check the path')
   }
+  // NULs remain of UTF-16 that `>>` has appended to another encoding.
+  const lines = text.replaceAll('\0', '').trim().split('\n')
+  return lines.map(line => `${line.trim().replace(/^\W+(?=\w\S* \S+$)/, '— ')}\n`).join('')
 }
 
 /** @throws UsageError */

@@ -111,7 +111,11 @@ export async function restoreSnapshot(
     skippedBytes: restorer.skippedBytes,
     outcome,
   })
-  if (o.dryRun === true) return report('dry run')
+  if (o.dryRun === true) {
+    if (!isDone || selected.size === 0)
+      await restorer.check(withApplications ? Object.keys(archive.applications) : [])
+    return report('dry run')
+  }
   if (isDone && selected.size > 0) return report('already restored')
   // First, because an application rejects them if it has state of its own.
   if (withApplications) await restorer.sendPages(['application'])
@@ -263,14 +267,27 @@ class SnapshotRestorer {
     )
   }
 
+  /** Has the broker check the applications and topics, without writing. Brokers up to 0.9.1 check nothing. */
+  async check(applications: readonly string[]): Promise<void> {
+    const window = new RequestWindow(topicsInFlightMax, Number.MAX_SAFE_INTEGER)
+    // The responses need not list any progress.
+    const from = this.archive.topics.length
+    for (const application of applications)
+      await this.call('describeRestore', { from, application })
+    for (const [index, topic] of this.selected) {
+      const page = this.pageOf(index, topic)
+      await window.run(page.length, signal => this.call('describeRestore', { from, page }, signal))
+    }
+    await window.drained()
+  }
+
   async createTopics(selected: Iterable<readonly [number, string]> = this.selected): Promise<void> {
     const window = new RequestWindow(topicsInFlightMax, Number.MAX_SAFE_INTEGER)
     // An internal topic needs its source.
     for (const isInternal of [false, true]) {
       for (const [index, topic] of selected) {
         if (isInternalTopicName(topic) !== isInternal) continue
-        const row = this.archive.topics[index] as CheckedArchive['topics'][number]
-        const page = packPage([topicRow({ ...row, topic })])
+        const page = this.pageOf(index, topic)
         await window.run(page.length, signal => this.call('restoreTopic', { index, page }, signal))
       }
       await window.drained()
@@ -330,6 +347,11 @@ class SnapshotRestorer {
   async finish(): Promise<boolean> {
     const response = await this.call('finishRestore', { topics: this.selected.size })
     return optBool(response, 'finished') ?? false
+  }
+
+  private pageOf(index: number, topic: string): Uint8Array {
+    const row = this.archive.topics[index] as CheckedArchive['topics'][number]
+    return packPage([topicRow({ ...row, topic })])
   }
 
   /** Reads the file again, and checks that it has not changed. */

@@ -1,6 +1,6 @@
 // Maps each service operation to the parser of its request frame. A missing field or a wrong type is INVALID_REQUEST.
 
-import { optBool, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
+import { optBin, optBool, optStr, optUint, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
 import type { NoParams, Requests } from '../../service/requests.ts'
 import * as administration from './administration.ts'
@@ -51,7 +51,12 @@ export const parsers: Parsers = {
   restoreState: administration.restoreState,
   finishRestore: frame => ({ restore: str(frame, 'restore'), topics: uint(frame, 'topics') }),
   dropRestore: frame => ({ restore: str(frame, 'restore') }),
-  describeRestore: frame => ({ restore: optStr(frame, 'restore'), from: optUint(frame, 'from') }),
+  describeRestore: frame => ({
+    restore: optStr(frame, 'restore'),
+    from: optUint(frame, 'from'),
+    application: optStr(frame, 'application'),
+    page: optBin(frame, 'page'),
+  }),
   switchLog: frame => ({
     spec: str(frame, 'spec'),
     expectedIndex: optUint(frame, 'expectedIndex'),

@@ -261,21 +261,29 @@ describe('a consumer', () => {
     await third
   })
 
-  it('keeps its partitions when a stalled broker applies its earlier join late', async () => {
-    const a = (await topic(4)).consumer(options())
-    const seen: unknown[] = []
-    const running = a.run(({ value }) => void seen.push(value))
-    await until(() => a.assignment.length === 4)
-    const member = () => [...(broker().broker.group('g')?.members.values() ?? [])][0]
-    await connected(broker().url, async connection => {
-      await connection.call('joinGroup', { group: 'g', memberId: member()?.id, topics: ['t'] })
-    })
-    await produce(10)
-    await Promise.race([running, until(() => seen.length === 10)])
-    expect(a.assignment).toHaveLength(4)
-    await a.close()
-    await running
-  })
+  it.each([{}, { groupInstanceId: 'one' }])(
+    'keeps its partitions when a stalled broker applies its earlier join late (%j)',
+    async more => {
+      const a = (await topic(4)).consumer(options(more))
+      const seen: unknown[] = []
+      const running = a.run(({ value }) => void seen.push(value))
+      await until(() => a.assignment.length === 4)
+      const member = () => [...(broker().broker.group('g')?.members.values() ?? [])][0]
+      await connected(broker().url, async connection => {
+        await connection.call('joinGroup', {
+          group: 'g',
+          memberId: member()?.id,
+          topics: ['t'],
+          ...more,
+        })
+      })
+      await produce(10)
+      await Promise.race([running, until(() => seen.length === 10)])
+      expect(a.assignment).toHaveLength(4)
+      await a.close()
+      await running
+    },
+  )
 
   it('retries a record, then dead-letters it', async () => {
     const one = await topic(1)

@@ -2,7 +2,7 @@
 // origin and key they are signed. Snapshots leave the rows out, so a restored tree gets a new origin.
 //
 //   0, topic id, partition, generation  → the tree's signer
-//   1, copy id                          → a copied data directory that has joined this log
+//   1, copy id                          → a copied data directory or bucket that has joined this log
 //   2                                   → the id of the last such copy
 
 import { packFrame } from '../../../../wire/frames/frame.ts'

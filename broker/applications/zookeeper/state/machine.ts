@@ -283,19 +283,21 @@ export class ZooKeeperMachine implements ApplicationMachine {
     }
   }
 
-  private beginRestore({ restore, zxid }: Of<'zkBeginRestore'>): Outcome {
+  /** The outcome of `zkBeginRestore`, unless it would begin the restore. Has no side effects. */
+  checkRestore(restore: string): Outcome | undefined {
     const { meta } = this
     const nodes = meta.totals.nodes - meta.totals.ephemerals - systemPaths.length
     // The same archive has the same id. Once its nodes were deleted, this is a new restore and not a retry.
     if (meta.restore?.id === restore && (nodes > 0 || !meta.restore.isFinished)) return done
-    if (nodes > 0 && this.unfinishedRestore === undefined)
-      return rejected(
-        'INVALID_REQUEST',
-        `the cluster already has ${pluralize(nodes, 'ZooKeeper node')}`,
-        {
-          nodes,
-        },
-      )
+    if (nodes <= 0 || this.unfinishedRestore !== undefined) return undefined
+    const message = `the cluster already has ${pluralize(nodes, 'ZooKeeper node')}`
+    return rejected('INVALID_REQUEST', message, { nodes })
+  }
+
+  private beginRestore({ restore, zxid }: Of<'zkBeginRestore'>): Outcome {
+    const { meta } = this
+    const outcome = this.checkRestore(restore)
+    if (outcome !== undefined) return outcome
     this.endAllSessions()
     this.nodes.clear()
     meta.zxid = Math.max(meta.zxid, zxid) + zxidJump

@@ -27,7 +27,7 @@ function shellOf({ running }: Ledger) {
   const logloom = (line: string) => run(line.split(' '), { cwd, env: { LOGLOOM_URL: running.url } })
   return {
     read: (file: string): string => readFileSync(join(cwd, file), 'utf8'),
-    write: (file: string, text: string): void => writeFileSync(join(cwd, file), text),
+    write: (file: string, text: string | Buffer): void => writeFileSync(join(cwd, file), text),
     async succeeds(line: string): Promise<string> {
       const { code, stdout, stderr } = await logloom(line)
       expect({ code, stderr }).toMatchObject({ code: 0 })
@@ -62,7 +62,7 @@ it('checkpoints, tiles, bundles and receipts verify at the boundaries of three t
   await ledger.admin.deleteRecords('audit', 0, 1000)
   expect(await verifyWithGo(ledger.running, { key, checkpoints, receipts })).toBe('verified 66000')
   expect(JSON.parse(await shell.succeeds(`${audit} --format json`))).toMatchObject({
-    partitions: [{ previousSize: 257, size: 66_000, compared: 65_000, deleted: 743, pending: 0 }],
+    partitions: [{ previousSize: 257, size: 66_000, compared: 65_000, deleted: 1000, pending: 0 }],
   })
   expect(shell.read('seen')).toBe(checkpoints.at(-1))
 
@@ -157,4 +157,34 @@ it('a stored record that differs from its entry fails an audit and gets no recei
   await shell.fails(audit, 'has no key for the origin')
   shell.write('key', shell.read('key') + newKey)
   await shell.succeeds(audit)
+})
+
+it('an audit reports the deletion of records that it has already compared', async () => {
+  const ledger = await ledgerWith(3)
+  const shell = shellOf(ledger)
+  shell.write('key', await shell.succeeds('proof key audit'))
+  await shell.succeeds(`${audit} --fail-on-deletion`)
+  await ledger.admin.deleteRecords('audit', 0, 3)
+  await shell.fails(audit, 'has deleted 3 records', 0)
+  await shell.fails(`${audit} --fail-on-deletion`, 'PROOF_INVALID')
+})
+
+it('receipts, keys and state files verify after they were saved on Windows', async () => {
+  const shell = shellOf(await ledgerWith(3))
+  shell.write('key', await shell.succeeds('proof key audit'))
+  shell.write('receipt', await shell.succeeds('proof create audit --offset 1'))
+  await shell.succeeds(audit)
+  const files = ['key', 'receipt', 'seen'].map(
+    name => [name, shell.read(name).replaceAll('\n', '\r\n')] as const,
+  )
+  for (const save of [
+    (text: string) => `\ufeff${text.trimEnd()}`,
+    // Windows PowerShell's `>` with code page 437.
+    (text: string) => Buffer.from(`\ufeff${text.replace('—', 'ΓÇö')}\r\n`, 'utf16le'),
+    (text: string) => Buffer.from(text.replace('—', '\x97'), 'latin1'),
+  ]) {
+    for (const [name, text] of files) shell.write(name, save(text))
+    expect(await shell.succeeds('proof check receipt --key key')).toContain('verified offset 1')
+    expect(await shell.succeeds(`${audit} --format json`)).toContain('"previousSize":3')
+  }
 })

@@ -164,7 +164,8 @@ describe('a tree', () => {
 
 describe('records are deleted only once they are hashed', () => {
   it('by retention', async () => {
-    const ledger = await ledgerWith(300, { logRetentionMs: 0 })
+    const ledger = await ledgerWith(300)
+    await ledger.admin.alterTopic('audit', { 'retention.ms': '0' })
     const { broker } = ledger.running
     const before = await ledger.signed()
     const state = broker.topicByName('audit')?.partitions[0]

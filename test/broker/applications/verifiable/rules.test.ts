@@ -26,6 +26,16 @@ import {
 const internal = 'audit/0.0'
 
 describe('settings', () => {
+  it('have no retention unless it is given', async () => {
+    const { admin, running } = await ledgerWith(0)
+    await admin.createTopic('limited', { config: { ...config, 'retention.ms': '1000' } })
+    const configs = ['audit', 'limited'].map(name => running.broker.topicByName(name)?.config)
+    expect(configs).toMatchObject([
+      { 'retention.ms': '-1', 'retention.bytes': '-1' },
+      { 'retention.ms': '1000' },
+    ])
+  })
+
   it('cannot turn verification on or off later, or compact the topic', async () => {
     const { admin, connection, running } = await ledgerWith(0)
     await admin.createTopic('plain')

@@ -28,7 +28,7 @@ it('continues a tree on an empty directory, and does not sign on a read-only bro
   expect(readOnly.problems()).not.toContain('proof')
 })
 
-it('continues a copied bucket under a new origin after a reset', async () => {
+it('continues a copied bucket under a new origin', async () => {
   const brokers = await storageBrokers()
   const proofKeyFile = await brokers.secretFile('key', newSigningKey())
   const on = (storage: string) => ({ storage, loglet: storage, proofKeyFile })
@@ -38,11 +38,12 @@ it('continues a copied bucket under a new origin after a reset', async () => {
   copyPrefix(brokers, 'copy')
 
   const copy = await startLedger(on(brokers.spec('copy')))
-  await copy.connection.call('resetOrigin', { topic: 'audit', partition: 0, discard: false })
   await copy.write(numbered(5, 8))
   await copy.hash()
   const after = await copy.signed()
   expect(after.origin).not.toBe(before.origin)
   expectTree(after, numbered(0, 8))
   expect(await copy.audit(before)).toMatchObject({ compared: 8 })
+  await copy.close()
+  expect((await (await startLedger(on(brokers.spec('copy')))).signed()).origin).toBe(after.origin)
 })

@@ -88,11 +88,13 @@ it('rejects a cluster that has nodes before it writes anything, unless the nodes
   withSnapshot(async path => {
     const target = await start()
     const zk = await target.connect()
+    expect(await target.restore(path, { dryRun: true })).toMatchObject({ outcome: 'dry run' })
     await zk.call(op.create('/mine'))
-    await expect(target.restore(path)).rejects.toMatchObject({
-      message: 'the cluster already has 1 ZooKeeper node',
-      hint: expect.stringContaining('--no-zookeeper'),
-    })
+    for (const dryRun of [true, false])
+      await expect(target.restore(path, { dryRun })).rejects.toMatchObject({
+        message: 'the cluster already has 1 ZooKeeper node',
+        hint: expect.stringContaining('--no-zookeeper'),
+      })
     expect([...target.running.broker.hiddenTopics()]).toEqual([])
     for (const o of [{ prefix: 'copy-' }, { applications: false }])
       expect(await target.restore(path, o)).toMatchObject({ outcome: 'restored', applications: {} })
