@@ -91,9 +91,10 @@ export class Assignments {
   /** The statements that a transaction needs before it runs the changed expressions. */
   get definitions(): string {
     return Array.from(this.macros, ([converter, name]) => {
-      // The lambda evaluates the expression only once.
-      const body = `list_transform([e], lambda "logloom v": ${this.sqlOf(converter, '"logloom v"')})[1]`
-      return `create temp macro ${name}(e) as ${body};`
+      // The lambda evaluates the expression only once. DuckDB's errors show the name of its parameter.
+      const value = quoteName(converter.destination.name)
+      const lambda = `lambda ${value}: ${this.sqlOf(converter, value)}`
+      return `create temp macro ${name}("logloom value") as list_transform(["logloom value"], ${lambda})[1];`
     }).join('')
   }
 

@@ -165,7 +165,7 @@ export class Converter {
       return `{${entries.join()}}`
     }
     if (to.typeId !== DuckDBTypeId.STRUCT || !(isTuple || json.startsWith('{')))
-      return this.reject(json, `it is not a ${typeName(to)}`)
+      return this.reject(json, `it is no ${typeName(to)}`)
     const members = new Map<string, string>()
     for (const [i, [name, value]] of partsOf(json).entries()) {
       const member = name === undefined ? to.entryNames[i] : memberNamed(to.entryNames, name)
