@@ -49,16 +49,17 @@ function randomWrite(
   values: string[],
   id: number,
 ): { text: string; fails: boolean } {
+  const form = random.pick(
+    'update update insert upsert replace merge copy move swap delete'.split(' '),
+  )
   const value = (text: string): string => {
-    const form = random.oneIn(2) ? quoteString(text) : `$${values.push(text)}`
-    return random.oneIn(4) ? `(select ${form})` : form
+    const plain = random.oneIn(2) ? quoteString(text) : `$${values.push(text)}`
+    // DuckDB takes no subquery in DO UPDATE.
+    return form !== 'upsert' && random.oneIn(4) ? `(select ${plain})` : plain
   }
   const keyOf = (index: number): string => `${value(random.pick(spellings(index)))}::${type}`
   const [index, other] = [random.below(count), random.below(count)]
   const [row, key] = [rows.get(index), keyOf(index)]
-  const form = random.pick(
-    'update update insert upsert replace merge copy move swap delete'.split(' '),
-  )
   if (form === 'delete') {
     rows.delete(index)
     return { text: `delete from t where id = ${key}`, fails: false }

@@ -386,11 +386,11 @@ class Scan {
   }
 }
 
-/** A lookup finds a key only in the form in which DuckDB writes it, so a scan must not accept `007` for 7 either. */
+/** A scan accepts only the spellings of a key that a lookup finds (write/keys.ts), which excludes `007` for 7. */
 function keyCheckOf({ type, field }: Column): ((key: string) => boolean) | undefined {
   if (field === undefined) return undefined
   const convert = conversionTo(field.type)
-  if (type === 'UUID') return key => convert(JSON.stringify(key)) === key.toLowerCase()
+  if (type === 'UUID') return key => convert(JSON.stringify(key)) !== undefined
   // A cast would round these. DuckDB writes some decimals without a leading zero.
   if (/^(DECIMAL|DATE|TIMESTAMP)[^[]*$/.test(type))
     return key => convert(JSON.stringify(key.replace(/^-?\./, '0.'))) !== undefined
