@@ -231,6 +231,14 @@ describe('the caller', () => {
     expect(await run(`insert into mine values ('a'), ('b')`)).toMatchObject({ rowCount: 2 })
   })
 
+  it('finds a missing permission for DROP TABLE before anything is written', async () => {
+    const { token } = await newKey()
+    const run = (sql: string) => query(broker, sql, token)
+    await run('create table if not exists mine (k text primary key)')
+    expect((await run(`insert into mine values ('c'); drop table open`)).status).toBe(403)
+    expect((await run(`from mine where k = 'c'`)).rows).toEqual([])
+  })
+
   it('waits while it exceeds a quota', async () => {
     const { token } = await newKey()
     const admin = await rawClient(broker, broker.adminToken)

@@ -76,7 +76,7 @@ function randomWrite(
     if (index !== other && form === 'swap') rows.delete(other)
     for (const [from, at, replaced] of index === other ? [] : moved)
       if (from !== undefined) {
-        const spelling = replaced?.key ?? (spellings(at)[0] as string)
+        const spelling = replaced?.key ?? spellings(at)[0] ?? ''
         rows.set(at, { key: spelling, value: from.value.set('id', json(at)) })
       }
     const condition = form === 'move' ? `id = ${key}` : `id in (${key}, ${to})`
@@ -104,7 +104,10 @@ function randomWrite(
   const expressions = assignments.map(each => each.sql(value))
   const set = assignments.map(({ column }, i) => `${column} = ${expressions[i]}`).join()
   const select = `select ${key} as id, ${assignments.map(({ column }, i) => `${expressions[i]} as ${column}`).join()}`
-  const source = random.pick([`(${names}) values (${key}, ${expressions.join()})`, `by name ${select}`])
+  const source = random.pick([
+    `(${names}) values (${key}, ${expressions.join()})`,
+    `by name ${select}`,
+  ])
   const texts: Record<string, string> = {
     update: `update t set ${set} where id = ${key}`,
     insert: `insert into t ${source}`,
@@ -115,47 +118,57 @@ function randomWrite(
     copy: `merge into t using (${select}) using (id)
       when matched then update by name when not matched then insert by name`,
   }
-  return { text: texts[form] as string, fails: !isValid || (form === 'insert' && row !== undefined) }
+  return {
+    text: texts[form] as string,
+    fails: !isValid || (form === 'insert' && row !== undefined),
+  }
 }
 
-it.each(Array.from({ length: sequences }, (_, i) => i))('stores what the model does (%i)', async i => {
-  const random = new FuzzRandom(testSeed * 1_000_000 + i)
-  const keyType = keyTypes[i % keyTypes.length] as KeyType
-  await sql.run(`drop table if exists t; create table t (id ${keyType.type} primary key, ${columns})`)
-  const table = client.table('t')
-  let rows: Rows = new Map()
-  // With many records, keys are searched in ranges instead of the whole table.
-  if (random.oneIn(2))
-    await Promise.all(Array.from({ length: 600 }, () => table.put('x', '{}'))).then(() => table.delete('x'))
-  for (let step = 0; step < steps; step++) {
-    for (let index = 0; index < (keyType.count ?? 6); index++) {
-      if (!random.oneIn(step === 0 ? 2 : 8)) continue
-      const key = rows.get(index)?.key ?? random.pick(keyType.spellings(index))
-      const value = randomRow(random)
-      rows.set(index, { key, value })
-      await table.put(key, textOf(value))
+it.each(Array.from({ length: sequences }, (_, i) => i))(
+  'stores what the model does (%i)',
+  async i => {
+    const random = new FuzzRandom(testSeed * 1_000_000 + i)
+    const keyType = keyTypes[i % keyTypes.length] as KeyType
+    await sql.run(
+      `drop table if exists t; create table t (id ${keyType.type} primary key, ${columns})`,
+    )
+    const table = client.table('t')
+    let rows: Rows = new Map()
+    // With many records, keys are searched in ranges instead of the whole table.
+    if (random.oneIn(2))
+      await Promise.all(Array.from({ length: 600 }, () => table.put('x', '{}'))).then(() =>
+        table.delete('x'),
+      )
+    for (let step = 0; step < steps; step++) {
+      for (let index = 0; index < (keyType.count ?? 6); index++) {
+        if (!random.oneIn(step === 0 ? 2 : 8)) continue
+        const key = rows.get(index)?.key ?? random.pick(keyType.spellings(index))
+        const value = randomRow(random)
+        rows.set(index, { key, value })
+        await table.put(key, textOf(value))
+      }
+      const isBulk = random.oneIn(4)
+      const [next, values] = [structuredClone(rows), [] as string[]]
+      const writes = Array.from({ length: isBulk ? 1 : 1 + random.below(3) }, (_, n) =>
+        randomWrite(random, keyType, next, values, 3 * step + n),
+      )
+      const text = writes.map(write => write.text).join(';\n')
+      const context = `${text}\n${JSON.stringify({ seed: testSeed, step, isBulk, values })}`
+      const error = await sql.run(text, { values, isBulk }).then(
+        () => undefined,
+        (cause: LogloomError) => cause.message,
+      )
+      if (writes.some(({ fails }) => fails))
+        expect(error, context).toMatch(/would (change|be rounded)|duplicate key/i)
+      else {
+        expect(error, context).toBeUndefined()
+        rows = next
+      }
+      const stored: Record<string, unknown> = {}
+      for await (const { key, value } of table.list()) stored[key] = value
+      expect(stored, context).toEqual(
+        Object.fromEntries(Array.from(rows.values(), ({ key, value }) => [key, textOf(value)])),
+      )
     }
-    const isBulk = random.oneIn(4)
-    const [next, values] = [structuredClone(rows), [] as string[]]
-    const writes = Array.from({ length: isBulk ? 1 : 1 + random.below(3) }, (_, n) =>
-      randomWrite(random, keyType, next, values, 3 * step + n),
-    )
-    const text = writes.map(write => write.text).join(';\n')
-    const context = `${text}\n${JSON.stringify({ seed: testSeed, step, isBulk, values })}`
-    const error = await sql.run(text, { values, isBulk }).then(
-      () => undefined,
-      (cause: LogloomError) => cause.message,
-    )
-    if (writes.some(({ fails }) => fails))
-      expect(error, context).toMatch(/would (change|be rounded)|duplicate key/i)
-    else {
-      expect(error, context).toBeUndefined()
-      rows = next
-    }
-    const stored: Record<string, unknown> = {}
-    for await (const { key, value } of table.list()) stored[key] = value
-    expect(stored, context).toEqual(
-      Object.fromEntries(Array.from(rows.values(), ({ key, value }) => [key, textOf(value)])),
-    )
-  }
-})
+  },
+)

@@ -15,9 +15,9 @@ export function textOf(json: Json): string {
 export interface KeyType {
   readonly type: string
   /** How SQL spells key `i`, followed by other spellings. */
-  spellings(i: number): string[]
+  readonly spellings: (i: number) => string[]
   /** Its JSON in a value. */
-  json(i: number): string
+  readonly json: (i: number) => string
   readonly count?: number
 }
 
@@ -69,7 +69,7 @@ export function randomRow(random: FuzzRandom): Members {
     const start = random.below(entries.length)
     return new Map(
       [...entries.slice(start), ...entries.slice(0, start)].map(([name, value]) => [
-        name !== 'sku' && random.oneIn(8) && !process.env.NOCASE ? name.toUpperCase() : name,
+        name !== 'sku' && random.oneIn(8) ? name.toUpperCase() : name,
         random.oneIn(8) ? 'null' : value,
       ]),
     )
@@ -98,8 +98,8 @@ const numberOf = (json: Json): number => Number(textOf(json).replaceAll('"', '')
 /** A member that keeps its value keeps its text, also if it is absent. */
 export function set(object: Members, name: string, json: string): void {
   const read = (text: string): unknown => {
-    const value: unknown = JSON.parse(text)
-    return value === null ? null : name === 's' ? String(value as string) : numberOf(text) || value
+    const value = JSON.parse(text) as string | number | null
+    return value === null ? null : name === 's' ? String(value) : numberOf(text) || value
   }
   if (read(textOf(get(object, name))) !== read(json)) object.set(nameIn(object, name), json)
 }
@@ -123,7 +123,12 @@ export function randomAssignment(random: FuzzRandom, column: string, id: number)
     apply: row => set(row, column, json),
   })
   const derived = (sql: Assignment['sql'], apply: (old: Json, row: Members) => void) =>
-    ({ column, sql, apply: (row: Members) => apply(get(row, column), row), isDerived: true }) as const
+    ({
+      column,
+      sql,
+      apply: (row: Members) => apply(get(row, column), row),
+      isDerived: true,
+    }) as const
   const invalid = (sql: Assignment['sql']): Assignment => ({ column, sql, apply: undefined })
   const put = (row: Members, json: Json): void => void row.set(nameIn(row, column), json)
   const increment = (object: Members, name: string): void => {
@@ -141,7 +146,10 @@ export function randomAssignment(random: FuzzRandom, column: string, id: number)
       scalar(v => v(`${i}`), `${i}`),
       scalar(v => `${v(`${i}.0`)}::json`, `${i}`),
       scalar(() => `${i}.0::double`, `${i}`),
-      derived(() => 't.n + 1', (_, row) => increment(row, 'n')),
+      derived(
+        () => 't.n + 1',
+        (_, row) => increment(row, 'n'),
+      ),
       invalid(v => (i % 2 === 0 ? v('1.5') : `${v('1.5')}::json`)),
     ],
     d: [
@@ -149,7 +157,14 @@ export function randomAssignment(random: FuzzRandom, column: string, id: number)
       scalar(() => `${i}.25::double`, `"${i}.25"`),
       invalid(v => `${v('1.005')}::json`),
     ],
-    x: [scalar(v => v('1.5'), '1.5'), scalar(() => '100', '100'), derived(() => 't.x', () => {})],
+    x: [
+      scalar(v => v('1.5'), '1.5'),
+      scalar(() => '100', '100'),
+      derived(
+        () => 't.x',
+        () => {},
+      ),
+    ],
     s: [
       scalar(v => v('b'), '"b"'),
       scalar(v => `${v(`"it's\\n"`)}::json`, `"it's\\n"`),
@@ -175,8 +190,14 @@ export function randomAssignment(random: FuzzRandom, column: string, id: number)
         () => 'list_transform(t.l, lambda e: struct_update(e, q := e.q + 1))',
         old => Array.isArray(old) && old.forEach(item => increment(item as Members, 'q')),
       ),
-      derived(() => 'list_reverse(t.l)', old => Array.isArray(old) && old.reverse()),
-      derived(() => 't.l[2:]', old => Array.isArray(old) && old.shift()),
+      derived(
+        () => 'list_reverse(t.l)',
+        old => Array.isArray(old) && old.reverse(),
+      ),
+      derived(
+        () => 't.l[2:]',
+        old => Array.isArray(old) && old.shift(),
+      ),
       invalid(v => v('[{"q":1.5}]')),
     ],
     j: [

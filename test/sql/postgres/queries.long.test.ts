@@ -90,6 +90,17 @@ describe('a simple query', () => {
     expect(await idsOf(client, t)).toEqual(['2', '3'])
   })
 
+  it('parses all statements first, and drops nothing unless they all succeed', async () => {
+    const client = await open()
+    const t = await newTable(client)
+    const typo = `insert into ${t} values (1); commit; discard all; selec 1`
+    expect(await client.exchange(query(typo))).toEqual(['E 42601', 'Z I'])
+    await client.exchange(query(`drop table ${t}; select typo`))
+    expect(await client.exchange(query(`from ${t}`))).toEqual(['T', 'C SELECT 0', 'Z I'])
+    await client.exchange(query(`begin; drop table ${t}; select 1`))
+    expect(await (await open()).exchange(query(`from ${t}`))).toEqual(['E 42P01', 'Z I'])
+  })
+
   it('reports empty queries, warnings and the transaction status', async () => {
     const client = await open()
     for (const [text, ...replies] of [

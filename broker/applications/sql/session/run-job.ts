@@ -83,6 +83,7 @@ export async function* runJob(
   const bulk = isBulk ? new BulkWriter(context.committer, signal, planned?.create) : undefined
   const progress = { recordsRead: 0, recordsTotal: 0 }
   const scans = new OpenScans()
+  const scanWarnings = new Set<string>()
   const calls: ParentCalls = {
     openScan: async ({ relation, filter, isSample }) => {
       let source: Pick<LogView, 'scan'> = transaction
@@ -91,7 +92,12 @@ export async function* runJob(
         await bulk.flush()
         source = await LogView.open(context.request, undefined, signal)
       }
-      const scanContext = { progress: isSample ? { ...progress } : progress, isSample, signal }
+      const scanContext = {
+        progress: isSample ? { ...progress } : progress,
+        isSample,
+        warnings: scanWarnings,
+        signal,
+      }
       return scans.add(source.scan(named(relation), filter, scanContext))
     },
     readScan: async ({ scan }) => {
@@ -120,7 +126,8 @@ export async function* runJob(
     const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)
     await bulk?.flush()
     const { recordsRead } = progress
-    return { summary: { ...result, recordsRead, position: view.position }, parameters }
+    const warnings = [...result.warnings, ...scanWarnings]
+    return { summary: { ...result, warnings, recordsRead, position: view.position }, parameters }
   } catch (error) {
     const cause = await view.explain(error, signal).catch(() => error)
     throw bulk === undefined ? cause : await bulk.stop(cause)

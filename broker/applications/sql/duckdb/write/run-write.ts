@@ -35,6 +35,7 @@ import {
   updatesOf,
   type Write,
 } from './parse-write.ts'
+import { writeWarnings } from './warnings.ts'
 import { WorkTable, type WriteContext, workSchema } from './work-table.ts'
 
 const partRowsMax = 32_768
@@ -60,12 +61,13 @@ export async function runWrite(
       `${target.name} is a topic, so it takes only a plain INSERT`,
       'CREATE TABLE with a primary key makes a table, whose rows can change',
     )
-  const readsFile = job.readsFile ?? /\b(read_(csv|json|ndjson)|parquet)/i.test(job.text)
-  const assignments = new Assignments(target, job.values, readsFile)
+  // The job may have started over with wider types.
+  writeWarnings.clear()
+  const assignments = new Assignments(target, job.values, job.readsFile === true)
   const source = structuredClone(write.query ?? write.tree['source'])
   const run = write.query === undefined ? runOnRows : insertQuery
   const { rowCount, table } = await assignments.during(() =>
-    run({ job: { ...job, readsFile }, write, target, assignments }, plan),
+    run({ job, write, target, assignments }, plan),
   )
   const topics = job.relations.filter(({ name, isTable }) => !isTable && plan.scans.has(name))
   if (source !== undefined)

@@ -29,6 +29,8 @@ export interface ScanContext {
   readonly progress: ScanProgress
   /** A sample skips what it cannot read, and may have a table's current rows. */
   readonly isSample?: boolean | undefined
+  /** The scan adds to them. */
+  readonly warnings?: Set<string> | undefined
   readonly signal?: AbortSignal | undefined
 }
 
@@ -173,7 +175,7 @@ export class LogView {
   private async *scanTopic(
     relation: Relation,
     { first, fromOffset = 0, fromTimestamp = 0, last, partitions, toOffset = Infinity }: ScanFilter,
-    { isSample, progress, signal }: ScanContext,
+    { isSample, progress, signal, warnings }: ScanContext,
     onGap?: Source['onGap'],
   ): Chunks {
     const timestamp = Math.min(Math.floor(fromTimestamp), Number.MAX_SAFE_INTEGER)
@@ -182,6 +184,14 @@ export class LogView {
       this.offsetsAt(relation, 'end', signal),
     ])
     const wanted = partitions && new Set(partitions)
+    if (timestamp > 0 && warnings !== undefined) {
+      const isRead = (partition: number): boolean => wanted?.has(partition) !== false
+      if (await this.isTrimmed(relation, fromOffset, isRead, signal))
+        warnings.add(
+          `records of ${relation.name} have been deleted since position ${this.position}, and are missing if they ` +
+            'matched the condition on _timestamp; read at a newer position, or exclude them by _offset',
+        )
+    }
     const ranges = ends
       .map((end, partition) => {
         const from = Math.max(starts[partition] as number, fromOffset)
@@ -224,6 +234,28 @@ export class LogView {
       progress.recordsRead += rows.length
       if (rows.length > 0) yield { rows }
     }
+  }
+
+  /** Whether records from an offset on have been deleted since the position. The broker forgets their timestamps. */
+  private async isTrimmed(
+    { name: topic }: Relation,
+    fromOffset: number,
+    isRead: (partition: number) => boolean,
+    signal: AbortSignal | undefined,
+  ): Promise<boolean> {
+    const [then = [], now = []] = await Promise.all(
+      [{ asOf: this.position }, {}].map(async fields => {
+        const response = await this.request(
+          'listOffsets',
+          { topic, at: 'beginning', ...fields },
+          signal,
+        )
+        return response['offsets'] as readonly { offset: number }[]
+      }),
+    )
+    return then.some(
+      ({ offset }, i) => isRead(i) && Math.max(offset, fromOffset) < (now[i]?.offset ?? 0),
+    )
   }
 
   private async readerOf(table: Relation, signal: AbortSignal | undefined): Promise<TableReader> {
