@@ -23,8 +23,10 @@ import {
   replace,
   rewrite,
 } from './syntax/tree.ts'
+import { boundNodesOf } from './types/bound-plan.ts'
 import { forgetMemberOrder } from './types/canonical-json.ts'
-import { makeExact, numericOperands, suspectsIn } from './types/implicit-casts.ts'
+import { makeExact, numericOperands, suspectCastOf } from './types/implicit-casts.ts'
+import { jsonWarningsOf } from './types/json-warnings.ts'
 import { membersMax } from './types/shape.ts'
 import { convertFields } from './types/statement-fields.ts'
 import { FieldConverter, nameOf } from './types/typed-fields.ts'
@@ -152,11 +154,13 @@ async function unquoteOperands(tree: Node, { values }: Job): Promise<void> {
 
 /** @returns the statement with its parameters as literals, if an implicit cast had to be replaced */
 async function withExactCasts({ bound }: Plan, warnings: Set<string>): Promise<string | undefined> {
-  const { casts, ordersJson } = suspectsIn(bound?.root)
-  if (ordersJson)
-    warnings.add(
-      "JSON is ordered as text, in which 9 is after 10; cast it, as in (a->>'b')::double",
-    )
+  const nodes = boundNodesOf(bound?.root)
+  for (const warning of jsonWarningsOf(
+    nodes.map(([node]) => node),
+    bound?.text ?? '',
+  ))
+    warnings.add(warning)
+  const casts = nodes.flatMap(([node, isOperand]) => suspectCastOf(node, isOperand) ?? [])
   const tree = bound !== undefined && casts.length > 0 ? await parse(bound.text) : undefined
   if (tree === undefined || !(await rewrite(tree, () => makeExact(tree, casts, warnings))))
     return undefined

@@ -22,24 +22,7 @@ import {
   stringOf,
   template,
 } from '../syntax/tree.ts'
-
-interface BoundType {
-  readonly id: string
-  readonly type_info?: { alias?: string; width?: number; scale?: number } | null
-}
-
-/** An operator or an expression of `json_serialize_plan`. */
-interface Bound {
-  readonly type?: string
-  readonly expression_class?: string
-  readonly return_type?: BoundType
-  readonly children?: readonly Bound[]
-  readonly value?: { readonly type?: BoundType; readonly value?: unknown }
-  readonly qname?: { readonly path: readonly string[] }
-  readonly query_location?: number
-  readonly query_location_length?: number
-  readonly orders?: readonly { readonly expression: Bound }[]
-}
+import { type Bound, type BoundType, boundTypeOf, isBoundJson } from './bound-plan.ts'
 
 /** A cast from text or JSON that may change the value. Only the statement's tree shows whether it is implicit. */
 export interface SuspectCast {
@@ -54,44 +37,23 @@ export interface SuspectCast {
 const integerType = /INT(EGER)?$/
 const timeType = /^(DATE|TIMESTAMP(_\w?S)?)$/
 const number = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
-const orderFunction = /^([<>]=?|min|max|least|greatest|list_(reverse_)?sort|median|quantile\w*)$/
 
-const typeOf = (node: Bound | undefined): BoundType | undefined =>
-  node?.return_type ?? node?.value?.type
-const isJson = (node: Bound | undefined): boolean => typeOf(node)?.type_info?.alias === 'JSON'
 const locationOf = (node: Bound): string => `${node.query_location},${node.query_location_length}`
 
-/** Inspects a plan before optimization. */
-export function suspectsIn(plan: unknown): { casts: SuspectCast[]; ordersJson: boolean } {
-  const casts: SuspectCast[] = []
-  let ordersJson = false
-  // A cast that is no operand is that of an assignment or a set operation.
-  const pending: [node: unknown, isOperand: boolean][] = [[plan, false]]
-  for (const [value, isOperand] of pending) {
-    if (typeof value !== 'object' || value === null) continue
-    const node = value as Bound
-    const hasOperands = isOperand || node.expression_class !== undefined || 'comparison' in node
-    for (const child of Object.values(node))
-      if (typeof child === 'object') pending.push([child, hasOperands])
-    const [operand, second] = node.children ?? []
-    const name = node.qname?.path.at(-1) ?? ''
-    ordersJson ||=
-      (orderFunction.test(name) && isJson(operand)) ||
-      (/^(arg_?m(in|ax)|m(in|ax)_by)/.test(name) && isJson(second)) ||
-      (Array.isArray(node.orders) &&
-        node.orders.some(({ expression }: Node) => isJson(expression as Bound)))
-    const target = node.return_type
-    if (node.type !== 'OPERATOR_CAST' || target === undefined || typeOf(operand)?.id !== 'VARCHAR')
-      continue
-    const text = operand?.value === undefined ? undefined : String(operand.value.value).trim()
-    const isInteger = integerType.test(target.id)
-    const isSuspect =
-      text === undefined
-        ? isOperand && (isInteger || target.id === 'DECIMAL' || timeType.test(target.id))
-        : (isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)
-    if (isSuspect) casts.push({ location: locationOf(node), target, isJson: isJson(operand), text })
-  }
-  return { casts, ordersJson }
+/** A cast that is no operand is that of an assignment or a set operation. */
+export function suspectCastOf(node: Bound, isOperand: boolean): SuspectCast | undefined {
+  const { type, return_type: target, children: [operand] = [] } = node
+  if (type !== 'OPERATOR_CAST' || target === undefined || boundTypeOf(operand)?.id !== 'VARCHAR')
+    return undefined
+  const text = operand?.value === undefined ? undefined : String(operand.value.value).trim()
+  const isInteger = integerType.test(target.id)
+  const isSuspect =
+    text === undefined
+      ? isOperand && (isInteger || target.id === 'DECIMAL' || timeType.test(target.id))
+      : (isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)
+  return isSuspect
+    ? { location: locationOf(node), target, isJson: isBoundJson(operand), text }
+    : undefined
 }
 
 function losesDigits(text: string, { type_info }: BoundType): boolean {
@@ -123,22 +85,23 @@ export async function makeExact(
         `text is compared with ${each.target.id} and rounded to it, as by USING; compare it with ON and =`,
       )
   }
-  // The plan has an expression only once if the statement also groups or orders by it.
-  const textOf = (node: Node): string => JSON.stringify(node, withoutLocations)
-  const parents = all.filter(
-    node => node.class === 'COMPARISON' || node.class === 'BETWEEN' || node.class === 'OPERATOR',
-  )
-  const childrenOf = (node: Node): Node[] => Object.values(node).flat() as Node[]
-  const rewritten = new Map(
-    parents.flatMap(node =>
-      childrenOf(node).some(each => operands.has(each)) ? [[textOf(node), node]] : [],
-    ),
-  )
-  for (const node of rewritten.size > 0 ? parents : [])
-    for (const [i, child] of childrenOf(rewritten.get(textOf(node)) ?? {}).entries())
-      if (operands.has(child))
-        operands.set(childrenOf(node)[i] as Node, operands.get(child) as SuspectCast)
+  if (operands.size > 0) addRepetitions(operands, all)
   for (const [operand, each] of operands) replace(operand, await exactOperand(each))
+}
+
+/** The plan has a comparison only once if the statement also groups or orders by it. */
+function addRepetitions(operands: Map<Node, SuspectCast>, nodes: readonly Node[]): void {
+  const textOf = (node: Node): string => JSON.stringify(node, withoutLocations)
+  const childrenOf = (node: Node): Node[] => Object.values(node).flat() as Node[]
+  const comparisons = nodes.filter(({ type = '' }) => type.startsWith('COMPARE_'))
+  const originals = new Map<string, Node>()
+  for (const node of comparisons)
+    if (childrenOf(node).some(child => operands.has(child))) originals.set(textOf(node), node)
+  for (const node of comparisons)
+    for (const [i, child] of childrenOf(originals.get(textOf(node)) ?? {}).entries()) {
+      const suspect = operands.get(child)
+      if (suspect !== undefined) operands.set(childrenOf(node)[i] as Node, suspect)
+    }
 }
 
 const withoutLocations = (name: string, value: unknown): unknown =>

@@ -50,7 +50,8 @@ export class Shape {
 
   /** Observes the source text of a valid JSON value. */
   add(json: string, declared?: FieldType): void {
-    const [type = null, nested] = declared ?? []
+    const type = declared?.[0] ?? null
+    const nested = declared?.[1]
     this.isPresent = true
     this.hasSchema ||= type !== null
     if (type === 'JSON') this.isJson = true
@@ -97,7 +98,8 @@ export class Shape {
   }
 
   private expand(): void {
-    const values = this.unexpanded ?? []
+    const values = this.unexpanded
+    if (values === undefined) return
     this.unexpanded = undefined
     for (const [json, declared] of values) this.addContent(json, declared)
   }
@@ -105,17 +107,20 @@ export class Shape {
   private addContent(json: string, [, nested]: FieldType = [null]): void {
     const items = nested !== undefined && 'items' in nested ? nested.items : undefined
     const values = nested !== undefined && 'values' in nested ? nested.values : undefined
-    const fields = nested !== undefined && 'members' in nested ? nested.members : []
-    const types = new Map(fields.map(([name, ...type]) => [name, type]))
+    const fields = nested !== undefined && 'members' in nested ? nested.members : undefined
+    const types = fields && new Map(fields.map(([name, ...type]) => [name, type]))
     if (items !== undefined) this.items.add('null', items)
+    for (const [name, type] of types ?? []) this.addMember(name, 'null', type)
     if (json[0] === '[') for (const item of elementsOf(json)) this.items.add(item.trim(), items)
-    // As in `JSON.parse`, the last of two members with the same name wins.
-    const members = new Map(Array.from(types.keys(), name => [name, 'null']))
-    if (json[0] === '{') for (const [name, value] of entriesOf(json)) members.set(name, value)
-    for (const [name, value] of members)
-      if (this.memberShapes.has(name) || this.memberShapes.size < membersMax)
-        this.member(name).add(value, types.get(name) ?? values)
-      else this.hasMoreMembers = true
+    else if (json[0] === '{')
+      for (const [name, value] of entriesOf(json))
+        this.addMember(name, value, types?.get(name) ?? values)
+  }
+
+  private addMember(name: string, json: string, declared: FieldType | undefined): void {
+    if (this.memberShapes.size < membersMax || this.memberShapes.has(name))
+      this.member(name).add(json, declared)
+    else this.hasMoreMembers = true
   }
 
   /** What a value adds to the type that its schema declares. */

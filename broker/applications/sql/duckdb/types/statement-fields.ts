@@ -10,6 +10,7 @@ import {
   integerOf,
   isWrite,
   type Node,
+  nodesOf,
   pathOf,
   replace,
   selectOf,
@@ -48,6 +49,9 @@ export interface FieldOptions {
 /** Rewrites the statement, and notes in each relation's inference what its scans must check. */
 export function convertFields(statement: Node, options: FieldOptions): FieldConverter {
   const visitor = new StatementVisitor(options)
+  visitor.converter.hasGroupKeys = [...nodesOf(statement)].some(
+    ({ group_expressions: keys }) => (keys as Node[] | undefined)?.[0] !== undefined,
+  )
   const columns = visitor.subquery(statement, { ...noSources, parent: undefined, ctes: new Map() })
   for (const { field } of columns) visitor.converter.output(field)
   if (options.keepsTypes && !isWrite(statement))

@@ -43,6 +43,8 @@ export class FieldConverter {
   readonly warnings = new Set<string>()
   /** Nested fields that the statement names, and that no record of the sample has. */
   readonly absent: Origin[] = []
+  /** Whether it groups by expressions. A field inside a key must then be written in terms of that key. */
+  hasGroupKeys = false
 
   /** Rewrites `node`, whose value is `field`. @returns what it is afterwards */
   convert(node: Node, field: Field, use: Use): Field | undefined {
@@ -87,6 +89,7 @@ export class FieldConverter {
     const origins = field.origins().map(each => ({ ...each, shape: each.shape.member(spelled) }))
     if (spellings.length === 0) this.absent.push(...origins)
     if (spellings.length > 1) this.warnings.add(spellingsMessage(origins, spellings))
+    if (this.hasGroupKeys && isStep(node)) withoutJsonNull(node)
     replace(node, json =>
       step(json, constant(`/${spelled.replaceAll('~', '~0').replaceAll('/', '~1')}`)),
     )
@@ -113,6 +116,7 @@ export class FieldConverter {
         'add 1 to each index, or use ->0 and ->>0, which count from 0',
       )
     const fromZero = position !== undefined && position > 0 && !declared ? position - 1 : position
+    if (this.hasGroupKeys && isStep(node)) withoutJsonNull(node)
     if (fromZero !== undefined) replace(node, json => step(json, constant(fromZero)))
     else replace(node, json => functionCall('list_extract', cast(json, 'JSON[]'), index))
     if (!field.isJson) need(origins, 'type')
