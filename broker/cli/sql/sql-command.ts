@@ -1,7 +1,8 @@
 // Declares `logloom sql`. The implementation in sql.ts is loaded on demand.
 
-import { type Command, Option } from 'commander'
+import { type Command, InvalidArgumentError, Option } from 'commander'
 import { collect, examples, integer } from '../base/options.ts'
+import type { LineRange } from './files/skipped-lines.ts'
 import type { SqlOptions } from './sql-options.ts'
 
 export function addSqlCommand(program: Command): void {
@@ -28,9 +29,12 @@ export function addSqlCommand(program: Command): void {
       ).conflicts('csv'),
     )
     .option('--raw', 'write CSV without the apostrophes and byte order mark for spreadsheets')
-    .addOption(choice('--date-order <order>', 'how to read 01/02/2026 in CSV files', 'dmy', 'mdy'))
-    .addOption(
-      choice('--decimal-separator <name>', 'how to read 1,234 in CSV files', 'point', 'comma'),
+    .addOption(choice('--date-order <order>', 'how to read 01/02/2026 in files', 'dmy', 'mdy'))
+    .addOption(choice('--decimal-separator <name>', 'how to read 1,234 in files', 'point', 'comma'))
+    .option('--null <text>', 'read this value of a CSV or JSON file as null; repeatable', collect)
+    .option('--skip-lines <lines>', 'leave out these lines of a file, as in 1-2,40', lineRanges)
+    .option('--columns <names>', 'name the columns of a CSV file without a header: a,b,c', text =>
+      text.split(','),
     )
     .option('--threads <n>', "DuckDB's threads (default: one per CPU)", integer(1, 1024))
     .addHelpText(
@@ -51,4 +55,13 @@ export function addSqlCommand(program: Command): void {
       engine.prestart()
       await (await import('./sql.ts')).sql(text, engine, command.optsWithGlobals())
     })
+}
+
+function lineRanges(text: string, previous: readonly LineRange[] = []): LineRange[] {
+  const ranges = text.split(',').map((range): LineRange => {
+    const [, first, last = first] = /^([1-9]\d*)(?:-(\d+))?$/.exec(range.trim()) ?? []
+    if (Number(first) <= Number(last)) return [Number(first), Number(last)]
+    throw new InvalidArgumentError('It must be line numbers or ranges, as in 1-2,40.')
+  })
+  return [...previous, ...ranges]
 }

@@ -1,6 +1,7 @@
 // The options of `logloom sql`.
 
 import type { GlobalOptions } from '../base/options.ts'
+import type { LineRange } from './files/skipped-lines.ts'
 
 export interface SqlOptions extends GlobalOptions {
   readonly file?: string
@@ -13,5 +14,8 @@ export interface SqlOptions extends GlobalOptions {
   readonly output?: string
   readonly dateOrder?: 'dmy' | 'mdy'
   readonly decimalSeparator?: 'point' | 'comma'
+  readonly null?: readonly string[]
+  readonly skipLines?: readonly LineRange[]
+  readonly columns?: readonly string[]
   readonly threads?: number
 }

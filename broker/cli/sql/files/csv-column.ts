@@ -1,5 +1,8 @@
 // Infers the type of a CSV column from all of its values. A column is text unless one notation fits them all.
 
+import type { SqlOptions } from '../sql-options.ts'
+import { fileError } from './text-file.ts'
+
 /** One way to write the values of a type. */
 export interface Notation {
   /** For numbers and dates, the value of the option that selects it. */
@@ -69,6 +72,10 @@ class Candidate {
   }
 }
 
+/** Whether the text is a number, a date or a boolean in some notation. */
+export const isValue = (text: string): boolean =>
+  notations.some(({ parse }) => parse(text.trim()) !== undefined)
+
 export class CsvColumn {
   /** The notations that fit all values so far. */
   candidates = notations.map(notation => new Candidate(notation))
@@ -78,6 +85,8 @@ export class CsvColumn {
   ambiguous: Example | undefined
   /** The first value that looks like a long id after a spreadsheet has rounded it. */
   rounded: Example | undefined
+  /** The value that has ruled out the last notation. */
+  misfit: Example | undefined
   /** Whether all other values are digits. */
   hasOnlyIds = true
   /** Whether all values are dates with a two-digit year. */
@@ -104,9 +113,36 @@ export class CsvColumn {
     const values = this.candidates.map(candidate => candidate.add(text))
     if (values.includes(undefined))
       this.candidates = this.candidates.filter((_, i) => values[i] !== undefined)
+    if (this.candidates.length === 0) this.misfit = { text, line }
     const [one, other = one] = values.filter(value => value !== undefined)
     if (one !== other) this.ambiguous ??= { text, line }
   }
+}
+
+/** If two notations fit, an option decides, or else the columns that only one of them fits. */
+export function chooseCandidate(
+  { candidates, ambiguous }: CsvColumn,
+  { columns, delimiter }: { columns: readonly CsvColumn[]; delimiter: string },
+  { dateOrder, decimalSeparator }: Pick<SqlOptions, 'dateOrder' | 'decimalSeparator'>,
+  at: (example: Example) => string,
+): Candidate | undefined {
+  if (candidates.length < 2 || ambiguous === undefined) return candidates[0]
+  const evidence = new Set(
+    columns.map(each => each.candidates.length === 1 && each.candidates[0]?.notation.name),
+  )
+  if (delimiter === ',' && ambiguous.text.includes('.')) evidence.add('point')
+  const isNumber = candidates[0]?.notation.name === 'point'
+  const option = isNumber ? decimalSeparator : dateOrder
+  const chosen = candidates.filter(({ notation: { name } }) =>
+    option === undefined ? evidence.has(name) : name === option,
+  )
+  if (chosen.length === 1) return chosen[0]
+  const readings = candidates.map(({ notation }) => notation.parse(ambiguous.text))
+  const flag = isNumber ? '--decimal-separator' : '--date-order'
+  throw fileError(
+    `${at(ambiguous)}, which could be ${readings.join(' or ')}`,
+    `pass ${candidates.map(({ notation }) => `${flag} ${notation.name}`).join(' or ')}`,
+  )
 }
 
 /** Whether a program could have printed `value` with these significant digits, of which it needs at most 17. */

@@ -23,15 +23,22 @@ export function totalsRow(
   if (hasLabel ? sums.length === 0 : !hasSum || fields[0]?.trim()) return undefined
   return {
     message: `line ${line} of ${path} looks like a totals row`,
-    hint: 'remove it, or choose the rows with WHERE',
+    hint: `leave it out with --skip-lines ${line}, or choose the rows with WHERE`,
     isCertain: hasLabel && hasSum,
   }
 }
 
 export const missingHeader = (path: string, reason: string): Suspicion => ({
   message: `the first line of ${path} was read as its header, but ${reason}`,
-  hint: 'if it is data, add a header',
+  hint: 'if it is data, give the names with --columns a,b,c',
 })
+
+const usualName =
+  /^[a-z]\d?$|_|(^|\s)(id|key|name|type|code|title|label|value|text|status|description|comment|notes?|category|e-?mail|phone|url|address|city|country|user|product|sku|date|year)s?$/i
+
+/** Whether a header is likelier to have this text than a row is. */
+export const isUsualName = (name: string): boolean =>
+  usualName.test(name.replace(/(?<=[a-z])[A-Z]/g, ' $&'))
 
 /** Whether `name` is a code or an email address of the same form as `value`. */
 export function looksLike(name: string, value = ''): boolean {

@@ -17,9 +17,18 @@ import type {
   ResultEvent,
 } from '../../../applications/sql/session/messages.ts'
 import { type CsvOptions, convertCsv } from './csv-file.ts'
-import { InsertTarget } from './insert-target.ts'
+import { isUsualName, missingHeader } from './csv-suspicions.ts'
+import { InsertTarget, type TargetTypes } from './insert-target.ts'
 import { convertJson, type JsonCopy } from './json-file.ts'
-import { type FileContext, type FileTable, fileError, openTextFile } from './text-file.ts'
+import { withCell } from './rejected-cell.ts'
+import { withoutLines } from './skipped-lines.ts'
+import {
+  type FileContext,
+  type FileCopy,
+  type FileTable,
+  fileError,
+  openTextFile,
+} from './text-file.ts'
 
 export type FileOptions = CsvOptions & Pick<FileContext, 'warn'>
 
@@ -50,9 +59,10 @@ export class FileEngine implements Engine {
     calls: ParentCalls,
     signal?: AbortSignal,
   ): AsyncGenerator<ResultEvent, JobResult> {
+    const opened = new Set<FileCopy>()
     // A call that fails would end the engine process.
     const openFile = (request: FileRequest): Promise<OpenedFile | undefined> =>
-      this.open(request, job, signal).catch((error: unknown) => {
+      this.open(request, job, opened, signal).catch((error: unknown) => {
         if (error instanceof LogloomError) return { error: error.toWire() }
         throw error
       })
@@ -61,6 +71,10 @@ export class FileEngine implements Engine {
     } catch (error) {
       if (!(error instanceof LogloomError) || this.paths.size === 0) throw error
       error.message = error.message.replace(copyDetails, '')
+      for (const file of opened) {
+        const located = await withCell(error, file)
+        if (located !== undefined) throw located
+      }
       const { message } = error
       for (const [copy, path] of this.paths)
         error.message = error.message.replaceAll(copy, () => path)
@@ -78,6 +92,7 @@ export class FileEngine implements Engine {
   private async open(
     { path, insert, names = [], isUnfilteredWrite }: FileRequest,
     job: Job,
+    opened: Set<FileCopy>,
     signal: AbortSignal | undefined,
   ): Promise<OpenedFile | undefined> {
     if (unsupportedName.test(path))
@@ -89,12 +104,18 @@ export class FileEngine implements Engine {
       return { query: `from read_parquet(${quoteString(path)})` }
     }
     if (!csvName.test(path) && !jsonName.test(path)) return undefined
-    const key = JSON.stringify([path, csvName.test(path) && insert])
+    const key = JSON.stringify([path, insert])
     const file = this.copies.get(key) ?? (await this.convert(path, target, signal))
     this.copies.set(key, file)
+    opened.add(file)
     target?.checkOrder(path, file.names)
+    target?.checkNames(file)
     if ('copy' in file) return { copy: file.copy, records: file.records }
     const suspicions = [...file.suspicions, ...(target?.suspicionsOf(path, file) ?? [])]
+    if (target === undefined && file.mayLackHeader && !file.names.some(isUsualName))
+      suspicions.push(
+        missingHeader(path, `${JSON.stringify(file.names.join().slice(0, 100))} may be a row`),
+      )
     for (const { message, hint, isCertain } of job.type === 'execute' ? suspicions : []) {
       if (isCertain && isUnfilteredWrite) throw fileError(message, hint)
       this.warn(`${message}; ${hint}`)
@@ -116,9 +137,12 @@ export class FileEngine implements Engine {
     this.directory ??= await mkdtemp(join(tmpdir(), 'logloom-sql-'))
     const copy = join(this.directory, `${this.paths.size}.copy`)
     this.paths.set(copy, path)
+    const { options } = this
+    const types: TargetTypes = (name, position) => target?.typeOf(name, position)
+    const skipped = options.skipLines ?? []
     return csvName.test(path)
-      ? convertCsv(file, copy, this.options, (name, position) => target?.typeOf(name, position))
-      : convertJson(file, copy)
+      ? convertCsv(withoutLines(file, skipped), copy, options, types)
+      : convertJson(withoutLines(file, skipped, /^\s*\/\//), copy, options, target && types)
   }
 
   private readonly warn = (warning: string): void => {

@@ -1,8 +1,10 @@
 // An INSERT of all of a file's columns assigns them without naming them, so they are checked against its target.
 
+import { sqlError } from '../../../applications/sql/session/errors.ts'
+import { quoteName } from '../../../applications/sql/session/lexer.ts'
 import type { FileRequest } from '../../../applications/sql/session/messages.ts'
 import { missingHeader } from './csv-suspicions.ts'
-import { type FileTable, fileError, type Suspicion } from './text-file.ts'
+import { type FileCopy, type FileTable, fileError, type Suspicion } from './text-file.ts'
 
 type WholeInsert = NonNullable<FileRequest['insert']>
 
@@ -53,6 +55,18 @@ export class InsertTarget {
     if (file.mayLackHeader && !file.names.some(name => this.has(name)))
       suspicions.push(missingHeader(path, `names no column of ${this.insert.target}`))
     return suspicions
+  }
+
+  /** @throws SQL_ERROR if a column of the file has no place */
+  checkNames({ path, names, lines }: FileCopy): void {
+    const { columns, isDeclared, target } = this.insert
+    const at = columns === 'byName' && isDeclared ? names.findIndex(name => !this.has(name)) : -1
+    if (at >= 0)
+      throw sqlError(
+        'undefinedColumn',
+        `line ${lines[at]} of ${path} has the column ${JSON.stringify(names[at])}, which ${target} does not have`,
+        `leave it out with SELECT * EXCLUDE (${quoteName(names[at] as string)})`,
+      )
   }
 
   private has(name: string): boolean {

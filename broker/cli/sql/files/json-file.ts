@@ -1,112 +1,119 @@
 // Copies a JSON or NDJSON file as UTF-8 with one record on each line, which the engine reads like a topic.
 
 import { appendFile } from 'node:fs/promises'
-import { entriesOf, strictJson } from '../../../../wire/text/json-text.ts'
-import { fileError, type TextFile } from './text-file.ts'
+import { entriesOf } from '../../../../wire/text/json-text.ts'
+import { isNumeric, isTemporal, plainFormOf } from './cell-forms.ts'
+import { CsvColumn, chooseCandidate } from './csv-column.ts'
+import type { CsvOptions } from './csv-file.ts'
+import type { TargetTypes } from './insert-target.ts'
+import { formatHint, JsonSplitter } from './json-splitter.ts'
+import { type Cell, cellText, type FileCopy, fileError, type TextFile } from './text-file.ts'
 
-export interface JsonCopy {
+export interface JsonCopy extends FileCopy {
   readonly copy: string
   readonly records: number
-  /** The fields of its first record. */
-  readonly names: readonly string[]
 }
 
-const jsonRecordLengthMax = 16 * 2 ** 20
-const formatHint = 'expected an array of objects, or one per line'
+type JsonRecord = readonly [line: number, object: string]
+/** From the source text of a field's value to that in the copy. */
+type Rewrite = (name: string, json: string) => string
+
+const namesMax = 1000
 
 /** Writes the copy (duckdb/file-records.ts). @throws SQL_ERROR */
-export async function convertJson(file: TextFile, copy: string): Promise<JsonCopy> {
-  const splitter = new JsonSplitter(file.path)
-  let records = 0
-  let names: string[] | undefined
-  const write = async (values: Iterable<readonly [line: number, json: string]>): Promise<void> => {
-    let text = ''
-    for (const [line, json] of values) {
-      const object = json[0] === '{' ? json : json === 'null' ? '{}' : `{"json":${json}}`
-      if (!names?.length) names = Array.from(entriesOf(object), ([name]) => name)
-      text += `${line}\t${object}\n`
-      records++
-    }
-    await appendFile(copy, text)
-  }
-  for await (const chunk of file.chunks()) await write(splitter.split(chunk, false))
-  await write(splitter.split('', true))
-  if (splitter.state === 'start') throw fileError(`${file.path} is empty`, formatHint)
+export async function convertJson(
+  file: TextFile,
+  copy: string,
+  options: CsvOptions,
+  targetTypes: TargetTypes | undefined,
+): Promise<JsonCopy> {
+  const isRewritten = targetTypes !== undefined || options.null !== undefined
+  const { lines, rewrite } = await surveyOf(file, options, targetTypes, isRewritten)
   // A relation needs a column.
-  if (!names?.length) throw fileError(`${file.path} has no fields`, formatHint)
-  return { copy, records, names }
+  if (lines.size === 0) throw fileError(`${file.path} has no fields`, formatHint)
+  const memberOf = ([name, json]: readonly [string, string]): string =>
+    `${JSON.stringify(name)}:${rewrite(name, json)}`
+  let records = 0
+  for await (const chunk of recordsOf(file)) {
+    const copied = chunk.map(
+      ([line, object]) =>
+        `${line}\t${isRewritten ? `{${Array.from(entriesOf(object), memberOf).join()}}` : object}\n`,
+    )
+    await appendFile(copy, copied.join(''))
+    records += chunk.length
+  }
+  async function* cells(): AsyncGenerator<Cell> {
+    for await (const chunk of recordsOf(file))
+      for (const [line, object] of chunk)
+        for (const [name, json] of entriesOf(object))
+          if (json !== 'null')
+            yield { line, name, text: textOf(json), value: textOf(rewrite(name, json)) }
+  }
+  return {
+    path: file.path,
+    copy,
+    records,
+    names: [...lines.keys()],
+    lines: [...lines.values()],
+    cells,
+  }
 }
 
-/** Finds the items of one array, or else the values that follow each other. */
-class JsonSplitter {
-  state: 'start' | 'values' | 'array' | 'end' = 'start'
-  private readonly path: string
-  private text = ''
-  private line = 1
+const textOf = (json: string): string => (json[0] === '"' ? (JSON.parse(json) as string) : json)
 
-  constructor(path: string) {
-    this.path = path
-  }
-
-  /** Yields each as valid JSON without line breaks. */
-  *split(chunk: string, isLast: boolean): Generator<readonly [line: number, json: string]> {
-    const text = this.text + chunk
-    let at = 0
-    while (at < text.length) {
-      const char = text[at] as string
-      if (char === '\n') this.line++
-      if (char <= ' ' || (char === ',' && this.state !== 'start')) at++
-      else if (this.state === (char === '[' ? 'start' : char === ']' ? 'array' : '')) {
-        this.state = char === '[' ? 'array' : 'end'
-        at++
-      } else {
-        if (this.state === 'end') throw this.invalid(text.slice(at), 'after the end of its array')
-        if (this.state === 'start') this.state = 'values'
-        const end = endOfValue(text, at)
-        if (end === text.length && !isLast) break
-        const source = text.slice(at, end)
-        yield [this.line, this.validated(source)]
-        for (let i = source.indexOf('\n'); i >= 0; i = source.indexOf('\n', i + 1)) this.line++
-        at = end
+/**
+ * Finds the fields, by default only those of the first record. A string for a column of numbers or dates has one of the
+ * notations of CSV files.
+ */
+async function surveyOf(
+  file: TextFile,
+  options: CsvOptions,
+  targetTypes: TargetTypes | undefined,
+  readsAll: boolean,
+): Promise<{ lines: Map<string, number>; rewrite: Rewrite }> {
+  const lines = new Map<string, number>()
+  const typed = new Map<string, { column: CsvColumn; plain: (text: string) => string }>()
+  const isNull = (json: string): boolean => options.null?.includes(textOf(json).trim()) === true
+  for await (const chunk of recordsOf(file)) {
+    for (const [line, object] of chunk)
+      for (const [name, json] of entriesOf(object)) {
+        if (!lines.has(name) && lines.size < namesMax) {
+          const type = targetTypes?.(name, lines.size) ?? ''
+          if (isNumeric(type) || isTemporal(type))
+            typed.set(name, { column: new CsvColumn(), plain: plainFormOf(type) })
+          lines.set(name, line)
+        }
+        const field = json[0] === '"' && !isNull(json) ? typed.get(name) : undefined
+        field?.column.add(field.plain(textOf(json)), line)
       }
-    }
-    this.text = text.slice(at)
-    if (this.text.length > jsonRecordLengthMax)
-      throw this.invalid(this.text, `which does not end within ${jsonRecordLengthMax} characters`)
-    if (isLast && this.state === 'array')
-      throw fileError(`${this.path} ends in line ${this.line}, before its array does`, formatHint)
+    if (!readsAll && lines.size > 0) break
   }
-
-  private validated(source: string): string {
-    const json = strictJson(source)
-    try {
-      JSON.parse(json)
-      return json
-    } catch (error) {
-      throw this.invalid(source, `which is not JSON: ${(error as Error).message}`)
-    }
+  const survey = { columns: Array.from(typed.values(), ({ column }) => column), delimiter: ',' }
+  const parsers = new Map(
+    Array.from(typed, ([name, { column, plain }]) => {
+      const chosen = chooseCandidate(column, survey, options, at =>
+        cellText(file.path, { ...at, name }),
+      )
+      return [name, (text: string) => chosen?.notation.parse(plain(text).trim())]
+    }),
+  )
+  const rewrite: Rewrite = (name, json) => {
+    if (isNull(json)) return 'null'
+    const value = json[0] === '"' ? parsers.get(name)?.(textOf(json)) : undefined
+    return value === undefined ? json : JSON.stringify(value)
   }
-
-  private invalid(text: string, reason: string): Error {
-    const [start = ''] = text.slice(0, 100).split(/[\n\r]/)
-    return fileError(`line ${this.line} of ${this.path} has ${start}, ${reason}`, formatHint)
-  }
+  return { lines, rewrite }
 }
 
-/** The end of the text if the value may continue. */
-function endOfValue(text: string, from: number): number {
-  let depth = 0
-  for (let at = from; at < text.length; at++) {
-    const char = text[at] as string
-    if (char === '"') {
-      // A line break ends a string that lacks its closing quote.
-      for (at++; at < text.length && text[at] !== '"'; at++)
-        if (text[at] === '\\') at++
-        else if (text[at] === '\n') return at
-    } else if (char === '{' || char === '[') depth++
-    else if (char === '}' || char === ']') {
-      if (--depth <= 0) return depth < 0 && at > from ? at : at + 1
-    } else if (depth === 0 && (char <= ' ' || char === ',')) return Math.max(at, from + 1)
-  }
-  return text.length
+/** A value that is no object is the field `json` of one. */
+async function* recordsOf(file: TextFile): AsyncGenerator<JsonRecord[]> {
+  const splitter = new JsonSplitter(file.path)
+  const split = (text: string, isLast: boolean): JsonRecord[] =>
+    Array.from(splitter.split(text, isLast), ([line, json]) => [
+      line,
+      json[0] === '{' ? json : json === 'null' ? '{}' : `{"json":${json}}`,
+    ])
+  for await (const chunk of file.chunks()) yield split(chunk, false)
+  yield split('', true)
+  if (splitter.state === 'start') throw fileError(`${file.path} is empty`, formatHint)
 }

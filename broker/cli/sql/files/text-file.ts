@@ -14,11 +14,37 @@ export interface TextFile {
   chunks(): AsyncGenerator<string>
 }
 
+/** A value of a file that is not null. */
+export interface Cell {
+  readonly line: number
+  /** That of its column. */
+  readonly name: string
+  readonly text: string
+  /** As the copy has it. */
+  readonly value: string
+  /** Another cell of its column, because of which this one was not read as a number or a date. */
+  readonly cause?: Pick<Cell, 'line' | 'name' | 'text'> | undefined
+}
+
+export const cellText = (
+  path: string,
+  { line, name, text }: Pick<Cell, 'line' | 'name' | 'text'>,
+): string =>
+  `line ${line} of ${path} has ${JSON.stringify(text.slice(0, 100))} in column ${JSON.stringify(name)}`
+
 /** A file's normalized copy. */
-export interface FileTable {
+export interface FileCopy {
+  /** That of the original. */
+  readonly path: string
+  readonly names: readonly string[]
+  /** For each name, the first line that has it. */
+  readonly lines: readonly number[]
+  cells(): AsyncGenerator<Cell>
+}
+
+export interface FileTable extends FileCopy {
   /** The table expression that reads it. */
   readonly table: string
-  readonly names: readonly string[]
   /** Whether `--output` wrote it. */
   readonly isExport?: boolean
   /** Whether nothing in the file tells its first line from the others. */
@@ -52,24 +78,40 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
   let decoder: InstanceType<typeof TextDecoder> | undefined
   let isValid = true
   let mayBeWindows1252 = true
+  let line = 1
+  let invalidLine = 0
+  const lineOf = (bytes: Buffer, at: number): number => {
+    let count = line
+    for (let i = bytes.indexOf(0x0a); i >= 0 && i < at; i = bytes.indexOf(0x0a, i + 1)) count++
+    return count
+  }
   const validate = (bytes?: Buffer): void => {
     try {
       if (isValid) decoder?.decode(bytes, { stream: bytes !== undefined })
     } catch {
       isValid = false
+      const text = bytes?.toString() ?? ''
+      invalidLine = line + text.slice(0, Math.max(0, text.indexOf('\ufffd'))).split('\n').length - 1
     }
   }
   for await (const bytes of bytesOf(path, signal)) {
     if (decoder === undefined) marked = byteOrderMark(bytes, path)?.encoding
     decoder ??= new TextDecoder(marked, { fatal: true })
     if (marked === undefined && bytes.includes(0))
-      throw fileError(`${path} is binary, or UTF-16 without a byte order mark`, hint)
+      throw fileError(
+        `line ${lineOf(bytes, bytes.indexOf(0))} of ${path} has a NUL byte, so the file may be binary, or UTF-16 without a byte order mark`,
+        `${hint}; or remove such bytes: tr -d '\\0' < FILE`,
+      )
     validate(bytes)
     mayBeWindows1252 &&= marked === undefined && !unlikeWindows1252.test(bytes.toString('latin1'))
+    line = lineOf(bytes, bytes.length)
   }
   validate()
   if (!isValid && !mayBeWindows1252)
-    throw fileError(`${path} has an unknown encoding, or mixes several`, hint)
+    throw fileError(
+      `line ${invalidLine} of ${path} is not UTF-8: the file has an unknown encoding, or mixes several`,
+      hint,
+    )
   if (!isValid) warn(`${path} is not UTF-8, and was read as Windows-1252`)
   return {
     path,

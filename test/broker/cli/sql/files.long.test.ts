@@ -94,7 +94,7 @@ describe('CSV', () => {
     ['a,b\n1,2\n3', /line 3 .* has 1 field/, 'footer'],
     ['Report;;\n\na;b;c\n', /line 3 .* has 3 fields/, 'title'],
     ['x,1\ny,2\n', /values instead of column names/, 'add a header'],
-    ['a,b\nx,1\na,b\ny,2\n', /line 3 .* repeats the header/, 'remove it'],
+    ['a,b\nx,1\na,b\ny,2\n', /line 3 .* repeats the header/, '--skip-lines 3'],
     ['a,A\n1,2\n', /two columns named/, 'header'],
     ['a,b\n1,"x\n2,y\n', /line 2 .* quote/, 'double each quote'],
     [Buffer.from('a\n\xcf\xf0\xe8\xe2\xe5\xf2\n', 'latin1'), /unknown encoding/, 'iconv'],
@@ -113,6 +113,8 @@ it.each([
   ['Ann,Rome\nBob,Oslo\nCy,Rome\n', /header, but "Rome" looks like a value/],
   ['Ann,a.b@x.org\nBob,b@y.org\n', /header, but "a.b@x.org"/],
   ['A-1,tea\nB-22,rice\n', /header, but "A-1"/],
+  ['ann,Oslo\nbob,Rome\n', /header, but "ann,Oslo" may be a row/],
+  ['ann,2019\nbob,2020\n', /header, but "/],
   ['id,k\n1,a\n2,b\n3,\n', /^$/],
   ['name,line1\nTotal,1 Main St\n', /^$/],
 ])('warns if the first or last line of %j is suspect', async (content, warning) => {
@@ -182,6 +184,84 @@ describe('JSON', () => {
     await expect(run('bad.json', '{"a":1}\n{"a":')).rejects.toMatchObject({
       message: expect.stringMatching(/^line 2 of .*bad\.json has \{"a":,/),
     })
+  })
+})
+
+describe('a file for typed columns', () => {
+  let tables = 0
+  const insert = (name: string, content: string, options: CsvOptions = {}) => {
+    const create = `create table typed${++tables} (k text, n decimal(9,2), d date)`
+    return run(
+      name,
+      content,
+      `${create}; insert into typed${tables} by name from FILE returning n, d`,
+      options,
+    )
+  }
+
+  it.each([
+    ['f.csv', 'n,d\n(2.5),2 Jan 2026\n', {}],
+    ['f.csv', 'n,d\n2.5-,"January 2, 2026"\n', {}],
+    ['f.csv', 'n;d\n-2,50 €;02-Jan-2026\n', {}],
+    ['f.csv', 'n,d\n$-２．５,2026-01-02\n', {}],
+    ['f.csv', '```csv\nn,d\n-2.5,2026-01-02\n```\n', {}],
+    ['f.csv', '-2.5,2026-01-02\n', { columns: ['n', 'd'] }],
+    [
+      'f.csv',
+      'For Jan, 2026, draft\nn,d\n€,\n-2.5,2026-01-02\nend',
+      {
+        skipLines: [
+          [1, 1],
+          [3, 3],
+          [5, 9],
+        ],
+      },
+    ],
+    ['f.json', '// note\n[{"n":"-2,50","d":"02.01.2026"},]', {}],
+    ['f.ndjson', '```\n{"n":-2.5,"d":"1/2/2026"}\n```', { dateOrder: 'mdy' }],
+  ] as const)('reads %s with %j', async (name, content, options) => {
+    expect(await insert(name, content, options)).toMatchObject({
+      rows: [['-2.50', '2026-01-02']],
+      warnings: [],
+    })
+  })
+
+  it.each(['Report,,\n,,\nk,n,d\n', '# a\n# b\nk,n,d\n', '\nKeys,,Days\nk,n,d\n'])(
+    'leaves out the title of %j with a warning',
+    async head => {
+      const { rows, warnings } = await insert('f.csv', `${head}a,1,2026-01-02\n`)
+      expect(rows).toEqual([['1.00', '2026-01-02']])
+      expect(warnings.join()).toMatch(/header of .* is in line 3.*--skip-lines 1-2/)
+    },
+  )
+
+  it.each([
+    ['f.csv', 'k;n\n"a\nb";1,5\nc;n/a\n', /^line 4 .* "n\/a" in column "n"/, "--null 'n/a'"],
+    ['f.csv', 'n\n$1\n€2\n', /^line 3 .* "€2"/, '--skip-lines 3'],
+    ['f.csv', 'k;n\na;1,5\nb;1,255\n', /^line 3 .* "1,255" .* would change/, 'round()'],
+    ['f.csv', 'k,n\na,12345678901\n', /^line 2 .* "12345678901"/, 'correct the value'],
+    ['f.csv', 'k,d\na,\nb,46024\n', /^line 3 .* "46024"/, "date '1899-12-30'"],
+    ['f.csv', 'k,d\na,2026-01-02 08:00\n', /^line 2 .* would change/, '--skip-lines 2'],
+    ['f.csv', 'k,x\na,1\n', /^line 1 .* column "x"/, 'EXCLUDE ("x")'],
+    ['f.json', '[\n{"n":1},\n{"n":NaN}]', /^line 3 .* "NaN"/, "--null 'NaN'"],
+    ['f.ndjson', '{"n":1}\n{"x":1}', /^line 2 .* column "x"/, 'EXCLUDE ("x")'],
+    ['f.ndjson', '{}\n{"d":"01/02/2026"}', /^line 2 .* could be/, '--date-order'],
+    ['f.ndjson', '{"n":1}\n{"n":1', /^line 2 .* not JSON/, '--skip-lines 2'],
+  ])('names the line, value and remedy of %s with %j', async (name, content, message, hint) => {
+    await expect(insert(name, content)).rejects.toMatchObject({
+      message: expect.stringMatching(message),
+      hint: expect.stringContaining(hint),
+    })
+  })
+
+  it.each([
+    ['f.csv', 'k;n\na;1,5\nb; n/a\n'],
+    ['f.ndjson', '{"n":1.5}\n{"n":"n/a"}'],
+  ])('reads the chosen values of %s as null', async (name, content) => {
+    expect((await insert(name, content, { null: ['n/a'] })).rows).toEqual([
+      ['1.50', null],
+      [null, null],
+    ])
   })
 })
 

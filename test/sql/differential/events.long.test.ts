@@ -1,0 +1,11 @@
+// Random queries on a topic, a table and a file give the rows of a model. run.ts has the long run.
+
+import { expect, it } from 'vitest'
+import { testSeed } from '../../seed.ts'
+import { runQueries } from './run.ts'
+
+it('has no silent difference, and answers ordinary queries', { timeout: 300_000 }, async () => {
+  const { counts, examples } = await runQueries(480, testSeed, 60)
+  expect(examples).toEqual([])
+  expect(counts.ordinary.equal).toBeGreaterThan(350)
+})
