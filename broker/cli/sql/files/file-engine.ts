@@ -7,7 +7,7 @@ import { homedir, tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { LogloomError } from '../../../../wire/errors.ts'
 import type { Engine } from '../../../applications/sql/session/engine-process.ts'
-import { quoteName, quoteString } from '../../../applications/sql/session/lexer.ts'
+import { quoteString } from '../../../applications/sql/session/lexer.ts'
 import type {
   FileRequest,
   Job,
@@ -120,8 +120,7 @@ export class FileEngine implements Engine {
       if (isCertain && isUnfilteredWrite) throw fileError(message, hint)
       this.warn(`${message}; ${hint}`)
     }
-    const blobs = file.isExport ? (target?.blobsOf(file) ?? []).map(quoteName) : []
-    const decoded = blobs.map(name => `from_base64(${name}) as ${name}`).join()
+    const decoded = (file.isExport ? target?.decodersOf(file).join() : '') ?? ''
     return { query: `${decoded && `select * replace (${decoded}) `}from ${file.table}` }
   }
 

@@ -1,5 +1,6 @@
 // An INSERT of all of a file's columns assigns them without naming them, so they are checked against its target.
 
+import { cellKindOf } from '../../../../wire/sql.ts'
 import { sqlError } from '../../../applications/sql/session/errors.ts'
 import { quoteName } from '../../../applications/sql/session/lexer.ts'
 import type { FileRequest } from '../../../applications/sql/session/messages.ts'
@@ -30,7 +31,16 @@ export class InsertTarget {
     return this.insert.isDeclared ? this.types.get(target ?? '') : undefined
   }
 
-  blobsOf({ names }: FileTable): string[] {
+  /** Items for `SELECT * REPLACE`. An export has blobs as base64, also inside the JSON of a list or a struct. */
+  decodersOf({ names }: FileTable): string[] {
+    return names.flatMap((name, i) => {
+      const [column, type = ''] = [quoteName(name), this.typeOf(name, i)]
+      if (type === 'BLOB') return `from_base64(${column}) as ${column}`
+      return cellKindOf(type) === 'json' ? `${column}::json as ${column}` : []
+    })
+  }
+
+  private blobsOf({ names }: FileTable): string[] {
     return names.filter((name, i) => this.typeOf(name, i) === 'BLOB')
   }
 
