@@ -97,7 +97,8 @@ export class DecoderProcess {
   private async tryDecode(payloads: readonly Payload[]): Promise<readonly Result[] | undefined> {
     const valid: Payload[] = []
     const errors: (Result | undefined)[] = []
-    const newer = new Map(payloads.map(({ schema, readers = [] }) => [schema, readers]))
+    const newer = new Map<SchemaSource, readonly Reader[]>()
+    for (const { schema, readers } of payloads) if (readers) newer.set(schema, readers)
     const readerSchemas = new Set([...newer.values()].flat().map(({ schema }) => schema))
     for (const schema of readerSchemas)
       if (!this.loaded.has(schema) && (await this.load(schema)) !== undefined)

@@ -3,7 +3,7 @@
 // Unlike a consumer, a converter keeps the members that the reader does not have, so that queries still find a removed
 // field, and a renamed one under its old name.
 
-import { elementsOf, entriesOf } from '../../../wire/text/json-text.ts'
+import { elementsOf, entriesOf, membersOf } from '../../../wire/text/json-text.ts'
 
 /** @throws if the reader's schema cannot represent the value */
 export type Converter = (json: string) => string
@@ -31,20 +31,35 @@ export function recordConverter(fields: readonly FieldConversion[]): Converter {
     ({ name, source, convert, fallback }) => name !== source || convert !== unchanged || fallback,
   )
   if (changed.length === 0) return unchanged
+  // The decoders write no whitespace, and names as `JSON.stringify` does, so the text of names can be compared.
+  const keyOf = (name: string): string => `${JSON.stringify(name)}:`
+  const steps = changed.map(field => ({
+    ...field,
+    key: keyOf(field.name),
+    sourceKey: field.source === undefined ? '' : keyOf(field.source),
+  }))
   return json => {
-    const written = new Map(entriesOf(json))
-    const members = new Map(written)
-    for (const { name, source, convert = unchanged, fallback } of changed) {
-      const value = source === undefined ? undefined : written.get(source)
-      try {
-        const text = value === undefined ? fallback?.() : convert(value)
-        if (text === undefined) members.delete(name)
-        else members.set(name, text)
-      } catch (error) {
-        throw new Error(`${name}: ${(error as Error).message}`, { cause: error })
-      }
-    }
-    return objectJson(members)
+    const written = new Map<string, string>()
+    for (const { nameFrom, nameTo, to } of membersOf(json))
+      written.set(json.slice(nameFrom, nameTo + 1), json.slice(nameTo + 1, to))
+    const values = steps.map(step => convertField(step, written.get(step.sourceKey)))
+    const members: Map<string, string | undefined> = written
+    for (const [i, { key }] of steps.entries()) members.set(key, values[i])
+    let text = ''
+    for (const [key, value] of members)
+      if (value !== undefined) text += `${text && ','}${key}${value}`
+    return `{${text}}`
+  }
+}
+
+function convertField(
+  { name, convert = unchanged, fallback }: FieldConversion,
+  json: string | undefined,
+): string | undefined {
+  try {
+    return json === undefined ? fallback?.() : convert(json)
+  } catch (error) {
+    throw new Error(`${name}: ${(error as Error).message}`, { cause: error })
   }
 }
 

@@ -182,8 +182,15 @@ it('finds versions outside the sample', async () => {
   })
   await fill(2, 1)
   await fill(1, 600)
-  const { warnings } = await sql.run('select sum(b) from middle')
-  expect(warnings).toEqual([expect.stringContaining(`the newer schema ${ids[2]}`)])
+  expect(await sql.run('select sum(c) from middle')).toMatchObject({
+    rows: [['2401']],
+    warnings: [],
+  })
+  await sql.request('alterTopic', { topic: 'middle', config: { 'logloom.sql.columns': 'c int' } })
+  expect(await sql.run('select sum(c) from middle')).toMatchObject({
+    rows: [['2401']],
+    warnings: [],
+  })
 })
 
 it('warns of records that the newest version cannot read', async () => {

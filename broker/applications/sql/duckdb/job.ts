@@ -10,11 +10,13 @@ import { options, query, withPrepared } from './duckdb.ts'
 import { StatementType } from './duckdb-api.ts'
 import { isBindError } from './duckdb-errors.ts'
 import { withBound } from './parameters.ts'
+import { hasSentOutput } from './parent.ts'
 import { narrowCatalogJob } from './postgres/translate.ts'
 import { type Prepared, prepare } from './prepare.ts'
 import { readAll } from './read-all.ts'
 import { streamResult } from './results.ts'
 import { endScans, scanFailure, selectRecords } from './scan.ts'
+import { NewerSchemaError } from './schema-versions.ts'
 import { MisfitError, Widening } from './types/widening.ts'
 import { WithheldOutput } from './withheld-output.ts'
 import { parseWrite } from './write/parse-write.ts'
@@ -32,6 +34,17 @@ const otherCommands =
 
 export async function runJob(received: Job): Promise<Outcome> {
   const job = await narrowCatalogJob(received)
+  // Each attempt knows more schemas, up to `readersMax`.
+  for (;;)
+    try {
+      return await runWithWidening(job)
+    } catch (error) {
+      if (!((scanFailure() ?? error) instanceof NewerSchemaError) || hasSentOutput()) throw error
+      await query('rollback; begin; reset disabled_optimizers')
+    }
+}
+
+async function runWithWidening(job: Job): Promise<Outcome> {
   const { statement, isExplained } = withoutExplain(job.text)
   rejectStatefulCalls(job.text)
   const widening = new Widening()

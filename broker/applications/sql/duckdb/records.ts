@@ -60,7 +60,8 @@ function decodeValues(
   const encoded = records.filter(record => schemaIdOf(record, 'value') !== undefined)
   const { texts, resolutions } = resolveValues(relation, encoded, isSample)
   for (const [i, record] of encoded.entries()) {
-    const [json, resolved] = [texts[i], resolutions?.[i]?.text]
+    const json = texts[i]
+    const resolved = resolutions?.[i]?.text
     if (typeof json !== 'string') continue
     record.value = Buffer.from(resolved ?? json)
     record.isDecoded = true

@@ -12,6 +12,7 @@ import {
 import { quoteName } from '../session/lexer.ts'
 import type { DecodeResult, Relation } from '../session/messages.ts'
 import { decodeField } from './decode-field.ts'
+import { hasSentOutput } from './parent.ts'
 import { chunksOf, type ScannedRecord, storedRecordsOf } from './stored-records.ts'
 
 interface Versions {
@@ -22,6 +23,9 @@ interface Versions {
   warning?: string | undefined
 }
 
+/** Records were read before a newer version of their schema was found. The job can start over, and then uses it. */
+export class NewerSchemaError extends Error {}
+
 const sampleRecords = 500
 const partitionRecordsMin = 25
 const relations = new Map<string, Versions>()
@@ -29,12 +33,11 @@ const relations = new Map<string, Versions>()
 /** Call it before each job. */
 export const resetSchemaVersions = (): void => relations.clear()
 
-/** Forgets what the scans have returned. @returns at most one warning per relation */
+/** @returns at most one warning per relation */
 export function takeSchemaWarnings(): string[] {
   return [...relations.values()].flatMap(versions => {
     const { warning } = versions
     versions.warning = undefined
-    versions.scanned.clear()
     return warning ?? []
   })
 }
@@ -42,7 +45,7 @@ export function takeSchemaWarnings(): string[] {
 /** The schemas that may be readers of the relation's values. */
 export const readersOf = (relation: Relation): SchemaId[] => [...versionsOf(relation).ids]
 
-/** Decodes values that name a schema. A sample causes no warnings. */
+/** Decodes values that name a schema. A sample causes no warnings. @throws NewerSchemaError */
 export function resolveValues(
   relation: Relation,
   records: readonly ScannedRecord[],
@@ -55,25 +58,31 @@ export function resolveValues(
   const warn = (text: string): void => {
     if (!isSample) versions.warning ??= `${quoteName(relation.name)} ${text}`
   }
+  const ids = records.map(idOf)
   let result = decode(records)
-  if (addIds(versions, records, result)) {
+  if (addIds(versions, ids, result)) {
     result = decode(records)
     const earlier = [...versions.scanned.values()]
     const { resolutions = [] } = decode(earlier.map(({ record }) => record))
     const newer = resolutions.find((each, i) => each?.reader !== earlier[i]?.reader)
-    if (newer)
-      versions.warning ??=
-        `${quoteName(relation.name)} has records with the newer schema ${[...versions.ids][newer.reader]}, ` +
-        `but not among its last ones, ` +
-        `so other records were read without its defaults and names`
+    if (newer) {
+      const text =
+        `has records with the newer schema ${[...versions.ids][newer.reader]}, but not among its last ones, ` +
+        'so other records were read without its defaults and names'
+      versions.scanned.clear()
+      if (!hasSentOutput()) throw new NewerSchemaError(`${quoteName(relation.name)} ${text}`)
+      warn(text)
+    }
   }
   if (versions.ids.size > 1 && result.resolutions === undefined)
     warn(
       'has several schemas, and each record was read with its own: upgrade the broker to read them with the newest',
     )
-  for (const [i, record] of records.entries()) {
+  for (let i = 0; i < records.length; i++) {
     if (typeof result.texts[i] !== 'string') continue
-    const [id, resolution] = [idOf(record), result.resolutions?.[i]]
+    const record = records[i] as ScannedRecord
+    const id = ids[i] as SchemaId
+    const resolution = result.resolutions?.[i]
     if (!versions.ids.has(id))
       warn(
         `has more than ${readersMax} schemas (readersMax), so not all records were read with the newest`,
@@ -96,21 +105,17 @@ function versionsOf(relation: Relation): Versions {
       const encoded = part.filter(record => schemaIdOf(record, 'value') !== undefined)
       const examples = new Map(encoded.map(record => [idOf(record), record]))
       const unknown = [...examples.values()].filter(record => !versions.ids.has(idOf(record)))
-      addIds(versions, unknown, decodeField(relation, unknown, 'value', 'json'))
+      addIds(versions, unknown.map(idOf), decodeField(relation, unknown, 'value', 'json'))
     }
   relations.set(relation.name, versions)
   return versions
 }
 
 /** Other binary data can look like a schema id, so only decoded values count. @returns whether any was new */
-function addIds(
-  { ids }: Versions,
-  records: readonly ScannedRecord[],
-  { texts }: DecodeResult,
-): boolean {
+function addIds({ ids }: Versions, found: readonly SchemaId[], { texts }: DecodeResult): boolean {
   const { size } = ids
-  for (const [i, record] of records.entries())
-    if (typeof texts[i] === 'string' && ids.size < readersMax) ids.add(idOf(record))
+  for (let i = 0; i < found.length && ids.size < readersMax; i++)
+    if (typeof texts[i] === 'string') ids.add(found[i] as SchemaId)
   return ids.size > size
 }
 
