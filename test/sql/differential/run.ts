@@ -47,7 +47,11 @@ export async function runQueries(count: number, seed: number, perDataset = 300):
       const specs = specsOf(random)
       // The middle of the larger ones is outside the sample.
       const events = eventsOf(random, specs, dataset % 2 === 0 ? 1100 : 60)
-      const sources = ['events', 'rows_', `'${join(directory, 'events.ndjson')}'`]
+      const sources = [
+        `topic${dataset}`,
+        `table${dataset}`,
+        `'${join(directory, 'events.ndjson')}'`,
+      ]
       await store(client, events, sources, random)
       for (let i = dataset * perDataset; i < Math.min(count, (dataset + 1) * perDataset); i++) {
         const query = queryOf(random, specs, events)

@@ -202,3 +202,23 @@ it('warns of records that the newest version cannot read', async () => {
     warnings: [expect.stringContaining('offset 0: paid: the field is new and has no default')],
   })
 })
+
+it('gives nested fields the types of their schemas', async () => {
+  const price = { type: 'bytes', logicalType: 'decimal', precision: 10, scale: 2 }
+  const at = { type: 'long', logicalType: 'timestamp-millis' }
+  const fields = Object.entries({ price, at, raw: 'bytes' }).map(([name, type]) => ({ name, type }))
+  const line = avro({ line: { type: 'record', name: 'Line', fields } })
+  await write(
+    'lines',
+    { value: framed(line, [2, 9, 2, 2, 255]) },
+    { value: framed(line, [2, 100, 4, 0]) },
+  )
+  const nested = await sql.run('select max(line.price), min(line."at"), max(line.raw) from lines')
+  expect(nested.rows).toEqual([['1.00', '1970-01-01T00:00:00.001Z', '/w==']])
+  const schema =
+    'syntax = "proto3"; message M { Inner inner = 1; message Inner { repeated int64 n = 1; } }'
+  const message = registry.register({ schemaType: 'PROTOBUF', schema })
+  await write('longs', { value: framed(message, [0, 10, 4, 10, 2, 9, 100]) })
+  const longs = await sql.run('select list_max("inner".n), "inner".n[1] + 1 from longs')
+  expect([longs.rows, longs.warnings]).toEqual([[['100', '10']], []])
+})

@@ -18,7 +18,7 @@ import { streamResult } from './results.ts'
 import { endScans, scanFailure, selectRecords } from './scan.ts'
 import { NewerSchemaError } from './schema-versions.ts'
 import { MisfitError, Widening } from './types/widening.ts'
-import { WithheldOutput } from './withheld-output.ts'
+import { ColumnsChangedError, WithheldOutput } from './withheld-output.ts'
 import { parseWrite } from './write/parse-write.ts'
 import { runWrite } from './write/run-write.ts'
 
@@ -47,15 +47,16 @@ export async function runJob(received: Job): Promise<Outcome> {
 async function runWithWidening(job: Job): Promise<Outcome> {
   const { statement, isExplained } = withoutExplain(job.text)
   rejectStatefulCalls(job.text)
-  const widening = new Widening()
+  let widening = new Widening(true)
   for (;;) {
     let error: unknown
     try {
       const prepared = await prepare(job, statement, widening)
       if (prepared !== undefined) {
         const text = job.text.slice(0, -statement.length) + prepared.text
+        const described = widening.hasWidenedScan ? job.described : undefined
         const outcome = await run(
-          { ...job, text, readsFile: prepared.readsFile },
+          { ...job, text, described, readsFile: prepared.readsFile },
           prepared,
           isExplained,
         )
@@ -65,7 +66,8 @@ async function runWithWidening(job: Job): Promise<Outcome> {
       error = scanFailure() instanceof MisfitError ? scanFailure() : thrown
     }
     await query('rollback; begin; reset disabled_optimizers')
-    if (error instanceof MisfitError) {
+    if (error instanceof ColumnsChangedError) widening = new Widening(false)
+    else if (error instanceof MisfitError) {
       endScans()
       if (!widening.afterMisfit(error)) throw error.cause
     } else if (error !== undefined && !(isBindError(error) && widening.afterBindError()))
@@ -99,7 +101,7 @@ async function run(
   if (job.output !== undefined) return exportResult(job, job.output.path)
   return withBound(job.text, job.values, async prepared => {
     requireQuery(prepared)
-    const output = new WithheldOutput(hasChecks)
+    const output = new WithheldOutput(hasChecks, job.described)
     const rowCount = await streamResult(await prepared.stream(), event => output.send(event))
     output.flush()
     return { command: isExplained ? 'EXPLAIN' : 'SELECT', rowCount }

@@ -61,7 +61,7 @@ export async function prepare(
   const asJson = writes ? ['null', 'mixed'] : createsTable ? ['mixed'] : []
   const declaration = { names: namesIn(statement), widening, asJson }
   forgetMemberOrder()
-  beginScans({ canWiden: () => widening.canRestart, isStrict: writes || isExhaustive })
+  beginScans({ canWiden: () => widening.canWidenScan, isStrict: writes || isExhaustive })
   const relations = await declareRelations(job.relations, declaration)
 
   const source = { ...job, text: listed }

@@ -94,6 +94,7 @@ export class Executor {
     { text }: Statement,
     parameters: readonly Parameter[],
     isPipelined: boolean,
+    described?: readonly SqlColumn[],
   ): Execution {
     const command = await this.commandOf(text)
     if (command !== undefined) {
@@ -106,7 +107,11 @@ export class Executor {
     }
     const { sql, options } = await this.prepare(text, parameters, 'execute')
     this.isPipelineOpen ||= isPipelined
-    const events = this.state.session.execute(sql, { ...options, isPipelined: this.isPipelineOpen })
+    const events = this.state.session.execute(sql, {
+      ...options,
+      described,
+      isPipelined: this.isPipelineOpen,
+    })
     let tag = ''
     for await (const event of events)
       if (event.type === 'end') tag = await this.complete(text, event.summary)

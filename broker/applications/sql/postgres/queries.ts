@@ -239,7 +239,7 @@ export class Queries {
       const isWrite = isWriteWithResult(statement.text)
       if (isWrite && known !== undefined)
         checkColumns(known, (await this.describeStatement(statement, parameters)) ?? [])
-      await this.start(portal, this.next?.type !== 'S' || (isWrite && rowsMax > 0))
+      await this.start(portal, this.next?.type !== 'S' || (isWrite && rowsMax > 0), known)
       if (isWrite && rowsMax > 0) await portal.finish(this.bytesLeft())
       if (!isWrite && known !== undefined) checkColumns(known, portal.columns ?? [])
       if (known !== undefined) portal.columns = known
@@ -267,12 +267,16 @@ export class Queries {
   }
 
   /** Runs a portal up to its first row. */
-  private async start(portal: Portal, isPipelined: boolean): Promise<void> {
+  private async start(
+    portal: Portal,
+    isPipelined: boolean,
+    known?: Portal['columns'],
+  ): Promise<void> {
     const { statement, parameters } = portal
     if (endsTransaction((await classifyAll([statement.text]))[0])) await this.closePortals(portal)
     else await this.releaseSession()
     this.current = portal
-    portal.execution = this.executor.execute(statement, parameters, isPipelined)
+    portal.execution = this.executor.execute(statement, parameters, isPipelined, known)
     await portal.hasRows()
   }
 

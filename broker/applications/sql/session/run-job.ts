@@ -18,6 +18,7 @@ export interface JobOptions {
   readonly isBulk?: boolean | undefined
   /** Infers types from all records that a query reads, so that it cannot fail halfway for lack of that. */
   readonly isExhaustive?: boolean | undefined
+  readonly described?: Job['described']
   /** For the last statement. */
   readonly output?: ExportTarget | undefined
   readonly postgres?: Job['postgres']
@@ -122,6 +123,7 @@ export async function* runJob(
       output,
       postgres,
       isExhaustive: context.isExhaustive,
+      described: context.described,
     }
     const { parameters = [], ...result } = yield* context.engine.run(job, calls, signal)
     await bulk?.flush()

@@ -58,10 +58,24 @@ export const searchRecordsMax = 200_000
 export class Widening {
   private readonly inferences = new Map<string, Inference>()
   private readonly searched = new Set<Inference>()
+  /** Whether a misfit ends an attempt. If not, it is a warning or an error. */
+  private readonly widensScans: boolean
   private attempt = 1
   private hasBindError = false
 
-  get canRestart(): boolean {
+  constructor(widensScans: boolean) {
+    this.widensScans = widensScans
+  }
+
+  get canWidenScan(): boolean {
+    return this.widensScans && this.canRestart
+  }
+
+  get hasWidenedScan(): boolean {
+    return this.attempt > 1
+  }
+
+  private get canRestart(): boolean {
     return this.attempt < attemptsMax && !hasSentOutput()
   }
 

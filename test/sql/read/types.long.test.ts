@@ -1,0 +1,191 @@
+// Inferred types where they meet other features. ../differential/ compares their values with a model.
+
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { ExecuteOptions } from '../../../broker/applications/sql/session/session.ts'
+import { type RunningBroker, startBroker } from '../../../broker/index.ts'
+import { type Client, connect } from '../../../client/index.ts'
+import { sqlColumnsKey } from '../../../wire/sql.ts'
+import { openSql, type TestSql } from '../harness.ts'
+
+const events = [
+  '{"id":1,"a":{"t":99.6,"s":"Oslo","n":null,"l":[1,2]},"items":[{"q":1,"p":2.5},{"q":3}],"bal":"0.40","mix":5,"nul":null}',
+  '{"id":2,"a":{"s":"Rome","t":100,"sub":{"x":1,"y":2}},"items":[],"bal":"0","mix":"25"}',
+  '{"id":3,"a":{"t":250,"sub":{ "y": 2.0, "x": 1 }},"bal":"1e-30"}',
+]
+const lateCount = 40_000
+
+let broker: RunningBroker
+let client: Client
+let sql: TestSql
+
+async function table(name: string, values: readonly string[], definition?: string): Promise<void> {
+  const config = definition === undefined ? {} : { [sqlColumnsKey]: definition }
+  await client.admin().createTable(name, { config })
+  await Promise.all(values.map((value, i) => client.table(name).put(`k${i + 1}`, value)))
+}
+
+beforeAll(async () => {
+  broker = await startBroker({ loglet: 'memory', port: 0 })
+  client = await connect(broker.url)
+  sql = await openSql(broker.url)
+  await table('t', events)
+  await table('declared', events, 'id int, a json')
+  await client.admin().createTopic('late', { partitions: 1 })
+  const producer = client.producer()
+  const valueOf = (id: number) => ({
+    id,
+    pad: 'x'.repeat(300),
+    ...(id === lateCount - 1000
+      ? { n: 1.5, s: 5, a: { v: 0.5 }, extra: true }
+      : { n: 1, s: 'a', a: { v: 1 } }),
+  })
+  await Promise.all(
+    Array.from({ length: lateCount }, (_, id) => producer.send('late', { value: valueOf(id) })),
+  )
+})
+
+afterAll(async () => {
+  await Promise.all([sql.close(), client.close()])
+  await broker.close()
+})
+
+/** Its cells, and its warnings. */
+async function shown(text: string, options?: ExecuteOptions): Promise<string> {
+  const { rows, warnings } = await sql.run(text, options)
+  return [
+    rows
+      .slice(0, 5)
+      .map(row => row.map(String).join())
+      .join('; '),
+    ...warnings,
+  ].join(' ! ')
+}
+
+describe('nested fields', () => {
+  it.each([
+    // As in 0.9.1.
+    [
+      "select a, a->>'t', a->'n', json_keys(a)[1] from t where id = 1",
+      '{"t":99.6,"s":"Oslo","n":null,"l":[1,2]},99.6,null,t',
+    ],
+    [`select id from t where a.s = '"Oslo"' and a like '%Oslo%'`, '1'],
+    ['select a.sub.x, count(*) from t group by a.sub order by 1', '1,2; null,1'],
+    // With types.
+    ['select max(a.t), count(a.n), max(a.S), max(a.l[1]) from t', '250,0,Rome,1'],
+    ['select max(a.t), count(a.n) from declared', '250,0'],
+    ['select sum(i.q * i.p), sum(a.n), sum(nul) from t, unnest(items) u(i)', '2.5,null,null'],
+    [
+      'select items.len(), items[2:], [i.q for i in items] from t where id = 1',
+      '2,[{"q":3,"p":null}],[1,3]',
+    ],
+    [`select id from t where a.sub = '{"y":2,"x":1}' order by 1`, '2; 3'],
+    ['select x, y from (select sub.* from (select a.sub from t where id = 2))', '1,2'],
+    [
+      'select column_type from (describe select a.sub, items from t)',
+      'STRUCT(x BIGINT, y DOUBLE); STRUCT(q BIGINT, p DOUBLE)[]',
+    ],
+    ['pivot (select a from t where id < 3 and bal <> 0) on a.s using sum(a.t)', '99.6'],
+    ['select bal = 0, count(*) from t where id < 3 group by bal = 0 order by 1', 'false,1; true,1'],
+    ['select max(mix::int) from t', '25'],
+  ])('answers %s', async (text, expected) => {
+    expect(await shown(text)).toBe(expected)
+  })
+
+  it('names columns as the statement spells them', async () => {
+    const { columns } = await sql.run(
+      'select a.t, max(a.l[1]), bal = 0 from t where id < 3 group by all',
+    )
+    expect(columns.map(({ name }) => name)).toEqual(['t', 'max(a.l[1])', '(bal = 0)'])
+  })
+
+  it.each([
+    ['select mix from t', /mix of "t" has numbers and strings/],
+    ['select a.tt from t', /no record that was read has a value in field a.tt/],
+    ["select id from t order by a->'t'", /ordered as text/],
+    ['select a.l[1] from declared', /start at 0/],
+    ['select list(a)[1].l[1] from t', /start at 0/],
+    ['select list(a)[1].n is null from t', /whose null is a value/],
+    ['select id from t join (select 0 bal) using (bal)', /rounded/],
+  ])('warns of %s', async (text, warning) => {
+    expect((await sql.run(text)).warnings.join()).toMatch(warning)
+  })
+
+  it.each([
+    ['select max(mix) from t', /numbers and strings/],
+    ['select mix from t order by 1', /numbers and strings/],
+    ['select a.l[0] from t', /first item is \[1\]/],
+    ['select id from t where bal = 0', /1e-30 \(too many digits/],
+    ["update t set a = struct_update(a, s := 'x')", /absent members/],
+  ])('rejects %s', async (text, message) => {
+    await expect(sql.run(text)).rejects.toThrow(message)
+  })
+
+  it('writes by their types, and keeps what it does not name', async () => {
+    await table('w', events.slice(0, 2))
+    await sql.run(`delete from w where bal = 0;
+      update w set nul = a.t > 99.5, items = list_filter(items, lambda i: i.q > 1) where a.t < 100;
+      merge into w using t on w.id = t.id and t.a.t < 100 when matched then update set bal = t.a.s`)
+    expect(await shown('select _value from w')).toBe(
+      '{"id":1,"a":{"t":99.6,"s":"Oslo","n":null,"l":[1,2]},"items":[{"q":3}],"bal":"Oslo","mix":5,"nul":true}',
+    )
+  })
+})
+
+describe('a record outside the sample', () => {
+  it('widens the types of a small result', async () => {
+    expect(await shown('select sum(n), min(a.v), count(extra) from late')).toBe('40000.5,0.5,1')
+    const { columns } = await sql.run('select * exclude (s) from late where n > 1')
+    expect(columns.map(({ name }) => name)).toContain('extra')
+  })
+
+  it('is a warning or an error with its offset after rows were sent', async () => {
+    const { rowCount, warnings } = await sql.run('select * exclude (n) from late')
+    expect(rowCount).toBe(lateCount)
+    expect(warnings.join()).toMatch(/"extra" at partition 0, offset 39000.*field s .* value 5 at/)
+    for (const field of ['n', 'a.v'])
+      await expect(sql.run(`select pad, ${field} from late`)).rejects.toMatchObject({
+        message: expect.stringMatching(
+          /BIGINT, but has the value \d.5 at partition 0, offset 39000/,
+        ),
+        hint: expect.stringContaining(sqlColumnsKey),
+      })
+  })
+
+  it('keeps the columns that a client was told', async () => {
+    const text = 'select * exclude (s, n) from late where id = 39000'
+    const { columns: described } = await sql.session.describe(text)
+    const { columns, warnings } = await sql.run(text, { described })
+    expect(columns).toEqual(described)
+    expect(warnings.join()).toMatch(/"extra" at/)
+  })
+
+  it('is part of an export, and of a copy', async () => {
+    const { rowCount, columns } = await sql.run('select * exclude (s) from late', {
+      isExhaustive: true,
+    })
+    expect([rowCount, columns.some(({ name }) => name === 'extra')]).toEqual([lateCount, true])
+    await sql.run('create table copy as select * exclude (pad) from late where id > 38000', {
+      isBulk: true,
+    })
+    expect(await shown('select _value from copy where extra')).toBe(
+      '{"id":39000,"n":1.5,"s":5,"a":{"v":0.5},"extra":true}',
+    )
+  })
+
+  it('can be one that the transaction has written', async () => {
+    const insert = `insert into late (_value) values ('{"id":-1,"a":{"v":"x"}}')`
+    await sql.run(`begin; ${insert}`)
+    await expect(sql.run('select max(a.v) from late')).rejects.toThrow(/numbers and strings/)
+    await sql.run('rollback')
+  })
+})
+
+it('matches a declared name without case, and reports an inferred one with several spellings', async () => {
+  const values = ['{"userId":1,"o":{"A":2}}', '{"USERID":5,"userid":null}', '{"userid":3}']
+  await table('carts', values, 'userid int, o struct(a int)')
+  expect(await shown('select userid, o.a from carts order by _key')).toBe('1,2; null,null; 3,null')
+  await table('spelled', ['{"Total":1}', '{"total":20}'])
+  expect(await shown('select sum(total) from spelled')).toMatch(/^1 ! .*"Total" and "total"/)
+  expect(await shown('select sum(coalesce(total, total_1)) from spelled')).toBe('21')
+  await expect(sql.run('delete from spelled where total is null')).rejects.toThrow(/spellings/)
+})
