@@ -201,6 +201,21 @@ describe('statements', () => {
     expect((await sql.run('truncate stock')).rowCount).toBe(2)
   })
 
+  it('writes the result of a PIVOT, and expands the columns of a MERGE', async () => {
+    await sql.run('create table wide (id int primary key, a int)')
+    const pivot = (id: number) => `pivot (select ${id} as id, 'a' as k, 1 as v) on k using sum(v)`
+    await sql.run(`insert into wide ${pivot(1)} on conflict do nothing returning id`)
+    await sql.run(
+      `merge into wide using (${pivot(2)}) using (id) when not matched then insert by name`,
+    )
+    await sql.run(`merge into wide using (select 2 as id) x cross join (select 5 as a) y on wide.id = x.id
+      when matched and case when y.a > 0 then true end then update set *`)
+    expect(await rows('from wide order by id')).toEqual([
+      ['1', '1'],
+      ['2', '5'],
+    ])
+  })
+
   it('reads back every value exactly', async () => {
     const values = {
       'decimal(38,10)': "'1234567890123456789012345678.0123456789'",

@@ -49,7 +49,9 @@ export async function planOf(
   const { text, restore } = await withoutFileScans(withValues)
   if (relations.length === 0 && text === withValues) return { isKnown: true, targets: [], scans }
   const bound = await serializePlan(text, false)
-  const optimized = options.isPushdownDisabled ? undefined : await optimizedPlan(text)
+  // A long VALUES list would take as long again.
+  const hasScans = bound?.some(({ node }) => node.function_data?.table !== undefined) !== false
+  const optimized = options.isPushdownDisabled || !hasScans ? undefined : await optimizedPlan(text)
   for (const relation of relations) {
     const isScan = ({ node }: Operator): boolean => node.function_data?.table === relation.name
     // The optimizer only narrows a scan: a relation whose scans it has removed is still not left empty.

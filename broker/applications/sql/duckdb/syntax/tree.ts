@@ -67,6 +67,11 @@ async function parseClauses(text: string, clauses: readonly Clause[]): Promise<b
   return true
 }
 
+/** `parser` for a syntax error, and `not implemented` for a valid statement other than a query with a tree. */
+export async function errorTypeOf(text: string): Promise<string | undefined> {
+  return (await serialize(text)).error_type
+}
+
 async function serialize(text: string): Promise<Serialized> {
   const call = 'select json_serialize_sql($1::varchar, skip_null := true)'
   const json = (await query(call, [text], sideConnection))[0]?.[0] as string

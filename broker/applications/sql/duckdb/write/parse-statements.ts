@@ -4,7 +4,7 @@
 
 import { sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
 import { sqlError } from '../../session/errors.ts'
-import { leadingWords, tokenize } from '../../session/lexer.ts'
+import { leadingWords, quoteName, tokenize } from '../../session/lexer.ts'
 import type { CreateTable, DropTable, Job, ParsedStatement } from '../../session/messages.ts'
 import { query, sideConnection } from '../duckdb.ts'
 import { toSqlError } from '../duckdb-errors.ts'
@@ -56,7 +56,8 @@ async function parseCreateTable(job: Job, text: string): Promise<CreateTable> {
   const body = rest.slice(bodyAt)
   if (other !== undefined || /^\(\s*\)/.test(body)) invalid(createSyntax)
   // DuckDB's grammar has no identity columns.
-  await checkSyntax(job, text).catch((error: unknown) => {
+  const quoted = text.slice(0, -rest.length) + `${quoteName(name)} ${body}`
+  await checkSyntax(job, quoted).catch((error: unknown) => {
     if (/\bas\s+identity\b/i.test(body)) rejectGenerated()
     throw error
   })
@@ -131,10 +132,13 @@ function afterKeywords(text: string, condition: string): { rest: string; hasCond
 
 /** @returns nothing unless the text is a list of names in the schema `public` */
 async function tablesOf(list: string, lastAlias: RegExp): Promise<DropTable['tables']> {
+  // Here a keyword needs no quotes.
+  if (/^\w+\s*$/.test(list)) return [{ name: list.trim(), isQuoted: false }]
   const bytes = Buffer.from(`from ${list}`)
   const select = await parse(`${bytes.toString()}\n`)
   const isPlain =
     select?.type === 'SELECT_NODE' &&
+    !/\sjoin\s/i.test(list) &&
     [...nodesOf({ ...select, select_list: [] })].every(node => node.class === undefined)
   const nodes = [...nodesOf(isPlain ? select['from_table'] : undefined)].filter(({ type }) => type)
   const tables = nodes.filter(({ type }) => type === 'BASE_TABLE')

@@ -2,7 +2,8 @@
 // target. The parts are nodes of that tree, so replacing one changes the statement.
 
 import { classify } from '../../session/statement.ts'
-import { isWrite, type Node, nodesOf, parse } from '../syntax/tree.ts'
+import { isWrite, type Node, nodesOf, parse, render } from '../syntax/tree.ts'
+import { withoutPivots } from './pivots.ts'
 
 export interface Write {
   readonly tree: Node
@@ -22,6 +23,8 @@ export interface Write {
   readonly rows: readonly (readonly Node[])[] | undefined
   /** The source of any other `INSERT`, without the statement's CTEs. */
   readonly query: Node | undefined
+  /** The text of `tree`, or of a query made of its parts. */
+  render(node: Node): Promise<string>
 }
 
 /** The expressions that are assigned together, by lower-case column name. */
@@ -29,7 +32,10 @@ export type SetList = ReadonlyMap<string, Node>
 
 /** Undefined unless the statement is a write. It must be valid. */
 export async function parseWrite(text: string): Promise<Write | undefined> {
-  const tree = classify(text).kind === 'write' ? await parse(text) : undefined
+  if (classify(text).kind !== 'write') return undefined
+  const whole = await parse(text)
+  const parts = whole === undefined ? await withoutPivots(text) : undefined
+  const tree = parts === undefined ? whole : await parse(parts.text)
   if (tree === undefined || !isWrite(tree)) return undefined
   const command = (tree.type as string).split('_')[0] as string
   const table = (command === 'INSERT' ? tree['table_ref'] : targetOf(tree)) as Node | undefined
@@ -47,6 +53,7 @@ export async function parseWrite(text: string): Promise<Write | undefined> {
     isReplace: action === 'REPLACE',
     rows,
     query: rows === undefined ? source : undefined,
+    render: async node => (parts?.restore ?? String)(await render(node)),
   }
 }
 

@@ -18,7 +18,6 @@ import {
   type Node,
   nodesOf,
   parse,
-  render,
   replace,
   selectOf,
   template,
@@ -79,7 +78,7 @@ async function runOnRows(context: WriteContext, plan: Plan): Promise<Outcome> {
   const { job, write, target, assignments } = context
   const { tree, rows = [] } = write
   await nameMergeColumns(tree, actionsOf(write), namesIn(target), async select => {
-    const text = await render(withCtes(select, tree))
+    const text = await write.render(withCtes(select, tree))
     return (await readAll(`from (${text}) limit 0`, job.values)).columns.map(({ name }) => name)
   })
   const columns = insertedColumns(context)
@@ -142,7 +141,7 @@ async function textOf({ write, target, assignments }: WriteContext): Promise<str
       await expandRows(root as Node, alias, namesIn(target))
   await assignments.apply(updates)
   setSchema(write, workSchema)
-  return render(tree)
+  return write.render(tree)
 }
 
 /** An expression with a subquery is left alone, since the name may mean a table there. */
@@ -181,7 +180,7 @@ async function insertQuery(context: WriteContext): Promise<Outcome> {
   const { job, write, assignments } = context
   const { tree } = write
   const source = `${workSchema}."${sourceTable}"`
-  const text = await render(withCtes(write.query as Node, tree))
+  const text = await write.render(withCtes(write.query as Node, tree))
   const converted = (result: Pick<DuckDBResult, 'columnNames' | 'columnType'>): string[] => {
     const names = result.columnNames()
     const columns = insertedColumns(context, names)
