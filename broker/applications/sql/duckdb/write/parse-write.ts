@@ -2,11 +2,13 @@
 // target. The parts are nodes of that tree, so replacing one changes the statement.
 
 import { classify } from '../../session/statement.ts'
-import { isWrite, type Node, nodesOf, parse, render } from '../syntax/tree.ts'
+import { constant, isWrite, type Node, nodesOf, parse, render } from '../syntax/tree.ts'
 import { withoutPivots } from './pivots.ts'
 
 export interface Write {
   readonly tree: Node
+  /** Whether it has a `RETURNING` clause. */
+  readonly hasRows: boolean
   /** As in a command tag. */
   readonly command: string
   /** As it is spelled. */
@@ -37,6 +39,9 @@ export async function parseWrite(text: string): Promise<Write | undefined> {
   const parts = whole === undefined ? await withoutPivots(text) : undefined
   const tree = parts === undefined ? whole : await parse(parts.text)
   if (tree === undefined || !isWrite(tree)) return undefined
+  const hasRows = (tree['returning_list'] as Node[]).length > 0
+  // DuckDB reports no row count for a statement with such a PIVOT.
+  if (parts !== undefined && !hasRows) tree['returning_list'] = [constant(1)]
   const command = (tree.type as string).split('_')[0] as string
   const table = (command === 'INSERT' ? tree['table_ref'] : targetOf(tree)) as Node | undefined
   const target = (table?.['table_name'] ?? tree['table']) as string
@@ -45,6 +50,7 @@ export async function parseWrite(text: string): Promise<Write | undefined> {
   const rows = source && rowsOf(source)
   return {
     tree,
+    hasRows,
     command,
     target,
     alias: (table?.alias || target).toLowerCase(),

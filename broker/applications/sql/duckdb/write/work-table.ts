@@ -118,10 +118,12 @@ export class WorkTable {
     await this.load(rows)
     const result = await withBound(text, job.values, prepared => prepared.run(), this.connection)
     try {
-      const hasRows = result.returnType === ResultReturnType.QUERY_RESULT
-      if (!hasRows && result.rowsChanged === 0) return 0
+      const { hasRows } = write
+      const isCounted = result.returnType !== ResultReturnType.QUERY_RESULT
+      const count = isCounted ? result.rowsChanged : result.rowCount
+      if (!hasRows && count === 0) return 0
       // DuckDB applies only one of the rows that have the same key.
-      if (write.updatesOnConflict && (hasRows ? result.rowCount : result.rowsChanged) < sourceCount)
+      if (write.updatesOnConflict && count < sourceCount)
         throw sqlError(
           'cardinalityViolation',
           `an upsert into ${relation.name} has several rows with the same key`,
@@ -133,7 +135,7 @@ export class WorkTable {
       const names = hasRows ? result.columnNames() : []
       this.encoder.setReturned([...this.returned, ...names])
       await this.sendChanges(stored)
-      if (!hasRows) return result.rowsChanged
+      if (!hasRows) return count
       return await streamResult(result, event => this.emit(event, names))
     } finally {
       result.closeSync()
