@@ -131,6 +131,32 @@ describe('the catalog', () => {
     expect(await cells("select count(*) from pg_constraint where contype = 'f'")).toEqual(['0'])
   })
 
+  it("has what Grafana's query builder uses", async () => {
+    const path = "string_to_array(current_setting('search_path'), ',')"
+    const isVisible = `quote_ident(table_schema) in (
+      select case when trim(names[n]) = '"$user"' then user else trim(names[n]) end
+      from generate_series(array_lower(${path}, 1), array_upper(${path}, 1)) as n, ${path} names)`
+    expect(await cells("select current_setting('server_version_num')::int / 100")).toEqual([1500])
+    expect(await cells("select extversion from pg_extension where extname = 'x'")).toEqual([])
+    const names = `select quote_ident(table_name) from information_schema.tables where ${isVisible} order by 1`
+    expect(await cells(names)).toEqual(['"Shop.orders"', 'stock'])
+    const columnsOf = (
+      name: string,
+    ) => `select quote_ident(column_name), data_type from information_schema.columns
+      where case when array_length(parse_ident('${name}'), 1) = 2
+        then quote_ident(table_name) = (parse_ident('${name}'))[2]
+        else quote_ident(table_name) = '${name}' and ${isVisible} end
+      order by ordinal_position limit 2`
+    const before = await server.executions()
+    expect(await cells(columnsOf('public.stock'))).toEqual(['sku', 'text', 'id', 'integer'])
+    expect(await cells(columnsOf('"Shop.orders"'))).toEqual(['id', 'bigint', 'item', 'text'])
+    // Each has described only its own relation.
+    expect((await server.executions()) - before).toBe(6)
+    const series = `select floor(extract(epoch from _timestamp) / 1e10) * 1e10 as "time", count(id) from "Shop.orders"
+      where _timestamp between '2020-01-01T00:00:00.1Z' and '2200-01-01T00:00:00Z' group by 1 order by 1`
+    expect(await cells(series)).toEqual([0, '250'])
+  })
+
   it("leaves users' queries alone, also if their names are PostgreSQL's", async () => {
     await db.query(
       `create table pg_class ("current_role" text, pg_date date); create table version (n int)`,

@@ -29,7 +29,7 @@ describe.skipIf(tools === undefined)('PostgreSQL drivers', () => {
   afterAll(() => server.close())
 
   it('psycopg passes its checks', async () => {
-    const args = [join(import.meta.dirname, 'psycopg_checks.py'), endless]
+    const args = ['-B', join(import.meta.dirname, 'psycopg_checks.py'), endless]
     expect(await server.run(`${tools}/venv/bin/python`, args)).toEqual(passed)
   })
 

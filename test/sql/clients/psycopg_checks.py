@@ -2,37 +2,16 @@
 
 import sys
 import threading
-import traceback
 from datetime import date, datetime, time, timedelta, timezone
 from decimal import Decimal
 from uuid import UUID
 
 import psycopg
+from checks import check, equal, raises
 from psycopg import errors
 from psycopg.types.json import Json
 
 db = psycopg.connect(autocommit=True)
-
-
-def check(function):
-    name = function.__name__.replace("_", " ")
-    try:
-        function()
-        print("ok", name)
-    except Exception:
-        print("FAILED", name, traceback.format_exc())
-
-
-def equal(actual, expected):
-    assert actual == expected, f"{actual!r} is not {expected!r}"
-
-
-def raises(error, function, *args, **options):
-    try:
-        function(*args, **options)
-    except error as caught:
-        return caught
-    raise AssertionError(f"no {error.__name__}")
 
 
 @check

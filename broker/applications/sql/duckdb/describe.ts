@@ -80,7 +80,7 @@ function guessColumns({ text, values }: Job, types: readonly string[]): Promise<
     const tree = (await parse(text)) as Node
     const templates = new Map<string, () => Node>()
     const isTyped = await rewrite(tree, async () => {
-      for (const node of [...nodesOf(tree)]) {
+      for (const node of Array.from(nodesOf(tree))) {
         const index = parameterIndexOf(node)
         if (index === undefined) continue
         const value = values[index] ?? null

@@ -11,6 +11,7 @@ import {
   constant,
   functionCall,
   type Node,
+  nodesOf,
   nullLiteral,
   numberLiteral,
   render,
@@ -42,6 +43,7 @@ interface PlanNode {
 
 /** Markers are small numbers, because some functions evaluate their arguments while they are bound. */
 const markerPrefix = '000000000'
+const markerText = /^\[?0{9}(\d+)/
 /** If the statement does not bind with all markers, this many are tried one at a time. */
 const attemptsMax = 32
 const number = /^\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*$/i
@@ -52,24 +54,46 @@ export async function expectedTypesOf(
   untyped: readonly Node[],
   values: readonly SqlParameter[],
 ): Promise<ExpectedTypes> {
+  // The plan of an upsert converts the new rows far from their expressions.
+  const { on_conflict_info: clause, ...insert } = statement
+  if (clause === undefined) return probeAll(statement, untyped, values)
+  const inClause = new Set(nodesOf(clause))
+  const inRows = untyped.filter(node => !inClause.has(node))
+  const { types, hasOtherBlobCast } = await probeAll(insert, inRows, values)
+  const isComplete = inRows.length === untyped.length
+  const added = isComplete ? [] : (await probeAll(statement, untyped, values)).types
+  return { types: new Map([...added, ...types]), hasOtherBlobCast }
+}
+
+async function probeAll(
+  statement: Node,
+  untyped: readonly Node[],
+  values: readonly SqlParameter[],
+): Promise<ExpectedTypes> {
   const all = await probe(statement, untyped, untyped, values)
   if (all !== undefined) return all
   const types = new Map<Node, string>()
-  for (const node of untyped.length > 1 ? untyped.slice(0, attemptsMax) : [])
-    for (const entry of (await probe(statement, untyped, [node], values))?.types ?? [])
-      types.set(...entry)
+  for (const node of untyped.slice(0, attemptsMax)) {
+    const one =
+      (await probe(statement, untyped, [node], values)) ??
+      (await probe(statement, untyped, [node], values, true))
+    for (const entry of one?.types ?? []) types.set(...entry)
+  }
   // Nothing is known about the rest of the statement.
   return { types, hasOtherBlobCast: true }
 }
 
-/** @returns undefined if the statement does not bind */
+/** @param isList whether the markers must be valid as lists @returns undefined if the statement does not bind */
 async function probe(
   statement: Node,
   untyped: readonly Node[],
   marked: readonly Node[],
   values: readonly SqlParameter[],
+  isList = false,
 ): Promise<ExpectedTypes | undefined> {
-  const markers = new Map(marked.map((node, i) => [node, constant(`${markerPrefix}${i}`)]))
+  const markers = new Map(
+    marked.map((node, i) => [node, constant(isList ? `[${markerPrefix}${i}]` : markerPrefix + i)]),
+  )
   const unmarked = new Set(untyped)
   const adjustments = new Map<Node, (type: string) => string | undefined>()
   const valueOf = (node: Node): SqlParameter | undefined =>
@@ -93,7 +117,7 @@ async function probe(
       ...node,
       arguments: operands.map(each => ({ expression: map(each) })),
     })
-    if (marker === undefined || second !== undefined || valueOf(other) !== undefined)
+    if (marker === undefined || second !== undefined || typeof valueOf(other) === 'string')
       return withOperands(each => {
         const value = markers.has(each) || operator === '||' ? undefined : valueOf(each)
         const isNumber = typeof value === 'string' && number.test(value)
@@ -108,7 +132,12 @@ async function probe(
     while (sample['function_name'] === operator && argumentsOf(sample).length === 2)
       sample = argumentsOf(sample).find(each => !markers.has(each)) ?? constant('')
     const typed = functionCall('cast_to_type', copyOf(marker), copyOf(sample))
-    return withOperands(each => (each === marker ? typed : copyOf(each)))
+    if (operator === '-') return withOperands(each => (each === marker ? typed : copyOf(each)))
+    // Anything can be concatenated with text, so the marker stands next to the operator.
+    const when_expr = { class: 'OPERATOR', type: 'OPERATOR_IS_NOT_NULL', children: [typed] }
+    const then_expr = withOperands(each => copyOf(each === marker ? sample : each))
+    const case_checks = [{ when_expr, then_expr }]
+    return { class: 'CASE', type: 'CASE_EXPR', case_checks, else_expr: nullLiteral() }
   })
   const call = 'select json_serialize_plan($1::varchar, skip_null := true)'
   const json = String((await query(call, [await render(copy)]))[0]?.[0])
@@ -142,10 +171,10 @@ function castsIn(plans: readonly PlanNode[]) {
     const element = type?.type_info?.child_type
     if (element !== undefined && operand.qname?.path.at(-1) === 'list_value')
       return (operand.children ?? []).map(each => assign(each, element)).every(Boolean)
-    const text = operand.value?.value
+    const [, index] = markerText.exec(String(operand.value?.value)) ?? []
     const name = type && nameOf(type)
-    if (typeof text === 'string' && text.startsWith(markerPrefix) && name !== undefined)
-      casts.set(Number(text), casts.get(Number(text)) ?? name)
+    if (index !== undefined && name !== undefined)
+      casts.set(Number(index), casts.get(Number(index)) ?? name)
     return operand.value !== undefined
   }
   /** With the expressions that its references stand for, if it converts the select list of an `INSERT`. */

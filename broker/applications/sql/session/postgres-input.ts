@@ -13,6 +13,10 @@ export const elementsMax = 65_535
 const integerType = /^U?(TINY|SMALL|BIG|HUGE)?INT(EGER)?$/
 /** DuckDB takes the first field for the year, and PostgreSQL for the month or the day. */
 const shortFirstField = /^\s*\d{1,2}([-/\\ ])\d{1,2}\1\d/
+/** PostgreSQL ignores it in a `timestamp`, and drivers rely on that when they send local times. */
+const zoneOffset = /^(\d+-\d\d-\d\d[ T][\d:.]+) ?[+-](?=[0:]*[1-9])[\d:]+$/
+/** PostgreSQL writes an interval with mixed signs as `-1 days +02:00:00`. */
+const signedField = /^[+-]?\d+ (year|mon|day)s? [-\w ]*\+\d/
 
 /** Whether {@link toDuckDbInput} may change or reject the text for some type. `bytea` counts only in hex format. */
 export function isTypeDependent(text: string): boolean {
@@ -20,6 +24,8 @@ export function isTypeDependent(text: string): boolean {
     text.startsWith('\\x') ||
     shortFirstField.test(text) ||
     temporalFromText(text) !== text ||
+    zoneOffset.test(text) ||
+    signedField.test(text) ||
     parseArray(text) !== undefined
   )
 }
@@ -43,9 +49,10 @@ export function toDuckDbInput(text: string, type: string): string {
   }
   if (integerType.test(type) && !/^\s*[+-]?\d+\s*$/.test(text))
     throw invalid(text, 'integer', 'send a whole number, or declare the value as numeric')
+  if (type === 'INTERVAL') return signedField.test(text) ? text.replaceAll('+', '') : text
   if (!/^(DATE|TIMESTAMP)/.test(type)) return text
   if (shortFirstField.test(text)) throw invalid(text, 'date', 'write it as YYYY-MM-DD')
-  return temporalFromText(text)
+  return temporalFromText(/WITH TIME|TZ/.test(type) ? text : text.replace(zoneOffset, '$1'))
 }
 
 /** @returns undefined if it is in DuckDB's format only, like `\x00\xff` @throws SQL_ERROR */

@@ -3,7 +3,7 @@
 // The query's conditions on the names and OIDs of relations are evaluated on the list of relations. The query itself
 // still applies them, so a scope that is too wide only costs time.
 
-import { literal, mapTree } from '../syntax/expressions.ts'
+import { conjunction, literal, mapTree } from '../syntax/expressions.ts'
 import { columnRef, type Node, nodesOf, parse } from '../syntax/tree.ts'
 import { views } from './system-catalog.ts'
 import { columnNamesOf, functionNameOf } from './translation.ts'
@@ -42,20 +42,20 @@ export function conjunctsOf(condition: unknown): Node[] {
 
 /** @param statement one whose catalogs are resolved @returns a query for the OIDs of those relations */
 export async function scopeQueryOf(statement: Node): Promise<Node> {
-  const join = (type: 'AND' | 'OR', children: Node[]): Node => ({
-    class: 'CONJUNCTION',
-    type: `CONJUNCTION_${type}`,
-    children: [literal('BOOLEAN', String(type === 'AND')), ...children],
-  })
   const blocks = blocksOf(statement, undefined)
   const scopes = blocks.flatMap(block =>
     [...block.sources]
       .filter(([, name]) => views.get(name)?.includes('"@columns"'))
-      .map(([alias, name]) => join('AND', conditionsOn([block, `${alias}.${keyColumns[name]}`]))),
+      .map(([alias, name]) =>
+        conjunction('AND', [
+          literal('BOOLEAN', 'true'),
+          ...conditionsOn([block, `${alias}.${keyColumns[name]}`]),
+        ]),
+      ),
   )
   const query = (await parse(candidates)) as Node
   // Then only a function reads columns.
-  return scopes.length === 0 ? query : { ...query, where_clause: join('OR', scopes) }
+  return scopes.length === 0 ? query : { ...query, where_clause: conjunction('OR', scopes) }
 }
 
 function blocksOf(value: unknown, parent: Block | undefined): Block[] {

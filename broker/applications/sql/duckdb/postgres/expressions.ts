@@ -3,7 +3,7 @@
 import { isUtf8 } from 'node:buffer'
 import { sqlError } from '../../session/errors.ts'
 import { invalidArray, parseArray } from '../../session/postgres-input.ts'
-import { comparedArrayOf } from '../syntax/expressions.ts'
+import { comparedArrayOf, conjunction } from '../syntax/expressions.ts'
 import {
   argumentsOf,
   constant,
@@ -14,7 +14,14 @@ import {
   replace,
   stringOf,
 } from '../syntax/tree.ts'
-import { castTypeOf, functionNameOf, substitute, type Translation, update } from './translation.ts'
+import {
+  castTypeOf,
+  columnNamesOf,
+  functionNameOf,
+  substitute,
+  type Translation,
+  update,
+} from './translation.ts'
 
 const likeFunctions: Readonly<Record<string, string>> = {
   '~~': 'like_escape',
@@ -31,7 +38,8 @@ export async function translateExpressions(translation: Translation): Promise<vo
       update(node, { null_order: 'NULLS FIRST' })
     else if (node.class === 'CONSTANT') translateEscapes(node, translation.sourceOf(node))
     else if (node.class === 'TYPE') translateType(node, translation.sourceOf(node))
-    else if (node.class === 'SUBQUERY') translateAny(node, translation)
+    else if (node.class === 'SUBQUERY') await translateAny(node, translation)
+    else if (node.type?.startsWith('COMPARE_')) translateRows(node)
     else if (node.class === 'FUNCTION') await translateCall(node, translation)
     else if (/^(pg_catalog\.)?default$/i.test(String(node['collation'])))
       replace(node, () => node['child'] as Node)
@@ -76,13 +84,19 @@ function translateType(node: Node, source: string): void {
 }
 
 /** `x = ANY('{1,2}')` becomes `x IN ('1', '2')`, whose strings take the type of `x`, and which can be pushed down. */
-function translateAny(node: Node, translation: Translation): void {
+async function translateAny(node: Node, translation: Translation): Promise<void> {
   const array = comparedArrayOf(node)
-  if (array === undefined) return
+  const [call] = (((node['subquery'] as Node)['node'] as Node)['select_list'] ?? []) as Node[]
+  const isWritten = call?.query_location !== undefined
+  // A `SELECT unnest(…)` that the client wrote has no rows for a null array in PostgreSQL either.
+  if (array === undefined || isWritten) return
   const isEquality = node['comparison_type'] === 'COMPARE_EQUAL'
   const elements = elementsOf(array, translation)
-  if (elements === undefined) return
-  if (isEquality && elements.length > 0) {
+  if (elements === undefined) {
+    // DuckDB takes a null array for an empty one.
+    if (array.class !== 'PARAMETER')
+      await substitute(node, 'case when $2 is not null then $1 end', node, array)
+  } else if (isEquality && elements.length > 0) {
     const children = [node['child'], ...elements]
     replace(node, () => ({ class: 'OPERATOR', type: 'COMPARE_IN', children }))
   } else replace(array, () => functionCall('list_value', ...elements))
@@ -108,6 +122,48 @@ function elementsOf(array: Node, translation: Translation): Node[] | undefined {
   return elements.map(each => (each === null ? nullLiteral() : constant(each)))
 }
 
+/** DuckDB compares rows as structs, in which null equals null, and is greater than any value. */
+function translateRows(node: Node): void {
+  const [left, ...rights] = (node['children'] ?? [node['left'], node['right']]) as Node[]
+  const fields = functionNameOf(left) === 'row' ? argumentsOf(left as Node) : []
+  const isRow = (each: Node) =>
+    functionNameOf(each) === 'row' && argumentsOf(each).length === fields.length
+  const operator = /^COMPARE_(IN|(NOT)?EQUAL|(LESS|GREATER)THAN)/.exec(node.type ?? '')?.[1]
+  if (fields.length === 0 || operator === undefined || !rights.every(isRow)) return
+  const compareRow = (right: Node): Node => {
+    const compare = (name: string): Node[] =>
+      argumentsOf(right).map((each, i) => ({
+        class: 'COMPARISON',
+        type: `COMPARE_${name}`,
+        left: fields[i],
+        right: each,
+      }))
+    const equalities = compare('EQUAL')
+    if (operator === 'NOTEQUAL') return conjunction('OR', compare(operator))
+    if (!operator.endsWith('THAN')) return conjunction('AND', equalities)
+    // The first pair that is not equal decides, and makes the result null if it has a null.
+    const pairs = compare(node.type?.slice('COMPARE_'.length) ?? '')
+    return pairs.reduceRight((rest: Node, pair, i) => {
+      const case_checks = [{ when_expr: equalities[i], then_expr: rest }]
+      return { class: 'CASE', type: 'CASE_EXPR', case_checks, else_expr: pair }
+    })
+  }
+  replace(node, () => conjunction('OR', rights.map(compareRow)))
+}
+
+/** Whether it is known to be an array without binding the statement. */
+function isArray(node: Node, translation: Translation): boolean {
+  const name = columnNamesOf(node).at(-1)
+  const named = translation.columns.filter(column => column.name.toLowerCase() === name)
+  return (
+    node.type === 'ARRAY_CONSTRUCTOR' ||
+    (node.type === 'ARRAY_SLICE' && isArray((node['children'] as Node[])[0] ?? {}, translation)) ||
+    castTypeOf(node) === 'list' ||
+    /^(array_(append|cat|prepend)|list_slice|string_to_array)$/.test(functionNameOf(node)) ||
+    (named.length > 0 && named.every(({ type }) => type.endsWith(']')))
+  )
+}
+
 async function translateCall(node: Node, translation: Translation): Promise<void> {
   const name = functionNameOf(node)
   const operands = argumentsOf(node)
@@ -118,8 +174,32 @@ async function translateCall(node: Node, translation: Translation): Promise<void
     replace(node, () => functionCall(like, first, second, constant('\\')))
   else if (name === 'regexp_full_match' && /^(not\s+)?similar\b/i.test(translation.sourceOf(node)))
     translateSimilar(node, operands, translation)
+  else if (name === 'cardinality' && isArray(first, translation))
+    await substitute(node, 'len($1)', first)
   else if (name === '~') replace(node, () => functionCall('regexp_matches', ...operands))
-  else if (/^date_?part$/.test(name)) {
+  else if (
+    name === 'array_cat' ||
+    (name === '||' && operands.some(each => isArray(each, translation)))
+  ) {
+    // A null array counts as empty, unless both are null.
+    const [a, b] = [first, second].map((each, i) =>
+      translation.textOf(each) === undefined && !translation.isUnbound(each)
+        ? each
+        : functionCall('cast_to_type', each, i === 0 ? second : first),
+    ) as [Node, Node]
+    await substitute(
+      node,
+      'list_slice(list_concat($1, $2), 1, if($1 is not null or $2 is not null, -1, null))',
+      a,
+      b,
+    )
+  } else if (
+    name === 'timezone' &&
+    /^(utc|gmt)?[+-]0?[1-9]/i.test(translation.textOf(first) ?? '')
+  ) {
+    const reason = `the offset in the zone ${translation.textOf(first)} has opposite signs in PostgreSQL and DuckDB`
+    throw sqlError('invalidParameterValue', reason, 'use a name such as Europe/Berlin or Etc/GMT-1')
+  } else if (/^date_?part$/.test(name)) {
     // PostgreSQL's seconds and milliseconds have a fraction.
     const field = translation.textOf(first) ?? ''
     if (/^(s|secs?|seconds?)$/i.test(field))

@@ -20,13 +20,15 @@ import {
   update,
 } from './translation.ts'
 
-/** `$1` and `$2` are the first arguments. */
+/** `$1` and `$2` are the first arguments. `name/2` applies only to two of them. */
 const templates: ReadonlyMap<string, string> = new Map(
   Object.entries({
+    'array_length/2': 'nullif(array_length($1, $2), 0)',
     array_lower: 'if(len($1) > 0 and $2 = 1, 1, null)',
     array_upper: 'if(len($1) > 0 and $2 = 1, len($1)::int, null)',
-    cardinality: 'len($1)',
     col_description: 'null::text',
+    convert_from:
+      "if(regexp_full_match($2, '(?i)utf-?8'), decode($1), error('only UTF8 is supported'))",
     current_schemas: "if($1, ['pg_catalog', 'public'], ['public'])",
     has_database_privilege: 'true',
     parse_ident: `[if(p ^@ '"', replace(p[2:-2], '""', '"'), lower(p))
@@ -37,12 +39,23 @@ const templates: ReadonlyMap<string, string> = new Map(
       (select keyword_name from duckdb_keywords() where keyword_category in ('reserved', 'type_function')),
       $1, '"' || replace($1, '"', '""') || '"')`,
     shobj_description: 'null::text',
+    'string_to_array/2':
+      "case when $1 = '' then [] when $2 = '' then [$1] else string_split($1, coalesce($2, '')) end",
+    // By their second argument. DuckDB's `decode(bytes, 'hex')` would take it for an error mode.
+    'decode/base64': "from_base64(regexp_replace($1, '\\s', '', 'g'))",
+    'decode/escape': "error('use the format hex or base64')",
+    // `unhex` would pad an odd number of digits, and rejects the question mark.
+    'decode/hex': "unhex(if(length($1) % 2 = 1, $1 || '?', $1))",
+    'encode/base64': "regexp_replace(base64($1::blob), '(.{76})', '\\1' || chr(10), 'g')",
+    'encode/hex': 'lower(hex($1::blob))',
   }),
 )
 const synonyms: ReadonlyMap<string, string> = new Map([
   ['json_build_array', 'json_array'],
   ['json_build_object', 'json_object'],
 ])
+/** DuckDB has these too, so their columns keep its names. */
+const namedByDuckDb = /^(array_length|decode|string_to_array)$/
 /** The functions that need no parentheses. */
 const niladic = /^(current_(user|role|catalog|schema)|(session_)?user)$/
 /** In PostgreSQL, the alias of such a function in `FROM` also names its column. */
@@ -66,8 +79,8 @@ export async function translateFunctions(translation: Translation): Promise<void
     const isNiladic = niladic.test(word) && !names.has(word)
     const name =
       isNiladic && !translation.sourceOf(node).includes('"') ? word : functionNameOf(node)
-    if (name !== '' && (await translateCall(node, name, translation)))
-      translation.nameItem(node, name)
+    const isReplaced = name !== '' && (await translateCall(node, name, translation))
+    if (isReplaced && !namedByDuckDb.test(name)) translation.nameItem(node, name)
   }
 }
 
@@ -90,9 +103,17 @@ function translateSource(source: Node, references: readonly string[]): void {
 async function translateCall(node: Node, name: string, translation: Translation): Promise<boolean> {
   const operands = argumentsOf(node)
   const value = operands.length === 0 ? sessionValue(name, translation) : undefined
+  const format =
+    translation.textOf(operands[1])?.toLowerCase() ??
+    (translation.isUnbound(operands[1]) ? 'hex' : 'escape')
   const synonym = synonyms.get(name)
   const sql =
-    templates.get(name) ?? (translation.client.catalog && catalogFunctions.get(name)) ?? undefined
+    templates.get(
+      `${name}/${/^(en|de)code$/.test(name) && operands.length === 2 ? format : operands.length}`,
+    ) ??
+    templates.get(name) ??
+    (translation.client.catalog && catalogFunctions.get(name)) ??
+    undefined
   if (value !== undefined) await substitute(node, '$1::text', constant(value))
   else if (/^(current_setting|set_config)$/.test(name)) return translateSetting(node, translation)
   else if (synonym !== undefined) replace(node, () => functionCall(synonym, ...operands))

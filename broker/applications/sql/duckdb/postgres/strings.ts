@@ -4,9 +4,33 @@
 import { sqlError } from '../../session/errors.ts'
 import type { Job } from '../../session/messages.ts'
 import { isTypeDependent, toDuckDbInput } from '../../session/postgres-input.ts'
-import { constant, type Node, nodesOf, replace, rewrite } from '../syntax/tree.ts'
+import {
+  argumentsOf,
+  cast,
+  constant,
+  type Node,
+  nodesOf,
+  replace,
+  rewrite,
+} from '../syntax/tree.ts'
 import { expectedTypesOf } from '../untyped.ts'
-import { castTypeOf, type Declared, substitute, Translation } from './translation.ts'
+import {
+  castTypeOf,
+  type Declared,
+  functionNameOf,
+  substitute,
+  Translation,
+} from './translation.ts'
+
+interface Candidates {
+  readonly strings: readonly Node[]
+  /** Of the operators that need a type. */
+  readonly operands: ReadonlySet<Node>
+  /** The casts to `bytea` of other expressions than strings. */
+  readonly computed: Node[]
+  /** Whether the statement has a column or a cast of type `bytea`. */
+  readonly hasBytes: boolean
+}
 
 /** In any string, it matters only to `bytea`. */
 const byteaEscape = /[\\\u0080-\uffff]/
@@ -32,47 +56,74 @@ export async function translateStrings(
   const isAmbiguous = (text: string): boolean =>
     isTypeDependent(text) || (hasBytes && byteaEscape.test(text))
   const isString = (node: Node): boolean => /^(CONSTANT|PARAMETER)$/.test(node.class ?? '')
-  const strings = nodes.filter(
-    node => isString(node) && isAmbiguous(translation.textOf(node) ?? ''),
+  // DuckDB finds no single operator for `time + '1 day'`, and makes text of bytes that are concatenated with a string.
+  const operands = new Set(
+    nodes.flatMap(node => {
+      const name = functionNameOf(node)
+      return name === '+' || name === '-' || (name === '||' && hasBytes) ? argumentsOf(node) : []
+    }),
   )
+  const strings = nodes.filter(node => {
+    const text = isString(node) ? translation.textOf(node) : undefined
+    return text !== undefined && (isAmbiguous(text) || operands.has(node))
+  })
   const computed = nodes.filter(
     node => castTypeOf(node) === 'bytea' && !isString(node['child'] as Node) && !node['try_cast'],
   )
   if (strings.length === 0 && computed.length === 0) return false
-  return rewrite(tree, () => convert(translation, strings, computed, hasBytes))
+  return rewrite(tree, () => convert(translation, { strings, operands, computed, hasBytes }))
 }
 
-/** @param computed the casts to `bytea` of other expressions than strings */
-async function convert(
-  translation: Translation,
-  strings: readonly Node[],
-  computed: Node[],
-  hasBytes: boolean,
-): Promise<void> {
+async function convert(translation: Translation, candidates: Candidates): Promise<void> {
+  const { strings, operands, computed, hasBytes } = candidates
   const { job, tree } = translation
-  // That tells them from implicit casts in the plan.
-  for (const cast of computed) cast['try_cast'] = true
-  const { types, hasOtherBlobCast } =
-    strings.length > 0
-      ? await expectedTypesOf(tree, strings, job.values)
-      : { types: new Map<Node, string>(), hasOtherBlobCast: false }
+  const casts = new Map<unknown, Node>()
+  for (const node of nodesOf(tree))
+    if (node.class === 'CAST') casts.set(node['child'], node['type_expr'] as Node)
+  const untyped = new Map<Node, string>()
   for (const node of strings) {
     const text = translation.textOf(node) as string
-    const type = types.get(node)
-    if (type === undefined && hasBytes && hasOtherBlobCast && /^\\x[\da-f]{4}/i.test(text))
-      rejectUntypedBytes(text)
-    const input = type === undefined ? text : toDuckDbInput(text, type)
-    if (input === text) continue
-    if (type === 'BLOB') await substitute(node, '$1::blob', constant(input))
-    else replace(node, () => constant(input))
+    const type = casts.get(node)
+    if (type === undefined) untyped.set(node, text)
+    else await convertString(node, text, inputTypeOf(type))
   }
-  for (const cast of computed.reverse())
+  // That tells them from implicit casts in the plan.
+  for (const node of computed) node['try_cast'] = true
+  const expected =
+    untyped.size > 0 ? await expectedTypesOf(tree, [...untyped.keys()], job.values) : undefined
+  for (const [node, text] of untyped) {
+    const type = expected?.types.get(node)
+    if (type !== undefined) await convertString(node, text, type)
+    if (operands.has(node) && /^(DATE|TIME|INTERVAL)/.test(type ?? ''))
+      replace(node, copy => cast(copy, type?.replace(' WITH TIME ZONE', 'TZ') ?? ''))
+    if (
+      type === undefined &&
+      hasBytes &&
+      expected?.hasOtherBlobCast &&
+      /^\\x[\da-f]{4}/i.test(text)
+    )
+      rejectUntypedBytes(text)
+  }
+  for (const node of computed.reverse())
     await substitute(
-      cast,
+      node,
       `case when typeof($1) = 'VARCHAR' and regexp_matches($1::text, '${hexFormat}')
         then unhex(($1::text)[3:]) else $1::blob end`,
-      cast['child'] as Node,
+      node['child'] as Node,
     )
+}
+
+async function convertString(node: Node, text: string, type: string): Promise<void> {
+  const input = toDuckDbInput(text, type)
+  if (type === 'BLOB') await substitute(node, '$1::blob', constant(input))
+  else if (input !== text) replace(node, () => constant(input))
+}
+
+/** The name that DuckDB gives the type of a cast, as far as its input differs from PostgreSQL's. */
+function inputTypeOf({ type_name, children = [] }: Node): string {
+  const name = String(type_name).toUpperCase()
+  if (/^(LIST|ARRAY)$/.test(name)) return `${inputTypeOf((children as Node[])[0] ?? {})}[]`
+  return name.replace(/^BYTEA$/, 'BLOB').replace(/^INT[248]$/, 'INTEGER')
 }
 
 function rejectUntypedBytes(text: string): never {

@@ -1,6 +1,6 @@
 // Helpers for expressions in DuckDB's syntax tree.
 
-import type { Node } from './tree.ts'
+import { argumentsOf, type Node } from './tree.ts'
 
 /** A deep copy, in which `map` may replace any node. It gets the original, and a function that copies. */
 export function mapTree(
@@ -22,6 +22,14 @@ export function literal(kind: 'BOOLEAN' | 'HEX', text: string): Node {
   return { class: 'CONSTANT', type: 'VALUE_CONSTANT', literal: { kind, text } }
 }
 
+/** @param children at least one */
+export function conjunction(type: 'AND' | 'OR', children: readonly Node[]): Node {
+  const [only = {}, second] = children
+  return second === undefined
+    ? only
+    : { class: 'CONJUNCTION', type: `CONJUNCTION_${type}`, children }
+}
+
 /** The index of a parameter, 0 for `$1`. */
 export const parameterIndexOf = (node: Node): number | undefined =>
   node.class === 'PARAMETER' ? Number(node['identifier']) - 1 : undefined
@@ -31,6 +39,10 @@ export function comparedArrayOf(node: Node): Node | undefined {
   if (node['subquery_type'] !== 'ANY') return undefined
   const select = (node['subquery'] as Node)['node'] as Node
   const [call] = (select['select_list'] ?? []) as Node[]
-  const isImplicit = call?.['function_name'] === 'unnest' && call.query_location === undefined
-  return isImplicit ? (call['arguments'] as { expression: Node }[])[0]?.expression : undefined
+  const [array, option] = call?.['function_name'] === 'unnest' ? argumentsOf(call) : []
+  const isPlain =
+    (select['from_table'] as Node | undefined)?.type === 'EMPTY' &&
+    !(select['modifiers'] as Node[] | undefined)?.length &&
+    (select['where_clause'] ?? select['having'] ?? option) === undefined
+  return isPlain ? array : undefined
 }

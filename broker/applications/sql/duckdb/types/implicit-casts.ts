@@ -50,7 +50,8 @@ export function suspectCastOf(node: Bound, isOperand: boolean): SuspectCast | un
   const isSuspect =
     text === undefined
       ? isOperand && (isInteger || target.id === 'DECIMAL' || timeType.test(target.id))
-      : (isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)
+      : ((isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)) ||
+        (isOperand && /^TIMESTAMP_M?S$/.test(target.id) && text.includes('.'))
   return isSuspect
     ? { location: locationOf(node), target, isJson: isBoundJson(operand), text }
     : undefined
@@ -118,7 +119,7 @@ async function exactOperand({
   text,
 }: SuspectCast): Promise<(operand: Node) => Node> {
   if (text !== undefined && target.id === 'DECIMAL') return () => numberLiteral(text)
-  if (text !== undefined)
+  if (text !== undefined && !timeType.test(target.id))
     throw sqlError(
       'invalidTextRepresentation',
       `'${text.slice(0, 100)}' would be rounded to ${target.id}`,

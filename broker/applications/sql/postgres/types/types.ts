@@ -72,7 +72,7 @@ const codecs: Readonly<Record<string, Codec>> = {
   timestamp: timestamp(''),
   timestamptz: timestamp('+00'),
   interval: {
-    toText: cell => cell.replace('month', 'mon'),
+    toText: temporal.intervalToText,
     toBinary: temporal.intervalToBinary,
     fromBinary: temporal.intervalFromBinary,
   },
