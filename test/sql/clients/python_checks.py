@@ -44,7 +44,7 @@ def asyncpg_pool():
 @check
 def psycopg2_values():
     with psycopg2.connect() as db, db.cursor() as cursor:
-        cursor.execute("create table scans (id int primary key, data bytea default '\\x0001', name text, pages bytea[])")
+        cursor.execute("create table scans (id int, data bytea default '\\x0001', name text, pages bytea[])")
         cursor.execute("insert into scans values (%s, %s, %s, %s)", (1, BYTES, "a_b\\x41é", [BYTES, b""]))
         cursor.execute("insert into scans (id, name) values (2, 'axb')")
         cursor.execute("select data, name, pages[1] from scans where name like %s and id = any(%s)", ("a\\_%", [1, 2]))
@@ -107,7 +107,8 @@ def pandas_frames():
     for engine in ENGINES:
         frame.head(1).to_sql("frames", engine, if_exists="replace")
         frame.to_sql("frames", engine, if_exists="replace")
-        pandas.testing.assert_frame_equal(pandas.read_sql("frames", engine, index_col="index"), frame, check_names=False)
+        stored = pandas.read_sql("frames", engine, index_col="index")
+        pandas.testing.assert_frame_equal(stored, frame, check_names=False)
         frame.to_sql("frames", engine, if_exists="append", method="multi")
         counts = pandas.read_sql("select count(*) as n from frames where n > %(n)s", engine, params={"n": 1})
         equal(counts["n"].tolist(), [2])

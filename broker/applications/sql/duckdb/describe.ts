@@ -40,9 +40,10 @@ export async function describeStatement(job: Job): Promise<string[]> {
     const isTyped = prepared.columnTypeId(0) !== DuckDBTypeId.INVALID
     return { isQuery: isQueryType(prepared), columns: isTyped ? columnsOf(prepared) : undefined }
   })
-  const isComplete = columns !== undefined && job.values.length === 0
+  const isUntyped = indexes.some(index => types[index] === 'UNKNOWN')
+  const isComplete = columns !== undefined && !isUntyped && job.values.length === 0
   const tree = isComplete && isQuery ? undefined : await parse(job.text)
-  if (tree !== undefined && columns === undefined) await inferParameters(tree, types)
+  if (tree !== undefined && isUntyped) await inferParameters(tree, types)
   if (tree !== undefined && isWrite(tree) && !(tree['returning_list'] as Node[])?.length)
     return types
   // Only an EXPLAIN has no tree.

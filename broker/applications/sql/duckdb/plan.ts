@@ -47,7 +47,9 @@ export async function planOf(
   const scans = new Map<string, ScanFilter>()
   const withValues = withLiterals(statement, values)
   const { text, restore } = await withoutFileScans(withValues)
-  if (relations.length === 0 && text === withValues) return { isKnown: true, targets: [], scans }
+  // Without relations, the plan is needed only for the implicit casts of strings.
+  if (relations.length === 0 && text === withValues && !/['$]/.test(text))
+    return { isKnown: true, targets: [], scans }
   const bound = await serializePlan(text, false)
   // A long VALUES list would take as long again.
   const hasScans = bound?.some(({ node }) => node.function_data?.table !== undefined) !== false

@@ -26,7 +26,7 @@ export interface PlanNode {
   /** Of a projection. */
   readonly expressions?: readonly Expression[]
   /** Of `ORDER BY` with `LIMIT`. */
-  readonly orders?: readonly { type: string; null_order: string; expression: Expression }[]
+  readonly orders?: readonly { type: string; expression: Expression }[]
   readonly limit?: number
   readonly offset?: number
 }
@@ -199,8 +199,11 @@ function narrowToNewest(relation: TypedRelation, scan: Operator, filter: ScanFil
 
 /** If only the rows with the largest values of a column are used, and {@link RecordCursor} applies all conditions. */
 function topNOf({ node: scan, parent }: Operator): { column: string; count: number } | undefined {
+  // With NULLS FIRST, it is `IS NULL OR` the dynamic filter.
+  const isDynamic = (filter: TableFilter | null | undefined): boolean =>
+    (filter?.child_filters?.at(-1) ?? filter)?.filter_type === 'LEGACY_DYNAMIC_FILTER'
   const isExact = ({ key, value }: { key: number; value: TableFilter }): boolean =>
-    value.child_filter?.filter_type === 'LEGACY_DYNAMIC_FILTER' ||
+    isDynamic(value.child_filter) ||
     (value.comparison_type === 'COMPARE_EQUAL' &&
       /^_(partition|key)$/.test(columnAt(scan, key) ?? ''))
   if (scan.extra_info?.sample_options || !(scan.table_filters?.filters ?? []).every(isExact))
@@ -213,7 +216,8 @@ function topNOf({ node: scan, parent }: Operator): { column: string; count: numb
     columns = (parent.node.expressions ?? []).map(columnOf)
   if (parent?.node.type !== 'LOGICAL_TOP_N') return undefined
   const { orders: [order] = [], limit = Infinity, offset = 0 } = parent.node
-  const isNewestFirst = order?.type === 'DESCENDING' && order.null_order === 'NULLS LAST'
+  // Only the transaction's own records have nulls there, and every scan returns those.
+  const isNewestFirst = order?.type === 'DESCENDING'
   const column = isNewestFirst ? columnOf(order.expression) : undefined
   return column === undefined || limit === 0 ? undefined : { column, count: limit + offset }
 }

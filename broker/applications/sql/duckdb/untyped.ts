@@ -5,9 +5,11 @@
 
 import type { SqlParameter } from '../../../../wire/sql.ts'
 import { query } from './duckdb.ts'
+import { castsIn, markerPrefix, type PlanNode } from './marker-casts.ts'
 import { comparedArrayOf, literal, mapTree, parameterIndexOf } from './syntax/expressions.ts'
 import {
   argumentsOf,
+  cast,
   constant,
   functionCall,
   type Node,
@@ -25,25 +27,13 @@ export interface ExpectedTypes {
   readonly hasOtherBlobCast: boolean
 }
 
-interface PlanType {
-  readonly id: string
-  readonly type_info?: { alias?: string; child_type?: PlanType; width?: number; scale?: number }
+interface ProbeOptions {
+  /** Keeps constants from being folded. Some clauses and functions reject that. */
+  readonly isVolatile?: boolean
+  /** Makes the markers valid as lists instead of numbers. */
+  readonly isList?: boolean
 }
 
-interface PlanNode {
-  readonly type?: string
-  readonly return_type?: PlanType
-  readonly children?: readonly PlanNode[]
-  readonly expressions?: readonly PlanNode[]
-  readonly index?: number
-  readonly qname?: { readonly path: readonly string[] }
-  readonly function_data?: { readonly try_cast?: boolean }
-  readonly value?: { readonly value?: unknown }
-}
-
-/** Markers are small numbers, because some functions evaluate their arguments while they are bound. */
-const markerPrefix = '000000000'
-const markerText = /^\[?0{9}(\d+)/
 /** If the statement does not bind with all markers, this many are tried one at a time. */
 const attemptsMax = 32
 const number = /^\s*[+-]?(\d+\.?\d*|\.\d+)(e[+-]?\d+)?\s*$/i
@@ -70,143 +60,131 @@ async function probeAll(
   untyped: readonly Node[],
   values: readonly SqlParameter[],
 ): Promise<ExpectedTypes> {
-  const all = await probe(statement, untyped, untyped, values)
+  const attempt = async (marked: readonly Node[], options: readonly ProbeOptions[]) => {
+    for (const each of options) {
+      const found = await new Probe(untyped, marked, values, each).run(statement)
+      if (found !== undefined) return found
+    }
+    return undefined
+  }
+  const all = await attempt(untyped, [{ isVolatile: true }, {}])
   if (all !== undefined) return all
   const types = new Map<Node, string>()
-  for (const node of untyped.slice(0, attemptsMax)) {
-    const one =
-      (await probe(statement, untyped, [node], values)) ??
-      (await probe(statement, untyped, [node], values, true))
-    for (const entry of one?.types ?? []) types.set(...entry)
-  }
+  for (const node of untyped.slice(0, attemptsMax))
+    for (const entry of (await attempt([node], [{}, { isList: true }]))?.types ?? [])
+      types.set(...entry)
   // Nothing is known about the rest of the statement.
   return { types, hasOtherBlobCast: true }
 }
 
-/** @param isList whether the markers must be valid as lists @returns undefined if the statement does not bind */
-async function probe(
-  statement: Node,
-  untyped: readonly Node[],
-  marked: readonly Node[],
-  values: readonly SqlParameter[],
-  isList = false,
-): Promise<ExpectedTypes | undefined> {
-  const markers = new Map(
-    marked.map((node, i) => [node, constant(isList ? `[${markerPrefix}${i}]` : markerPrefix + i)]),
-  )
-  const unmarked = new Set(untyped)
-  const adjustments = new Map<Node, (type: string) => string | undefined>()
-  const valueOf = (node: Node): SqlParameter | undefined =>
-    stringOf(node) ?? values[parameterIndexOf(node) ?? -1]
-  const copy = mapTree(statement, (node, copyOf): Node | undefined => {
-    if (markers.has(node)) return markers.get(node)
-    if (unmarked.has(node)) return nullLiteral()
-    if (node.class === 'PARAMETER') return literalNode(valueOf(node) ?? null)
+/** One attempt to bind a statement with markers. */
+class Probe {
+  private readonly untyped: ReadonlySet<Node>
+  private readonly markers: ReadonlyMap<Node, Node>
+  private readonly values: readonly SqlParameter[]
+  private readonly options: ProbeOptions
+  /** From the type of a marker to that of the node that it stands for. */
+  private readonly adjustments = new Map<Node, (type: string) => string>()
+
+  /** The nodes that are `untyped` but not `marked` become null. */
+  constructor(
+    untyped: readonly Node[],
+    marked: readonly Node[],
+    values: readonly SqlParameter[],
+    options: ProbeOptions,
+  ) {
+    const textOf = (i: number): string =>
+      options.isList ? `[${markerPrefix}${i}]` : markerPrefix + i
+    this.untyped = new Set(untyped)
+    this.markers = new Map(marked.map((node, i) => [node, constant(textOf(i))]))
+    this.values = values
+    this.options = options
+  }
+
+  /** @returns undefined if the statement does not bind */
+  async run(statement: Node): Promise<ExpectedTypes | undefined> {
+    const copy = mapTree(statement, (node, copyOf) => this.replacementOf(node, copyOf))
+    const call = 'select json_serialize_plan($1::varchar, skip_null := true)'
+    const json = String((await query(call, [await render(copy)]))[0]?.[0])
+    const valid = json.replace(/("value":)-?(nan|inf\w*)/gi, '$1null') || '{}'
+    const { plans } = JSON.parse(valid) as { plans?: PlanNode[] }
+    if (plans === undefined) return undefined
+    const { casts, hasOtherBlobCast } = castsIn(plans)
+    const types = new Map<Node, string>()
+    for (const [i, node] of [...this.markers.keys()].entries()) {
+      const found = casts.get(i)
+      const type = found && (this.adjustments.get(node) ?? String)(found)
+      if (type && type !== 'VARCHAR') types.set(node, type)
+    }
+    return { types, hasOtherBlobCast }
+  }
+
+  private replacementOf(node: Node, copyOf: (node: Node) => Node): Node | undefined {
+    if (this.untyped.has(node)) return this.markers.get(node) ?? nullLiteral()
+    if (node.class === 'PARAMETER') return literalNode(this.valueOf(node) ?? null)
     const array = comparedArrayOf(node)
-    if (array !== undefined && markers.has(array)) {
-      adjustments.set(array, type => `${type}[]`)
+    if (array !== undefined && this.markers.has(array)) {
+      this.adjustments.set(array, type => `${type}[]`)
       const children = [copyOf(node['child'] as Node), copyOf(array)]
       return { class: 'OPERATOR', type: 'COMPARE_IN', children }
     }
-    const operator = node['is_operator'] === true ? String(node['function_name']) : ''
     const operands = argumentsOf(node)
-    if (!/^([-+*/%]|\/\/|\|\|)$/.test(operator) || operands.length !== 2) return undefined
-    const [marker, second] = operands.filter(each => markers.has(each))
+    const name = String(node['function_name'])
+    if (node.class === 'CAST' && /^(CONSTANT|PARAMETER)$/.test((node['child'] as Node).class ?? ''))
+      return this.unfolded({ ...node, alias: '', child: copyOf(node['child'] as Node) })
+    if (name === 'cast_to_type') return this.unfolded(functionCall(name, ...operands.map(copyOf)))
+    const isBinary = operands.length === 2 && /^([-+*/%]|\/\/|\|\|)$/.test(name)
+    return isBinary ? this.operation(name, operands, copyOf) : undefined
+  }
+
+  private operation(operator: string, operands: Node[], copyOf: (node: Node) => Node): Node {
+    const [marker, second] = operands.filter(each => this.markers.has(each))
     const other = operands.find(each => each !== marker) as Node
     const withOperands = (map: (operand: Node) => Node): Node => ({
-      ...node,
-      arguments: operands.map(each => ({ expression: map(each) })),
+      ...functionCall(operator, ...operands.map(map)),
+      is_operator: true,
     })
-    if (marker === undefined || second !== undefined || typeof valueOf(other) === 'string')
+    if (marker === undefined || second !== undefined || typeof this.valueOf(other) === 'string')
       return withOperands(each => {
-        const value = markers.has(each) || operator === '||' ? undefined : valueOf(each)
+        const value = this.markers.has(each) || operator === '||' ? undefined : this.valueOf(each)
         const isNumber = typeof value === 'string' && number.test(value)
         return isNumber ? numberLiteral(value.trim()) : copyOf(each)
       })
-    adjustments.set(marker, type => operandType(operator, type))
+    this.adjustments.set(marker, type => operandType(operator, type))
     // The result of these has the type of the other operand, which `timestamp + timestamp` would not show.
-    if (operator !== '-' && operator !== '||')
-      return { class: 'OPERATOR', type: 'OPERATOR_COALESCE', children: operands.map(copyOf) }
+    if (operator !== '-' && operator !== '||') return this.unfolded(coalesce(operands.map(copyOf)))
     // Copying the whole chain for each of its markers would take exponential time.
     let sample = other
     while (sample['function_name'] === operator && argumentsOf(sample).length === 2)
-      sample = argumentsOf(sample).find(each => !markers.has(each)) ?? constant('')
-    const typed = functionCall('cast_to_type', copyOf(marker), copyOf(sample))
-    if (operator === '-') return withOperands(each => (each === marker ? typed : copyOf(each)))
-    // Anything can be concatenated with text, so the marker stands next to the operator.
-    const when_expr = { class: 'OPERATOR', type: 'OPERATOR_IS_NOT_NULL', children: [typed] }
-    const then_expr = withOperands(each => copyOf(each === marker ? sample : each))
-    const case_checks = [{ when_expr, then_expr }]
+      sample = argumentsOf(sample).find(each => !this.markers.has(each)) ?? constant('')
+    const typed = this.unfolded(coalesce([copyOf(sample), copyOf(marker)]))
+    return withOperands(each => (each === marker ? typed : copyOf(each)))
+  }
+
+  /** DuckDB replaces a constant argument of a function by its value, and the casts in it are then gone. */
+  private unfolded(expression: Node): Node {
+    if (this.options.isVolatile !== true) return expression
+    const when_expr = cast(functionCall('random'), 'BOOLEAN')
+    const case_checks = [{ when_expr, then_expr: expression }]
     return { class: 'CASE', type: 'CASE_EXPR', case_checks, else_expr: nullLiteral() }
-  })
-  const call = 'select json_serialize_plan($1::varchar, skip_null := true)'
-  const json = String((await query(call, [await render(copy)]))[0]?.[0])
-  const { plans } = JSON.parse(json.replace(/("value":)-?(nan|inf\w*)/gi, '$10') || '{}') as {
-    plans?: PlanNode[]
   }
-  if (plans === undefined) return undefined
-  const { casts, hasOtherBlobCast } = castsIn(plans)
-  const types = new Map<Node, string>()
-  for (const [index, found] of casts) {
-    const node = marked[index]
-    const type = node && (adjustments.get(node) ?? String)(found)
-    if (node !== undefined && type !== undefined && type !== 'VARCHAR') types.set(node, type)
+
+  private valueOf(node: Node): SqlParameter | undefined {
+    return stringOf(node) ?? this.values[parameterIndexOf(node) ?? -1]
   }
-  return { types, hasOtherBlobCast }
 }
 
-function operandType(operator: string, other: string): string | undefined {
-  if (operator === '||') return /^BLOB$|\]$/.test(other) ? other : undefined
+const coalesce = (children: Node[]): Node => ({
+  class: 'OPERATOR',
+  type: 'OPERATOR_COALESCE',
+  children,
+})
+
+function operandType(operator: string, other: string): string {
+  if (operator === '||') return /^BLOB$|\]$/.test(other) ? other : 'VARCHAR'
   if (operator === '+' && other === 'DATE') return 'INTEGER'
   if (operator === '+' && other.startsWith('TIME')) return 'INTERVAL'
   return other === 'INTERVAL' && /[*/]/.test(operator) ? 'DOUBLE' : other
-}
-
-/** The type of each marker that is cast, by its number. */
-function castsIn(plans: readonly PlanNode[]) {
-  const casts = new Map<number, string>()
-  let hasOtherBlobCast = false
-  /** @returns whether the operand consists of constants */
-  const assign = (operand: PlanNode, type: PlanType | undefined): boolean => {
-    const element = type?.type_info?.child_type
-    if (element !== undefined && operand.qname?.path.at(-1) === 'list_value')
-      return (operand.children ?? []).map(each => assign(each, element)).every(Boolean)
-    const [, index] = markerText.exec(String(operand.value?.value)) ?? []
-    const name = type && nameOf(type)
-    if (index !== undefined && name !== undefined)
-      casts.set(Number(index), casts.get(Number(index)) ?? name)
-    return operand.value !== undefined
-  }
-  /** With the expressions that its references stand for, if it converts the select list of an `INSERT`. */
-  const pending: [unknown, (readonly PlanNode[] | undefined)?][] = [[plans]]
-  for (const [value, inherited] of pending) {
-    if (typeof value !== 'object' || value === null) continue
-    const { type, return_type, children = [], function_data } = value as PlanNode
-    const [first = {}] = children
-    const isConversion = type === 'LOGICAL_PROJECTION' && first.type === type
-    const inputs = isConversion
-      ? first.expressions
-      : String(type).startsWith('LOGICAL')
-        ? []
-        : inherited
-    for (const child of Object.values(value)) pending.push([child, inputs])
-    if (type !== 'OPERATOR_CAST') continue
-    const operand = (first.type === 'BOUND_REF' && inputs?.[first.index ?? 0]) || first
-    if (assign(operand, return_type) || function_data?.try_cast === true) continue
-    hasOtherBlobCast ||= has(return_type, 'BLOB') && has(first.return_type, 'VARCHAR')
-  }
-  return { casts, hasOtherBlobCast }
-}
-
-const has = (type: PlanType | undefined, id: string): boolean =>
-  JSON.stringify(type ?? {}).includes(`"id":"${id}"`)
-
-/** Undefined for the types with members. */
-function nameOf({ id, type_info: info }: PlanType): string | undefined {
-  if (info === undefined || info.alias) return info?.alias ?? id
-  if (id === 'DECIMAL') return `DECIMAL(${info.width},${info.scale ?? 0})`
-  const element = /^(LIST|ARRAY)$/.test(id) && info.child_type && nameOf(info.child_type)
-  return element ? `${element}[]` : undefined
 }
 
 function literalNode(value: SqlParameter): Node {

@@ -1,10 +1,9 @@
 // Translates what DuckDB's parser has no tree for: locking clauses, and the columns of `CREATE TABLE`. The engine
 // translates everything else (../duckdb/postgres/).
 
-import { quoteString, tokenize } from '../session/lexer.ts'
-import { toDuckDbInput } from '../session/postgres-input.ts'
+import { leadingWords, quoteString, tokenize } from '../session/lexer.ts'
+import { isTypeDependent, toDuckDbInput } from '../session/postgres-input.ts'
 import { commandLengthMax, type PostgresNode, parsePostgres } from '../session/postgres-parser.ts'
-import { classify } from '../session/statement.ts'
 import { postgresTypes } from './types/types.ts'
 
 type Fields<Name extends string> = Extract<PostgresNode, Record<Name, unknown>>[Name]
@@ -14,12 +13,11 @@ type TypeName = Fields<'TypeName'>
 const lockingClause =
   /\bfor\s+(update|no\s+key\s+update|(key\s+)?share)\b(\s+of\s+[\w"]+(\s*,\s*[\w"]+)*)?/gi
 /** A definition without these has nothing to translate. */
-const definitionWords = /\b(float|similar|extract|date_part|bytea)\b|\\|'\{|'\d\d?[-/ ]| BC/i
+const definitionWords = /\b(float|similar|extract|date_part|bytea)\b|\\|'\{|'\d\d?[-/ ]|'-\d+ | BC/i
 
 /** @returns the text for the session @throws SQL_ERROR */
 export async function translateClauses(text: string, warn: (text: string) => void) {
-  if (classify(text.slice(0, 1000)).kind === 'create' && definitionWords.test(text))
-    return translateDefinition(text, warn)
+  if (/^create\b/i.test(text) && definitionWords.test(text)) return translateDefinition(text, warn)
   return text.length <= commandLengthMax ? withoutLocking(text) : text
 }
 
@@ -38,64 +36,74 @@ async function withoutLocking(text: string): Promise<string> {
   return before !== undefined && before === after ? stripped : text
 }
 
+/** What becomes of the tokens at these offsets, which count UTF-8 bytes. */
+type Edits = Map<number, (token: string, rest: string) => string>
+
 /** A definition is stored as text in DuckDB's dialect, which every protocol reads alike. */
 async function translateDefinition(text: string, warn: (text: string) => void): Promise<string> {
-  const tree = text.length <= commandLengthMax ? await parsePostgres(text) : new Error()
-  if (tree instanceof Error) {
-    if (/\bfloat\b|\\/i.test(text) && /^[^(]*(?<!\bas\b[^(]*)\(/i.test(text.slice(0, 1000)))
+  const tree = text.length <= commandLengthMax ? await parsePostgres(text) : undefined
+  if (tree === undefined || tree instanceof Error) {
+    const body = leadingWords(text, 9).find(({ word }) => word === '(' || word === 'as')
+    if (body?.word === '(' && /\bfloat\b|\\/i.test(text))
       warn("these columns are in DuckDB's dialect, where float has 4 bytes, and backslashes differ")
     return text
   }
   if (!('CreateStmt' in tree)) return text
   const bytes = Buffer.from(text)
-  /** By the offset of a token in `bytes`. */
-  const edits = new Map<number, (token: string) => string>()
+  let result = ''
+  let at = 0
+  for (const [offset, edit] of [...editsOf(tree, warn)].sort(([a], [b]) => a - b)) {
+    const rest = bytes.toString('utf8', offset)
+    const [{ text: token = '' } = {}] = tokenize(rest)
+    result += bytes.toString('utf8', at, offset) + edit(token, rest)
+    at = offset + Buffer.byteLength(token)
+  }
+  return result + bytes.toString('utf8', at)
+}
+
+function editsOf(tree: PostgresNode, warn: (text: string) => void): Edits {
+  const edits: Edits = new Map()
+  // A string like `U&'…'` is several tokens, and is left for DuckDB to reject.
+  const replaceString = (location = 0, sql: string): void =>
+    void edits.set(location, token => (/['$]$/.test(token) ? sql : token))
+  /** @param type that of a default, or of the operand of a cast */
   const visit = (value: unknown, type?: TypeName): void => {
     if (typeof value !== 'object' || value === null) return
     const node = value as PostgresNode
     const { typeName, contype } = value as { typeName?: TypeName; contype?: string }
-    if (typeName?.location !== undefined && nameOf(typeName) === 'DOUBLE')
-      edits.set(typeName.location, token =>
-        /^float(?!\s*\()/i.test(bytes.toString('utf8', typeName.location)) && /^float$/i.test(token)
-          ? 'double'
-          : token,
+    if (typeName?.location !== undefined && nameOf(typeName).startsWith('DOUBLE'))
+      edits.set(typeName.location, (token, rest) =>
+        /^float\b(?!\s*\()/i.test(rest) ? 'double' : token,
       )
-    if ('A_Const' in node && node.A_Const.sval !== undefined) {
-      const own = node.A_Const.sval.sval ?? ''
-      const input = type === undefined ? own : toDuckDbInput(own, nameOf(type))
-      edits.set(node.A_Const.location ?? 0, () => quoteString(input))
-      if (type === undefined && /^\\x|^\d\d?([-/ ])\d\d?\1\d/.test(own))
-        warn(`DuckDB's rules apply to ${quoteString(own)}; cast it to its type`)
-    }
-    // Only a default or the operand of a cast has a known type.
-    const inherits = Array.isArray(value) || 'Constraint' in node || contype === 'CONSTR_DEFAULT'
-    for (const child of Object.values(value))
-      visit(child, typeName ?? (inherits ? type : undefined))
-    if ('A_Expr' in node) {
-      const { kind, rexpr } = node.A_Expr
-      const pattern = rexpr !== undefined && 'A_Const' in rexpr ? rexpr.A_Const : {}
-      const { sval = '' } = pattern.sval ?? {}
-      if (/^AEXPR_I?LIKE$/.test(kind ?? '') && sval.includes('\\'))
-        edits.set(pattern.location ?? 0, () => `${quoteString(sval)} ESCAPE '\\'`)
+    const isTyped = Array.isArray(value) || 'Constraint' in node || contype === 'CONSTR_DEFAULT'
+    for (const child of Object.values(value)) visit(child, typeName ?? (isTyped ? type : undefined))
+
+    const { text, location } = stringOf(node)
+    if (text !== undefined) {
+      const name = type === undefined ? '' : nameOf(type)
+      const isConverted = name === 'BLOB' || isTypeDependent(text)
+      // Only PostgreSQL's parser knows all escapes of `E'…'`.
+      replaceString(location, quoteString(isConverted ? toDuckDbInput(text, name) : text))
+      if (type === undefined && isConverted)
+        warn(`DuckDB's rules apply to ${quoteString(text)}; cast it to its type`)
+    } else if ('A_Expr' in node) {
+      const { kind = '', rexpr } = node.A_Expr
+      const pattern = stringOf(rexpr)
+      if (/^AEXPR_I?LIKE$/.test(kind) && pattern.text?.includes('\\'))
+        replaceString(pattern.location, `${quoteString(pattern.text)} ESCAPE '\\'`)
       if (kind === 'AEXPR_SIMILAR') warn('in a definition, SIMILAR TO takes a regular expression')
+    } else if ('FuncCall' in node) {
+      const field = stringOf(node.FuncCall.args?.[0]).text ?? ''
+      if (/^(milli)?seconds?$/i.test(field)) warn(`in a definition, ${field} has no fraction`)
     }
-    if (
-      'FuncCall' in node &&
-      /"(extract|date_part)".*"(milli)?seconds?"/.test(JSON.stringify(node))
-    )
-      warn('in a definition, extracted seconds have no fraction')
   }
   visit(tree)
-  let result = ''
-  let at = 0
-  for (const [offset, edit] of [...edits].sort(([a], [b]) => a - b)) {
-    const [token] = tokenize(bytes.toString('utf8', offset))
-    // A string with a prefix, like `U&'…'`, is left for DuckDB to reject.
-    if (token === undefined || (token.kind === 'word' && !/^float$/i.test(token.text))) continue
-    result += bytes.toString('utf8', at, offset) + edit(token.text)
-    at = offset + Buffer.byteLength(token.text)
-  }
-  return result + bytes.toString('utf8', at)
+  return edits
+}
+
+function stringOf(node: PostgresNode | undefined): { text?: string; location?: number } {
+  const { sval, location = -1 } = node !== undefined && 'A_Const' in node ? node.A_Const : {}
+  return sval === undefined || location < 0 ? {} : { text: sval.sval ?? '', location }
 }
 
 /** As DuckDB names it, as far as input differs. */
@@ -103,6 +111,5 @@ function nameOf({ names = [], arrayBounds = [] }: TypeName): string {
   const last = names.at(-1)
   const name = last !== undefined && 'String' in last ? (last.String.sval ?? '') : ''
   const type = postgresTypes.find(each => each.name === name)?.cast ?? name.toUpperCase()
-  const isList = arrayBounds.length > 0
-  return type === 'DOUBLE' || !isList ? type : `${type}[]`
+  return arrayBounds.length > 0 ? `${type}[]` : type
 }

@@ -10,6 +10,8 @@ export type PostgresNode = Node
 
 /** In characters. The densest text takes about 3 µs for each. */
 export const commandLengthMax = 16_384
+/** So that callers can walk a tree recursively. */
+const depthMax = 500
 
 /**
  * Parses one statement, and does not look up names. Locations in the tree count UTF-8 bytes.
@@ -25,10 +27,19 @@ export async function parsePostgres(text: string): Promise<PostgresNode | Error>
   const { parse, SqlError } = await import('libpg-query')
   try {
     const { stmts: [first, second] = [] } = await parse(text)
-    if (first?.stmt !== undefined && second === undefined) return first.stmt
-    return sqlError('syntaxError', 'expected one statement')
+    if (first?.stmt === undefined || second !== undefined)
+      return sqlError('syntaxError', 'expected one statement')
+    if (depthOf(first.stmt) <= depthMax) return first.stmt
+    return sqlError('syntaxError', `the statement's tree has more than ${depthMax} levels`)
   } catch (error) {
     if (error instanceof SqlError) return sqlError('syntaxError', error.message)
     throw error
   }
+}
+
+function depthOf(tree: object): number {
+  let depth = 0
+  for (let level: unknown[] = [tree]; level.length > 0; depth++)
+    level = level.flatMap(each => (typeof each === 'object' ? Object.values(each ?? {}) : []))
+  return depth
 }

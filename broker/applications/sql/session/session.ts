@@ -142,6 +142,11 @@ export class SqlSession {
     return this.transaction?.isReadOnly
   }
 
+  /** Whether {@link relations} lacks the effects of this query's `CREATE TABLE` or `DROP TABLE`. */
+  get hasPendingDdl(): boolean {
+    return this.transaction?.hasPendingDdl === true
+  }
+
   /** A session of the same client that is in no transaction. */
   fork(): SqlSession {
     return new SqlSession(this.request, this.engine, this.options)

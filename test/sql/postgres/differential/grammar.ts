@@ -82,7 +82,7 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     {ints}[{:0|1|2|5}] · array_length({ints}, 1) · cardinality({texts}) · array_{:lower|upper}({ints}, 1) · {bool}::int
     array_position({texts}, {text}) · {numeric}::int · round({numeric})::int · sign({int})::int · {int} {:&|>>} 3
     greatest({int}, {int?}) · nullif({int}, {int?}) · mod({int}, 4) · 2.5::float8::int · char_length({text})
-    division: {int} / 2 · subscript: {ints}[-1]`),
+    division: {int} / 2 · position: {ints}[-1]`),
   bigint:
     lines(`{bigint} {:+|-} {bigint?} · {bigint} + {int} · {int}::bigint * {int} · {bigint} % 10 · abs({bigint})
     least({bigint}, {int}) · (select count(*) from t u where u.n < {int?})`),
@@ -92,13 +92,16 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     {numeric} % 2 · {numeric} * 1.5 · numeric: 0.12345::numeric`),
   float:
     lines(`{float} {:+|-|*} {float?} · {float} / 4 · {float} + {int} · {numeric}::float · {int}::float / 3
-    {:round|trunc|ceil|floor|abs|sign}({float}) · sqrt(abs({float})) · power({int}, 2) · ln(abs({int}) + 1)
+    {:trunc|ceil|floor|abs|sign}({float}) · round({numeric}::float + 0.25) · round: round({float})
+    sqrt(abs({float})) · power({int}, 2) · ln(abs({int}) + 1)
     log(abs({int}) + 1) · extract({:${fields}} from {timestamp})::float · date_part('{:${fields}}', {timestamptz})
     extract({:year|month|day|dow|doy|week|isoyear|century|decade|epoch} from {date})::float · {numeric}::real::float
     extract({:year|month|day|hour|minute|second|epoch} from {interval})::float
     extract({:hour|minute|second|epoch} from {time})::float`),
   text: lines(String.raw`{text} || {text?} · {text} || {int} · {:upper|lower|trim|ltrim|rtrim|reverse|md5}({text})
-    substr({text}, {int}) · substr({text}, {int}, {:0|1|2|5}) · substring({text} from {int} for 2) · left({text}, {int})
+    substr({text}, {:0|1|3|9}) · substr({text}, {:0|1|2}, {:0|1|2|5}) · substring({text} from 2 for 2)
+    left({text}, {int})
+    position: substr({text}, -1)
     right({text}, {int?}) · replace({text}, {text?}, {text}) · concat({text}, {int}, {text}) · repeat({text}, {:0|2|-1})
     concat_ws(',', {text}, {text}) · split_part({text}, ',', {:1|2|4|-1}) · {:lpad|rpad}({text}, {:0|2|6}, '*-')
     trim(both 'a' from {text}) · translate({text}, 'ab', 'x') · regexp_replace({text}, '[a-b]', 'x'{:|, 'g'})
@@ -129,7 +132,8 @@ export const expressions: Readonly<Record<Type, readonly string[]>> = {
     date_trunc('{:year|quarter|month|week|day|hour|second}', {timestamp}) · {date}::timestamp
     {timestamptz} at time zone '{:UTC|Europe/Berlin|America/New_York}' · {timestamp}::timestamp({:0|3})`),
   timestamptz: lines(`{timestamptz} + {interval?} · {timestamptz} - {interval} · to_timestamp({int})
-    date_trunc('{:month|day|hour}', {timestamptz}) · {timestamp} at time zone '{:UTC|Asia/Kolkata|Etc/GMT-2|America/Sao_Paulo|UTC+3}'
+    date_trunc('{:month|day|hour}', {timestamptz})
+    {timestamp} at time zone '{:UTC|Asia/Kolkata|Etc/GMT-2|America/Sao_Paulo|UTC+3}'
     {timestamp}::timestamptz`),
   interval:
     lines(`{interval} {:+|-} {interval?} · {interval} * {:2|-1|0.5} · - {interval} · {interval} / 2

@@ -12,7 +12,8 @@ export interface Statement {
 }
 
 const allTypes = Object.keys(types) as Type[]
-const orderedTypes = allTypes.filter(type => type !== 'json')
+/** Equal intervals can be written differently, and either may represent a group. */
+const orderedTypes = allTypes.filter(type => type !== 'json' && type !== 'interval')
 const quote = (text: string): string => `'${text.replaceAll("'", "''")}'`
 
 /** `CREATE TABLE t`, and an `INSERT` for each of its rows. */
@@ -90,5 +91,7 @@ export function statementOf(random: FuzzRandom, hasParameters: boolean): Stateme
         }
         return mayBeUntyped ? operand(name as Type, depth) : expression(name as Type, depth)
       })
-  return { text: expand(template, 1 + random.below(2)), parameters, listed, isWrite }
+  const text = expand(template, 1 + random.below(2))
+  if (isWrite && /-> |to_json/.test(text)) listed.push('JSON null')
+  return { text, parameters, listed, isWrite }
 }

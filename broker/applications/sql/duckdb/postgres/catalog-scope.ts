@@ -92,11 +92,15 @@ function conditionsOn(start: Key): Node[] {
   const conditions: Node[] = []
   for (const [block, name] of keys) {
     const isOwn = (key: Key | undefined): boolean => key?.[0] === block && key[1] === name
-    for (const { type, left, right } of [...block.where, ...block.joinConditions]) {
+    for (const condition of [...block.where, ...block.joinConditions]) {
+      const { type, left, right } = condition
       if (type !== 'COMPARE_EQUAL') continue
       const sides = [left, right].map(each => resolve(each as Node, block))
       // No relation has a row type.
-      if (sides.some(each => each?.column === 'reltype' && isOwn(each.key)))
+      const isRequiredJoin =
+        block.where.includes(condition) &&
+        [left, right].every(each => (each as Node).class === 'COLUMN_REF')
+      if (isRequiredJoin && sides.some(each => each?.column === 'reltype' && isOwn(each.key)))
         return [literal('BOOLEAN', 'false')]
       const joined = sides.map(each => (each?.column === 'id' ? each.key : undefined))
       if (joined.some(isOwn)) for (const key of joined) if (key && !isKnown(key)) keys.push(key)
@@ -116,7 +120,8 @@ function conditionsOn(start: Key): Node[] {
           const child = resolve(node['child'] as Node, block)
           return child && isOwn(child.key) ? { ...node, child: columnRef(child.column) } : node
         }
-        if (node.class !== 'COLUMN_REF' || columnNamesOf(node)[0] === 'p') return undefined
+        // `@` is the variable of a function's template.
+        if (node.class !== 'COLUMN_REF' || columnNamesOf(node)[0] === '@') return undefined
         const found = resolve(node, block)
         isRelevant &&= isOwn(found?.key) && found?.column !== 'reltype'
         return columnRef(found?.column ?? '')

@@ -25,14 +25,14 @@ const templates: ReadonlyMap<string, string> = new Map(
   Object.entries({
     'array_length/2': 'nullif(array_length($1, $2), 0)',
     array_lower: 'if(len($1) > 0 and $2 = 1, 1, null)',
+    'array_to_string/2':
+      "if($1 is not null and $2 is not null, coalesce(array_to_string($1, $2), ''), null)",
     array_upper: 'if(len($1) > 0 and $2 = 1, len($1)::int, null)',
     col_description: 'null::text',
-    convert_from:
-      "if(regexp_full_match($2, '(?i)utf-?8'), decode($1), error('only UTF8 is supported'))",
     current_schemas: "if($1, ['pg_catalog', 'public'], ['public'])",
     has_database_privilege: 'true',
-    parse_ident: `[if(p ^@ '"', replace(p[2:-2], '""', '"'), lower(p))
-      for p in regexp_extract_all($1, '"(?:[^"]|"")+"|[^."\\s]+')]`,
+    parse_ident: `[if("@" ^@ '"', replace("@"[2:-2], '""', '"'), lower("@"))
+      for "@" in regexp_extract_all($1, '"(?:[^"]|"")+"|[^."\\s]+')]`,
     // There are no advisory locks, and connection pools release them all.
     pg_advisory_unlock_all: "''",
     quote_ident: `if(regexp_full_match($1, '[a-z_][a-z0-9_]*') and $1 not in
@@ -41,6 +41,7 @@ const templates: ReadonlyMap<string, string> = new Map(
     shobj_description: 'null::text',
     'string_to_array/2':
       "case when $1 = '' then [] when $2 = '' then [$1] else string_split($1, coalesce($2, '')) end",
+    to_hex: 'lower(to_hex($1))',
     // By their second argument. DuckDB's `decode(bytes, 'hex')` would take it for an error mode.
     'decode/base64': "from_base64(regexp_replace($1, '\\s', '', 'g'))",
     'decode/escape': "error('use the format hex or base64')",
@@ -55,7 +56,7 @@ const synonyms: ReadonlyMap<string, string> = new Map([
   ['json_build_object', 'json_object'],
 ])
 /** DuckDB has these too, so their columns keep its names. */
-const namedByDuckDb = /^(array_length|decode|string_to_array)$/
+const namedByDuckDb = /^(array_(length|to_string)|decode|string_to_array|to_hex)$/
 /** The functions that need no parentheses. */
 const niladic = /^(current_(user|role|catalog|schema)|(session_)?user)$/
 /** In PostgreSQL, the alias of such a function in `FROM` also names its column. */
@@ -140,7 +141,7 @@ function sessionValue(name: string, { client }: Translation): string | undefined
   return `PostgreSQL ${client.settings.get('server_version')} (Logloom, in DuckDB's dialect)`
 }
 
-/** `current_setting(name, missing_ok)` and `set_config(name, value, is_local)`. Other names may be DuckDB's settings. */
+/** `current_setting(name, missing_ok)` and `set_config(name, value, is_local)`. Other names are left to DuckDB. */
 async function translateSetting(node: Node, translation: Translation): Promise<boolean> {
   const [first = {}, second] = argumentsOf(node)
   const name = translation.textOf(first)?.toLowerCase()

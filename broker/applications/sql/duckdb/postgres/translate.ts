@@ -53,8 +53,20 @@ export async function translateSyntax(
   const translation = new Translation(job, client, tree, relations)
   const isChanged = await rewrite(tree, () => translateNodes(translation))
   for (const [item, name] of translation.itemNames) if (name !== '') item.alias = name
+  if (isChanged) unshare(tree)
   if (client.catalog !== undefined) await defineCatalogs(tree, client)
   return isChanged
+}
+
+/** Copies the operands that a translation uses several times, since later steps change each node that they meet. */
+function unshare(tree: Node): void {
+  const seen = new Set<object>([tree])
+  for (const parent of seen)
+    for (const [key, child] of Object.entries(parent) as [string, unknown][]) {
+      if (typeof child !== 'object' || child === null) continue
+      const own = seen.has(child) ? structuredClone(child) : child
+      seen.add(((parent as Node)[key] = own))
+    }
 }
 
 async function translateNodes(translation: Translation): Promise<void> {

@@ -158,6 +158,11 @@ export class WorkTable {
     if (isTable && this.write.command !== 'DELETE') list.push(`primary key (${key})`)
     await this.query(`create or replace table ${table} (${list.join()})`)
     if (!isTable) return
+    // DuckDB skips an update in place to an equal value, as from 30 days to a month. An index makes it replace the row.
+    const intervals = columns.filter(({ type }) => type.includes('INTERVAL'))
+    const indexed = intervals.map(({ name }) => `(${quoteName(name)} is null)`).join()
+    if (indexed !== '')
+      await this.query(`create index "logloom intervals" on ${table} (${indexed})`)
     const keyed = [...columns, { name: '_key', type: 'VARCHAR' }].filter(
       ({ name }, i) => i === columns.length || name !== '_key',
     )

@@ -60,7 +60,12 @@ export interface CatalogRequest {
 export async function loadCatalog(request: CatalogRequest): Promise<CatalogRows | undefined> {
   const { text, values, session, signal } = request
   if (!catalogWord.test(text)) return undefined
-  const listed = relationWord.test(text) ? await session.relations(signal) : []
+  const isListed = relationWord.test(text)
+  if (isListed && session.hasPendingDdl)
+    request.warn(
+      'the catalog shows the effects of CREATE TABLE and DROP TABLE only after this query',
+    )
+  const listed = isListed ? await session.relations(signal) : []
   const relations = listed.map(each => ({
     oid: oidOf(each),
     name: each.name,

@@ -94,7 +94,7 @@ const table: readonly (readonly [string, number, number, number, ...string[]])[]
   ['date', 1082, 1182, 4, 'DATE'],
   ['time', 1083, 1183, 8, 'TIME'],
   ['timestamp', 1114, 1115, 8, 'TIMESTAMP', 'TIMESTAMP_S', 'TIMESTAMP_MS', 'TIMESTAMP_NS'],
-  ['timestamptz', 1184, 1185, 8, 'TIMESTAMP WITH TIME ZONE'],
+  ['timestamptz', 1184, 1185, 8, 'TIMESTAMP WITH TIME ZONE', 'TIMESTAMPTZ_NS'],
   ['interval', 1186, 1187, 16, 'INTERVAL'],
   ['uuid', 2950, 2951, 16, 'UUID'],
   ['json', 114, 199, -1, 'JSON'],
