@@ -92,6 +92,13 @@ it("keeps the names of columns, and DuckDB's meaning on other protocols", async 
   expect(await cells('select 7 / 2, [1, 2][-1], 0.1::real::double > 0.1')).toEqual([3.5, 2, true])
 })
 
+it('gives a string the type of the other operand, also without a table', async () => {
+  const text =
+    "select decode('68', 'hex') || 'i', 1.5 = '1.54', '2026-01-02'::timestamp(0) = '2026-01-02 00:00:00.1'"
+  expect(await cells(text)).toEqual([hi, false, false])
+  expect(await cells("select case when false then 1.5 else '19.99' end")).toEqual(['19.99'])
+})
+
 it('translates a definition, or warns', async () => {
   await cells(String.raw`create table d ("é" float, b float(24), c bytea default '\x6869',
     l float[] default '{1.5}', s text default E'\u00e9' check (s not like 'a\_'))`)

@@ -28,12 +28,14 @@ interface Candidates {
   readonly operands: ReadonlySet<Node>
   /** The casts to `bytea` of other expressions than strings. */
   readonly computed: Node[]
-  /** Whether the statement has a column or a cast of type `bytea`. */
+  /** Whether the statement has a column or an expression of type `bytea`. */
   readonly hasBytes: boolean
 }
 
 /** In any string, it matters only to `bytea`. */
 const byteaEscape = /[\\\u0080-\uffff]/
+/** Of the types and functions that yield bytes. */
+const bytesName = /^(bytea|blob|unhex|from_(hex|base64)|encode)$/i
 const hexFormat = String.raw`^\\x([0-9a-fA-F]{2})*$`
 
 /**
@@ -52,7 +54,7 @@ export async function translateStrings(
   const nodes = [...new Set(nodesOf(tree))]
   const hasBytes =
     translation.columns.some(({ type }) => type.includes('BLOB')) ||
-    nodes.some(({ type_name }) => /^(bytea|blob)$/i.test(String(type_name)))
+    nodes.some(node => bytesName.test(String(node['type_name'] ?? node['function_name'])))
   const isAmbiguous = (text: string): boolean =>
     isTypeDependent(text) || (hasBytes && byteaEscape.test(text))
   const isString = (node: Node): boolean => /^(CONSTANT|PARAMETER)$/.test(node.class ?? '')
