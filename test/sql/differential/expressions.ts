@@ -139,14 +139,12 @@ export class Expressions {
 
   number(depth = 2): Expression {
     const { random } = this
-    const field = (): Expression | undefined => {
-      const path = this.ofKind('integer', 'fraction')
-      return path && strict(path.sql, [path], Number)
-    }
+    // A number in a string stays a string for as long as nothing computes with it.
+    const field = (): Expression | undefined => this.ofKind('integer', 'fraction')
     const composite = (): Expression => {
       const [a, b, test] = [this.number(depth - 1), this.number(depth - 1), this.condition(0)]
       return random.pick<Expression>([
-        strict(`(${a.sql} + ${b.sql})`, [a, b], (x: number, y: number) => x + y),
+        strict(`(${a.sql} + ${b.sql})`, [a, b], (x, y) => Number(x) + Number(y)),
         strict(`abs(${a.sql})`, [a], Math.abs),
         { sql: `coalesce(${a.sql}, ${b.sql})`, of: row => a.of(row) ?? b.of(row) },
         {

@@ -29,7 +29,7 @@ export interface Report {
 
 type Outcome = 'equal' | 'warned' | 'reported' | 'rejected' | 'different'
 
-const examplesMax = 20
+const examplesMax = 12
 
 /** Each query runs on one of the three sources, in turn. */
 export async function runQueries(count: number, seed: number, perDataset = 300): Promise<Report> {

@@ -87,6 +87,7 @@ describe('nested fields', () => {
     ['pivot (select a from t where id < 3 and bal <> 0) on a.s using sum(a.t)', '99.6'],
     ['select bal = 0, count(*) from t where id < 3 group by bal = 0 order by 1', 'false,1; true,1'],
     ['select max(mix::int) from t', '25'],
+    ["select '' in [a.s], '' in a.s from t where id = 1", 'false,true'],
   ])('answers %s', async (text, expected) => {
     expect(await shown(text)).toBe(expected)
   })

@@ -3,6 +3,7 @@
 import { namesIn, quoteName } from '../session/lexer.ts'
 import type { Job } from '../session/messages.ts'
 import { query, withPrepared } from './duckdb.ts'
+import { hideEmptyNeedles } from './empty-needles.ts'
 import { isFileScan } from './file-scans.ts'
 import { openFiles } from './files.ts'
 import { withLiterals } from './parameters.ts'
@@ -75,6 +76,7 @@ export async function prepare(
       const keepsTypes = createsTable || job.output !== undefined
       if (relations.some(({ inference }) => inference !== undefined))
         converter = convertFields(tree, { relations, values, keepsTypes })
+      hideEmptyNeedles(tree, values)
       await unquoteOperands(tree, job)
     }))
   if (

@@ -126,6 +126,7 @@ export function joined(join: Node, left: Sources, right: Sources): Sources {
   const isCommon = ({ name }: ScopeColumn): boolean => common.some(each => sameName(each, name))
   const merged = (column: ScopeColumn): ScopeColumn => ({
     name: column.name,
+    origin: column.origin,
     field: eitherOf([column.field, findColumn(right.columns, column.name)?.field]),
   })
   return {
@@ -151,6 +152,7 @@ export function combined(
     .filter(column => !isByName || findColumn(all, column.name) === column)
     .map(({ name }, i) => {
       const columns = operands.flatMap(each => (isByName ? findColumn(each, name) : each[i]) ?? [])
-      return { name, field: eitherOf(columns.map(({ field }) => field)) }
+      const { origin } = columns.find(column => column.origin) ?? {}
+      return { name, origin, field: eitherOf(columns.map(({ field }) => field)) }
     })
 }
