@@ -31,10 +31,16 @@ export function addSqlCommand(program: Command): void {
     .option('--raw', 'write CSV without the apostrophes and byte order mark for spreadsheets')
     .addOption(choice('--date-order <order>', 'how to read 01/02/2026 in files', 'dmy', 'mdy'))
     .addOption(choice('--decimal-separator <name>', 'how to read 1,234 in files', 'point', 'comma'))
-    .option('--null <text>', 'read this value of a CSV or JSON file as null; repeatable', collect)
+    .option(
+      '--null <text>',
+      'read a cell or top-level field with this text as null; repeatable',
+      collect,
+    )
     .option('--skip-lines <lines>', 'leave out these lines of a file, as in 1-2,40', lineRanges)
-    .option('--columns <names>', 'name the columns of a CSV file without a header: a,b,c', text =>
-      text.split(','),
+    .option(
+      '--columns <names>',
+      'name the columns of a CSV file without a header: a,b,c',
+      columnNames,
     )
     .option('--threads <n>', "DuckDB's threads (default: one per CPU)", integer(1, 1024))
     .addHelpText(
@@ -64,4 +70,10 @@ function lineRanges(text: string, previous: readonly LineRange[] = []): LineRang
     throw new InvalidArgumentError('It must be line numbers or ranges, as in 1-2,40.')
   })
   return [...previous, ...ranges]
+}
+
+function columnNames(text: string): string[] {
+  const names = text.split(',').map(name => name.trim())
+  if (new Set(['', ...names.map(name => name.toLowerCase())]).size > names.length) return names
+  throw new InvalidArgumentError('The names must not be empty, and must differ in more than case.')
 }

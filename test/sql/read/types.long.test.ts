@@ -76,7 +76,7 @@ describe('nested fields', () => {
     ['select sum(i.q * i.p), sum(a.n), sum(nul) from t, unnest(items) u(i)', '2.5,null,null'],
     [
       'select items.len(), items[2:], [i.q for i in items] from t where id = 1',
-      '2,[{"q":3,"p":null}],[1,3]',
+      '2,[{"q":3}],[1,3]',
     ],
     [`select id from t where a.sub = '{"y":2,"x":1}' order by 1`, '2; 3'],
     ['select x, y from (select sub.* from (select a.sub from t where id = 2))', '1,2'],
@@ -87,6 +87,24 @@ describe('nested fields', () => {
     ['pivot (select a from t where id < 3 and bal <> 0) on a.s using sum(a.t)', '99.6'],
     ['select bal = 0, count(*) from t where id < 3 group by bal = 0 order by 1', 'false,1; true,1'],
     ['select max(mix::int) from t', '25'],
+    ["select a.t::text, 'v' || a.t, nullif(bal, 7) from t where id = 2", '100,v100,0'],
+    ["select nullif(bal, 0), nullif(a->>'t', 100) from t where id = 1", '0.40,99.6'],
+    [
+      `select id, a.sub->>'y' from t where a.sub = json_object('y', 2, 'x', 1) order by 1`,
+      '2,2; 3,2.0',
+    ],
+    ['select count(*) from (select a from t except select a from declared)', '0'],
+    ["select id from t where exists (from (values ('O%')) v(p) where a.s like p)", '1'],
+    [
+      "select len(coalesce(items, '[]')), lower(lag(a, 1, null) over (order by id).s) from t order by id",
+      '2,null; 0,oslo; 0,rome',
+    ],
+    [
+      'select max(b.t) from (select * rename (a as b) from t union all by name select null b)',
+      '250',
+    ],
+    ['select count(*) as items from t having items > 1 and max(len(items)) = 2', '3'],
+    ['select max from (summarize select id from t)', '3'],
     ["select '' in [a.s], '' in a.s from t where id = 1", 'false,true'],
   ])('answers %s', async (text, expected) => {
     expect(await shown(text)).toBe(expected)
@@ -105,6 +123,7 @@ describe('nested fields', () => {
     ["select id from t order by a->'t'", /ordered as text/],
     ['select a.l[1] from declared', /start at 0/],
     ['select list(a)[1].l[1] from t', /start at 0/],
+    ['select upper(list(a)[1].s) from t', /with its quotes/],
     ['select list(a)[1].n is null from t', /whose null is a value/],
     ['select id from t join (select 0 bal) using (bal)', /rounded/],
   ])('warns of %s', async (text, warning) => {
@@ -116,6 +135,10 @@ describe('nested fields', () => {
     ['select mix from t order by 1', /numbers and strings/],
     ['select a.l[0] from t', /first item is \[1\]/],
     ['select id from t where bal = 0', /1e-30 \(too many digits/],
+    [
+      "insert into t (_key, a) values ('k1', '{}') on conflict do update set bal = excluded.a.s || '!'",
+      /with its quotes/,
+    ],
     ["update t set a = struct_update(a, s := 'x')", /absent members/],
   ])('rejects %s', async (text, message) => {
     await expect(sql.run(text)).rejects.toThrow(message)
@@ -132,7 +155,28 @@ describe('nested fields', () => {
   })
 })
 
+it('keeps the items and the mixed values that an update passes on', async () => {
+  await table('u', ['{"l":[{"s":"ab"},{"s":"c","q":2}],"m":5}', '{"l":[],"m":"7"}', '{}'])
+  await sql.run(`update u set m = coalesce(m, 'none'),
+    l = list_append(list_filter(list_reverse(l), lambda x: x.s like 'a%'), {'q': 1})`)
+  expect(await shown('select _value from u order by _key')).toBe(
+    '{"l":[{"s":"ab"},{"q":1}],"m":5}; {"l":[{"q":1}],"m":"7"}; {"l":[{"q":1}],"m":"none"}',
+  )
+})
+
+it('warns if a copy may round a long fraction', async () => {
+  await table('long', ['{"d":1234567890.1234567891}'])
+  expect(await shown('create table rounded as select d from long')).toMatch(
+    /1234567891 at key "k1"/,
+  )
+})
+
 describe('a record outside the sample', () => {
+  it('has a field whose name would otherwise mean something else', async () => {
+    expect(await shown('select id, id < 0 as extra from late where extra')).toBe('39000,false')
+    expect(await shown('select (select count(extra) from late) from (select 1 extra)')).toBe('1')
+  })
+
   it('widens the types of a small result', async () => {
     expect(await shown('select sum(n), min(a.v), count(extra) from late')).toBe('40000.5,0.5,1')
     const { columns } = await sql.run('select * exclude (s) from late where n > 1')

@@ -25,7 +25,7 @@ import {
   rewrite,
 } from './syntax/tree.ts'
 import { boundNodesOf } from './types/bound-plan.ts'
-import { forgetMemberOrder } from './types/canonical-json.ts'
+import { forgetSpellings } from './types/canonical-json.ts'
 import { makeExact, numericOperands, suspectCastOf } from './types/implicit-casts.ts'
 import { jsonWarningsOf } from './types/json-warnings.ts'
 import { membersMax } from './types/shape.ts'
@@ -61,7 +61,7 @@ export async function prepare(
   const createsTable = isExhaustive && job.type === 'describe'
   const asJson = writes ? ['null', 'mixed'] : createsTable ? ['mixed'] : []
   const declaration = { names: namesIn(statement), widening, asJson }
-  forgetMemberOrder()
+  forgetSpellings()
   beginScans({ canWiden: () => widening.canWidenScan, isStrict: writes || isExhaustive })
   const relations = await declareRelations(job.relations, declaration)
 
@@ -95,7 +95,7 @@ export async function prepare(
     plan = await planOf(text, values, relations)
     // Reports an invalid statement in terms of tables, not of the views that replace them.
     if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
-    const exact = await withExactCasts(plan, warnings)
+    const exact = await withExactCasts(plan, warnings, writes)
     if (exact !== undefined && job.type === 'execute') {
       text = exact
       plan = await planOf(text, values, relations)
@@ -155,14 +155,19 @@ async function unquoteOperands(tree: Node, { values }: Job): Promise<void> {
 }
 
 /** @returns the statement with its parameters as literals, if an implicit cast had to be replaced */
-async function withExactCasts({ bound }: Plan, warnings: Set<string>): Promise<string | undefined> {
+async function withExactCasts(
+  { bound }: Plan,
+  warnings: Set<string>,
+  writes: boolean,
+): Promise<string | undefined> {
   const nodes = boundNodesOf(bound?.root)
   for (const warning of jsonWarningsOf(
     nodes.map(([node]) => node),
     bound?.text ?? '',
+    writes,
   ))
     warnings.add(warning)
-  const casts = nodes.flatMap(([node, isOperand]) => suspectCastOf(node, isOperand) ?? [])
+  const casts = nodes.flatMap(([node, role]) => suspectCastOf(node, role) ?? [])
   const tree = bound !== undefined && casts.length > 0 ? await parse(bound.text) : undefined
   if (tree === undefined || !(await rewrite(tree, () => makeExact(tree, casts, warnings))))
     return undefined

@@ -7,6 +7,7 @@ import { isUtf8 } from 'node:buffer'
 import type { DataChunk } from '@duckdb/node-bindings'
 import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
 import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
+import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { jsonHeaders } from '../../../batches/json-record.ts'
 import { sqlError } from '../session/errors.ts'
@@ -27,10 +28,10 @@ import { RecordCursor } from './record-cursor.ts'
 import type { ScannedRecord } from './records.ts'
 import type { Column, TypedRelation } from './relations.ts'
 import { takeSchemaWarnings } from './schema-versions.ts'
-import { canonicalJson } from './types/canonical-json.ts'
+import { firstSpellingOf } from './types/canonical-json.ts'
 import type { Misfit } from './types/checks.ts'
 import type { Inference } from './types/inference.ts'
-import type { Shape } from './types/shape.ts'
+import { exceedsDouble, type Shape } from './types/shape.ts'
 import { isTolerable, MisfitError, misfitError } from './types/widening.ts'
 import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
 
@@ -170,6 +171,8 @@ class Scan {
   private readonly writers: Writer[] = []
   private readonly fieldWriters: Writer[] = []
   private readonly fields: JsonFields
+  private readonly isParsed: boolean
+  private readonly isPreloaded: boolean
   /** Why the current record is unreadable. */
   private problem: string | undefined
   /** The number of rows that were read before DuckDB asked for them, or the error that it gets if it does. */
@@ -179,20 +182,13 @@ class Scan {
   constructor({ relation, filter, chunks }: Source, columns: readonly (Column | undefined)[]) {
     this.relation = relation
     const parsed = columns.filter(column => column?.field !== undefined && column !== relation.key)
-    const { definition, inference } = relation
-    const record = definition === undefined ? inference?.record : undefined
-    this.fields = new JsonFields(
-      parsed.map(column => column?.field?.name as string),
-      record === undefined
-        ? { ignoresCase: true }
-        : {
-            known: record.members,
-            isClosed: inference?.needs.get(record) === 'members' && !record.isMap,
-          },
-    )
+    const names = parsed.map(column => column?.field?.name as string)
+    const inference = relation.definition === undefined ? relation.inference : undefined
+    this.fields = new JsonFields(names, inference?.fieldOptions() ?? { ignoresCase: true })
+    this.isParsed = names.length > 0 || (inference?.watched.size ?? 0) > 0
+    this.isPreloaded = chunks !== undefined
     const needs = (field: RecordField): boolean =>
-      columns.some(column => column?.name === `_${field}`) ||
-      (field === 'value' && parsed.length > 0)
+      columns.some(column => column?.name === `_${field}`) || (field === 'value' && this.isParsed)
     const needsHeaders = columns.some(column => column?.name === '_headers')
     this.cursor = new RecordCursor(relation, filter, {
       fields: recordFields.filter(needs),
@@ -256,7 +252,7 @@ class Scan {
         continue
       }
       for (const write of writers) write(count)
-      if (fieldWriters.length > 0 && this.parse()) for (const write of fieldWriters) write(count)
+      if (this.isParsed && this.parse()) for (const write of fieldWriters) write(count)
       if (this.problem !== undefined && this.unreadable++ === 0)
         this.firstProblem = `${this.location()}: ${this.problem}`
       this.problem = undefined
@@ -278,6 +274,7 @@ class Scan {
         this.report({ shape: this.relation.inference?.record as Shape, member })
       return true
     }
+    if (this.fieldWriters.length === 0) return false
     this.problem = this.cursor.isEncoded()
       ? 'its value could not be decoded with a schema'
       : 'its value is not a JSON object'
@@ -328,9 +325,14 @@ class Scan {
     const convert = conversionTo(type)
     const isJson = column.type === 'JSON'
     const fitsAsItIs = quickCheckOf(type)
-    const { check, isCompared } = this.relation.inference?.checksOf(name) ?? {}
+    const { check, isGrouped } = this.relation.inference?.checksOf(name) ?? {}
     // For other inferred types, the conversion is the check.
     const isChecked = isJson || column.type === 'VARCHAR'
+    // A write keeps the fields of its target that it does not change.
+    const mayRound =
+      policy.isStrict &&
+      check !== undefined &&
+      (isJson || (column.type === 'DOUBLE' && !this.isPreloaded))
     return row => {
       const form = fields.forms[index] as number
       if (form === forms.absent) return
@@ -338,12 +340,14 @@ class Scan {
       const to = fields.to[index] as number
       const misfit = isChecked ? check?.(form, value.bytes, from, to) : undefined
       if (misfit !== undefined) this.report(misfit)
-      if (isCompared !== true && fitsAsItIs(form, value.bytes, from, to)) {
+      if (mayRound && to - from > 18)
+        this.checkDigits(column, value.bytes.toString('utf8', from, to))
+      if (isGrouped !== true && fitsAsItIs(form, value.bytes, from, to)) {
         const quotes = form === forms.string && !isJson ? 1 : 0
         return builder.setBytes(row, value.bytes, from + quotes, to - quotes)
       }
       const json = value.bytes.toString('utf8', from, to)
-      let text = (isCompared === true && canonicalJson(json)) || convert(json)
+      let text = isGrouped === true ? firstSpellingOf(json) : convert(json)
       // ProtoJSON quotes all 64-bit integers.
       if (text === undefined && this.cursor.isDecoded() && /^"-?\d+"$/.test(json))
         text = convert(json.slice(1, -1))
@@ -352,6 +356,18 @@ class Scan {
       if (wider !== undefined) this.report(wider)
       throw this.mismatch(column, json, `_value->>${quoteString(name)}`)
     }
+  }
+
+  private checkDigits(column: Column, json: string): void {
+    const isSuspect = !this.warnings.has(column) && /[\d.]{19}/.test(json)
+    const number = isSuspect
+      ? numbersIn(json).find(each => each.includes('.') && exceedsDouble(each))
+      : undefined
+    if (number !== undefined)
+      this.warnings.set(
+        column,
+        `column ${quoteName(column.name)} has ${number.slice(0, quotedLengthMax)} at ${this.location()}, which may be rounded to a DOUBLE; declare a DECIMAL`,
+      )
   }
 
   /** @throws unless the job can do with a warning */

@@ -7,6 +7,14 @@ const months =
 const dayFirst = /^(?<day>\d\d?)\.?[ -](?<month>[a-z]{3,})\.?,?[ -](?<year>\d{4})/i
 const monthFirst = /^(?<month>[a-z]{3,})\.? (?<day>\d\d?)(?:st|nd|rd|th)?,? (?<year>\d{4})/i
 
+/** What people and spreadsheets write for a missing number. */
+export const isPlaceholder = (text: string): boolean =>
+  /^(n\/?a|nan|null|none|nil|-+|—|\?|\\N|#[\w/]+[!?]?)$/i.test(text.trim())
+
+export function nullHint(text: string): string {
+  return `read it as null with --null '${text.trim().slice(0, 100).replaceAll("'", `'\\''`)}'`
+}
+
 export const isNumeric = (type: string): boolean => /integer|float|decimal/.test(cellKindOf(type))
 export const isTemporal = (type: string): boolean => /^(DATE|TIMESTAMP[\w ]*)$/.test(type)
 

@@ -1,6 +1,7 @@
 // Infers the type of a CSV column from all of its values. A column is text unless one notation fits them all.
 
 import type { SqlOptions } from '../sql-options.ts'
+import { isPlaceholder } from './cell-forms.ts'
 import { fileError } from './text-file.ts'
 
 /** One way to write the values of a type. */
@@ -85,6 +86,8 @@ export class CsvColumn {
   ambiguous: Example | undefined
   /** The first value that looks like a long id after a spreadsheet has rounded it. */
   rounded: Example | undefined
+  /** The first value like `n/a`. It makes the column text, but the notations ignore it. */
+  placeholder: Example | undefined
   /** The value that has ruled out the last notation. */
   misfit: Example | undefined
   /** Whether all other values are digits. */
@@ -104,6 +107,9 @@ export class CsvColumn {
       // Only a longer one can change the type.
       if (text.length <= this.plainIntegerLength) return
       this.plainIntegerLength = text.length
+    } else if (isPlaceholder(text)) {
+      this.placeholder ??= { text, line }
+      return
     }
     this.first ??= { text, line }
     this.hasShortYears &&= /^(\d\d?([/-])\d\d?\2|\d\d\.\d\d\.)\d\d($| \d)/.test(text)

@@ -6,42 +6,21 @@ import { LogloomError } from '../../../../wire/errors.ts'
 import { rawCsvField, withoutApostrophes } from '../../../../wire/text/csv.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
 import { quoteString } from '../../../applications/sql/session/lexer.ts'
-import type { SqlOptions } from '../sql-options.ts'
-import { plainFormOf } from './cell-forms.ts'
-import { CsvColumn, chooseCandidate, type Example, isValue, type Notation } from './csv-column.ts'
+import { nullHint } from './cell-forms.ts'
+import { type CsvColumn, isValue } from './csv-column.ts'
 import { type CsvRow, csvRowsOf } from './csv-rows.ts'
+import {
+  type CsvOptions,
+  isBlankLine,
+  surveyOf,
+  TitleError,
+  type TypedColumn,
+  typedColumns,
+} from './csv-survey.ts'
 import { looksLike, missingHeader, totalsRow } from './csv-suspicions.ts'
 import type { TargetTypes } from './insert-target.ts'
-import { withoutLines } from './skipped-lines.ts'
-import { type Cell, cellText, type FileTable, fileError, type TextFile } from './text-file.ts'
-
-export type CsvOptions = Pick<
-  SqlOptions,
-  'dateOrder' | 'decimalSeparator' | 'null' | 'skipLines' | 'columns'
->
-
-interface Survey {
-  readonly delimiter: string
-  readonly isExport: boolean
-  readonly header: CsvRow
-  readonly columns: readonly CsvColumn[]
-  /** For each column, from a field to the text that a notation can read, or to null. */
-  readonly readers: readonly ((field: string | null | undefined) => string | null)[]
-  /** The indexes of the columns that have their name as a value. */
-  readonly recurring: Set<number>
-}
-
-interface TypedColumn {
-  readonly index: number
-  readonly name: string
-  readonly type: string
-  /** Undefined for text. */
-  readonly notation: Notation | undefined
-}
-
-const headerHint =
-  'the first line must name all columns: add a header, give the names with --columns a,b,c, or leave out the lines above it with --skip-lines'
-const titleLinesMax = 20
+import { linesOf, withoutLines } from './skipped-lines.ts'
+import { type Cell, cellText, type FileTable, type TextFile } from './text-file.ts'
 
 /** Writes the copy. @throws SQL_ERROR */
 export async function convertCsv(
@@ -69,16 +48,6 @@ export async function convertCsv(
   }
 }
 
-/** A row is wider than the lines above it, which may be a title. */
-class TitleError extends Error {
-  readonly headerLine: number
-
-  constructor(headerLine: number, cause: Error) {
-    super(cause.message, { cause })
-    this.headerLine = headerLine
-  }
-}
-
 async function writeCopy(
   file: TextFile,
   copy: string,
@@ -90,7 +59,10 @@ async function writeCopy(
   const { header, isExport, readers } = survey
   const columns = typedColumns(path, survey, options, targetTypes)
   // As in `a, b, c`.
-  const isPadded = !isExport && header.fields.slice(1).every(name => name?.startsWith(' ') === true)
+  const isPadded =
+    !isExport &&
+    header.line > 0 &&
+    header.fields.slice(1).every(name => name?.startsWith(' ') === true)
   const sums = columns.flatMap(({ type }, at) =>
     /^(BIGINT|DECIMAL|DOUBLE)/.test(type) ? [{ at, last: 0, above: 0 }] : [],
   )
@@ -105,7 +77,7 @@ async function writeCopy(
   }
   let last = header
   let lineLengthMax = 2 ** 20
-  for await (const { rows } of csvRowsOf(file)) {
+  for await (const { rows } of csvRowsOf(file, options.columns?.length)) {
     let text = ''
     for (const row of rows) {
       if (row.line === header.line || isBlankLine(row, survey)) continue
@@ -126,20 +98,20 @@ async function writeCopy(
     `read_csv(${quoteString(copy)}, columns = {${types}}, auto_detect = false, header = false, quote = '"', ` +
     `escape = '"', new_line = '\\n', allow_quoted_nulls = false, max_line_size = ${3 * lineLengthMax})`
   async function* cells(): AsyncGenerator<Cell> {
-    for await (const { rows } of csvRowsOf(file))
+    for await (const { rows } of csvRowsOf(file, options.columns?.length))
       for (const { line, fields } of rows)
         for (const { index, name, notation } of line === header.line ? [] : columns) {
           const field = readers[index]?.(fields[index])
-          if (!field) continue
-          const { misfit } = survey.columns[index] as CsvColumn
-          const cause =
-            misfit && isValue(field) && !isValue(misfit.text) ? { ...misfit, name } : undefined
+          const column = survey.columns[index] as CsvColumn
+          const cause = column.misfit ?? column.placeholder
           yield {
             line,
+            lines: linesOf(line, fields.join()),
             name,
-            text: fields[index] as string,
-            value: notation?.parse(field.trim()) ?? field,
-            cause,
+            text: fields[index] ?? '',
+            value: field ? (notation?.parse(field.trim()) ?? field) : null,
+            causeLine:
+              field && cause && isValue(field) && !isValue(cause.text) ? cause.line : undefined,
           }
         }
   }
@@ -162,133 +134,13 @@ async function writeCopy(
   const suspicions = [
     value && missingHeader(path, `${JSON.stringify(value.name)} looks like a value`),
     totalsRow(path, last, sums),
+    ...columns.map(({ index, name }, i) => {
+      const { isTyped, placeholder } = survey.columns[index] as CsvColumn
+      if (!isTyped || placeholder === undefined || targetTypes(name, i) !== undefined)
+        return undefined
+      const message = `${cellText(path, { ...placeholder, name })}, so that column is text`
+      return { message, hint: nullHint(placeholder.text) }
+    }),
   ].filter(each => each !== undefined)
   return { ...copied, mayLackHeader: isText && value === undefined, suspicions }
-}
-
-/** In an export of one column, it is a null. */
-const isBlankLine = ({ fields }: CsvRow, { columns }: Survey): boolean =>
-  columns.length > 1 && fields.length === 1 && fields[0] === null
-
-/** Reads all rows, and checks that they fit the header. */
-async function surveyOf(
-  file: TextFile,
-  options: CsvOptions,
-  targetTypes: TargetTypes,
-): Promise<Survey> {
-  let survey: Survey | undefined
-  let hasRows = false
-  const nulls = new Set(options.null)
-  for await (const { delimiter, isExport, rows } of csvRowsOf(file))
-    for (const row of rows) {
-      const { line, fields } = row
-      const used = fields.findLastIndex(field => field?.trim()) + 1
-      if (survey === undefined) {
-        const header = options.columns === undefined ? row : { line: 0, fields: options.columns }
-        const names = header === row ? fields.slice(0, used) : header.fields
-        const readers = names.map((name, i) => {
-          const plain = plainFormOf(targetTypes(name?.trim() ?? '', i))
-          return (field: string | null = null) =>
-            field === null || nulls.has(field.trim()) ? null : plain(field)
-        })
-        const columns = names.map(() => new CsvColumn())
-        survey = { delimiter, isExport, header, columns, readers, recurring: new Set() }
-        if (header === row) continue
-      }
-      if (isBlankLine(row, survey)) continue
-      const { columns, header, readers, recurring } = survey
-      const count = fields.length < columns.length ? fields.length : Math.max(used, columns.length)
-      if (count !== columns.length) {
-        const expected = header.line === 0 ? '--columns' : `the header in line ${header.line}`
-        const above = count > columns.length && line <= titleLinesMax && header.line > 0
-        const title = above ? `a title with --skip-lines 1-${line - 1}, or ` : ''
-        const error = fileError(
-          `line ${line} of ${file.path} has ${pluralize(count, 'field')}, but ${expected} has ${columns.length}: ` +
-            JSON.stringify(fields.join(delimiter).slice(0, 100)),
-          `quote values that contain ${JSON.stringify(delimiter)}; leave out ${title}a footer or note with --skip-lines ${line}`,
-        )
-        const isTitle =
-          columns.length === 1 ||
-          (!hasRows && header.fields.slice(0, columns.length).includes(null))
-        throw above && isTitle ? new TitleError(line, error) : error
-      }
-      hasRows = true
-      let repeated = 0
-      for (const [i, column] of columns.entries()) {
-        column.add(readers[i]?.(fields[i]), line)
-        if (fields[i] !== header.fields[i]) continue
-        repeated++
-        if (fields[i]) recurring.add(i)
-      }
-      if (repeated > 1 && repeated === columns.length && !isExport)
-        throw fileError(
-          `line ${line} of ${file.path} repeats the header in line ${header.line}`,
-          `leave it out with --skip-lines ${line}, or use --columns a,b,c if both are data`,
-        )
-    }
-  if (survey === undefined) throw fileError(`${file.path} is empty`, headerHint)
-  return survey
-}
-
-function typedColumns(
-  path: string,
-  survey: Survey,
-  options: CsvOptions,
-  targetTypes: TargetTypes,
-): TypedColumn[] {
-  const { header, columns, isExport } = survey
-  const typed: TypedColumn[] = []
-  for (const [index, column] of columns.entries()) {
-    const given = header.fields[index]?.trim()
-    if (!given && column.first === undefined) continue
-    // pandas and R leave the first column unnamed.
-    if (!given && index > 0)
-      throw new TitleError(
-        header.line + 1,
-        fileError(`column ${index + 1} of ${path} has no name in line ${header.line}`, headerHint),
-      )
-    const name = (isExport ? withoutApostrophes(given ?? '') : given) || 'column0'
-    const at = (example: Example): string => cellText(path, { ...example, name })
-    if (typed.some(each => each.name.toLowerCase() === name.toLowerCase()))
-      throw fileError(
-        `line ${header.line} of ${path} has two columns named ${JSON.stringify(name)}`,
-        headerHint,
-      )
-    const isText = /^(VARCHAR|BLOB)$/.test(targetTypes(name, typed.length) ?? '')
-    if (!isText && column.first !== undefined && column.hasShortYears)
-      throw fileError(
-        `${at(column.first)}, a date with a two-digit year`,
-        "save the dates as YYYY-MM-DD, or give their format: read_csv('FILE', dateformat = '%m/%d/%y')",
-      )
-    if (column.rounded !== undefined && column.hasOnlyIds)
-      throw fileError(
-        `${at(column.rounded)}, a long number whose last digits a spreadsheet has dropped`,
-        "format the column as text and fill it again, or accept the loss with read_csv('FILE')",
-      )
-    const candidate = isText
-      ? undefined
-      : column.first && chooseCandidate(column, survey, options, at)
-    const type = candidate?.type
-    typed.push({
-      index,
-      name,
-      type: type ?? 'VARCHAR',
-      notation: type ? candidate.notation : undefined,
-    })
-  }
-  // A year is a plausible name, and other numbers and dates are not.
-  const nonText = typed.filter(({ index }) => columns[index]?.isTyped)
-  const fits = ({ name, index }: TypedColumn): boolean =>
-    columns[index]?.candidates.some(({ notation }) => notation.parse(name) !== undefined) === true
-  if (
-    !isExport &&
-    header.line > 0 &&
-    nonText.every(fits) &&
-    nonText.some(({ name }) => !/^(19|20)\d\d$/.test(name))
-  )
-    throw fileError(
-      `line ${header.line} of ${path} has values instead of column names, such as ${JSON.stringify(nonText[0]?.name)}`,
-      headerHint,
-    )
-  return typed
 }

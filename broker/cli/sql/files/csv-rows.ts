@@ -22,8 +22,11 @@ const delimiters = ['\t', ';', '|', ',']
 const exportHeader = /^(?:"[^"]*")+(?:,(?:"[^"]*")+)*\r\n/
 const lineBreaks = /\r\n?|\n/g
 
-/** Yields the rows in chunks, and skips empty ones, except in an export. @throws SQL_ERROR for a misplaced quote */
-export async function* csvRowsOf(file: TextFile): AsyncGenerator<CsvRows> {
+/**
+ * Yields the rows in chunks, and skips empty ones, except in an export. `width` is the number of columns, if known.
+ * @throws SQL_ERROR for a misplaced quote
+ */
+export async function* csvRowsOf(file: TextFile, width?: number): AsyncGenerator<CsvRows> {
   let delimiter: string | undefined
   let isExport = false
   let text = ''
@@ -34,13 +37,17 @@ export async function* csvRowsOf(file: TextFile): AsyncGenerator<CsvRows> {
       if (declared !== null) [text, line] = [text.slice(declared[0].length), 2]
       const sample = text.slice(0, sampleLength)
       isExport = declared === null && file.hasUtf8Bom === true && exportHeader.test(sample)
-      delimiter = declared?.[1] ?? (isExport ? ',' : delimiterOf(sample))
+      delimiter = declared?.[1] ?? (isExport ? ',' : delimiterOf(sample, width))
     }
     const parsed = parseRows(text, delimiter, line, isLast, isExport)
     text = text.slice(parsed.end)
     line = parsed.line
     if (text.length <= (isLast ? 0 : csvRowLengthMax))
-      return { delimiter, isExport, rows: parsed.rows }
+      return {
+        delimiter,
+        isExport,
+        rows: parsed.rows.filter(row => file.isSkipped?.(row.line) !== true),
+      }
     const limit = isLast ? '' : `, or exceeds ${csvRowLengthMax} characters (csvRowLengthMax)`
     throw fileError(
       `line ${line} of ${file.path} has a misplaced or unclosed quote${limit}`,
@@ -55,10 +62,11 @@ export async function* csvRowsOf(file: TextFile): AsyncGenerator<CsvRows> {
 }
 
 /** Prefers the delimiter that gives most rows as many fields as the header, and then the one with most fields. */
-function delimiterOf(sample: string): string {
+function delimiterOf(sample: string, known: number | undefined): string {
+  if (known === 1) return '\0'
   const scored = delimiters.map(delimiter => {
     const counts = parseRows(sample, delimiter, 1, true).rows.map(row => row.fields.length)
-    const [width = 0] = counts
+    const width = known ?? counts[0] ?? 0
     return { delimiter, width, rows: width > 1 ? counts.filter(n => n === width).length : 0 }
   })
   const [best] = scored.sort((a, b) => b.rows - a.rows || b.width - a.width)

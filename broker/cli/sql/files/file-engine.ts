@@ -16,7 +16,8 @@ import type {
   ParentCalls,
   ResultEvent,
 } from '../../../applications/sql/session/messages.ts'
-import { type CsvOptions, convertCsv } from './csv-file.ts'
+import { convertCsv } from './csv-file.ts'
+import type { CsvOptions } from './csv-survey.ts'
 import { isUsualName, missingHeader } from './csv-suspicions.ts'
 import { InsertTarget, type TargetTypes } from './insert-target.ts'
 import { convertJson, type JsonCopy } from './json-file.ts'

@@ -4,7 +4,7 @@ import { appendFile } from 'node:fs/promises'
 import { entriesOf } from '../../../../wire/text/json-text.ts'
 import { isNumeric, isTemporal, plainFormOf } from './cell-forms.ts'
 import { CsvColumn, chooseCandidate } from './csv-column.ts'
-import type { CsvOptions } from './csv-file.ts'
+import type { CsvOptions } from './csv-survey.ts'
 import type { TargetTypes } from './insert-target.ts'
 import { formatHint, JsonSplitter } from './json-splitter.ts'
 import { type Cell, cellText, type FileCopy, fileError, type TextFile } from './text-file.ts'
@@ -14,7 +14,7 @@ export interface JsonCopy extends FileCopy {
   readonly records: number
 }
 
-type JsonRecord = readonly [line: number, object: string]
+type JsonRecord = readonly [line: number, object: string, lines: string]
 /** From the source text of a field's value to that in the copy. */
 type Rewrite = (name: string, json: string) => string
 
@@ -33,7 +33,7 @@ export async function convertJson(
   if (lines.size === 0) throw fileError(`${file.path} has no fields`, formatHint)
   const memberOf = ([name, json]: readonly [string, string]): string =>
     `${JSON.stringify(name)}:${rewrite(name, json)}`
-  let records = 0
+  let [records, lastLine, isPacked] = [0, 0, false]
   for await (const chunk of recordsOf(file)) {
     const copied = chunk.map(
       ([line, object]) =>
@@ -41,13 +41,19 @@ export async function convertJson(
     )
     await appendFile(copy, copied.join(''))
     records += chunk.length
+    for (const [line] of chunk) [isPacked, lastLine] = [isPacked || line === lastLine, line]
   }
   async function* cells(): AsyncGenerator<Cell> {
     for await (const chunk of recordsOf(file))
-      for (const [line, object] of chunk)
-        for (const [name, json] of entriesOf(object))
-          if (json !== 'null')
-            yield { line, name, text: textOf(json), value: textOf(rewrite(name, json)) }
+      for (const [line, object, own] of chunk) {
+        const members = new Map(entriesOf(object))
+        for (const name of new Set([...lines.keys(), ...members.keys()])) {
+          const json = members.get(name) ?? 'null'
+          const copied = rewrite(name, json)
+          const value = copied === 'null' ? null : textOf(copied)
+          yield { line, lines: isPacked ? undefined : own, name, text: textOf(json), value }
+        }
+      }
   }
   return {
     path: file.path,
@@ -109,9 +115,10 @@ async function surveyOf(
 async function* recordsOf(file: TextFile): AsyncGenerator<JsonRecord[]> {
   const splitter = new JsonSplitter(file.path)
   const split = (text: string, isLast: boolean): JsonRecord[] =>
-    Array.from(splitter.split(text, isLast), ([line, json]) => [
+    Array.from(splitter.split(text, isLast), ([line, json, lines]) => [
       line,
       json[0] === '{' ? json : json === 'null' ? '{}' : `{"json":${json}}`,
+      lines,
     ])
   for await (const chunk of file.chunks()) yield split(chunk, false)
   yield split('', true)

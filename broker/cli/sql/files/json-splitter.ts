@@ -1,6 +1,7 @@
 // Splits the chunks of a JSON or NDJSON file into its records.
 
 import { strictJson } from '../../../../wire/text/json-text.ts'
+import { linesOf } from './skipped-lines.ts'
 import { fileError } from './text-file.ts'
 
 export const formatHint = 'expected an array of objects, or one per line'
@@ -18,7 +19,10 @@ export class JsonSplitter {
   }
 
   /** Yields each as valid JSON without line breaks. */
-  *split(chunk: string, isLast: boolean): Generator<readonly [line: number, json: string]> {
+  *split(
+    chunk: string,
+    isLast: boolean,
+  ): Generator<readonly [line: number, json: string, lines: string]> {
     const text = this.text + chunk
     let at = 0
     while (at < text.length) {
@@ -34,7 +38,7 @@ export class JsonSplitter {
         const end = endOfValue(text, at)
         if (end === text.length && !isLast) break
         const source = text.slice(at, end)
-        yield [this.line, this.validated(source)]
+        yield [this.line, this.validated(source), linesOf(this.line, source)]
         for (let i = source.indexOf('\n'); i >= 0; i = source.indexOf('\n', i + 1)) this.line++
         at = end
       }
@@ -60,7 +64,7 @@ export class JsonSplitter {
     const [start = ''] = text.slice(0, 100).split(/[\n\r]/)
     return fileError(
       `line ${this.line} of ${this.path} has ${start}, ${reason}`,
-      `${formatHint}: correct it, or leave out its lines with --skip-lines ${this.line}`,
+      `${formatHint}: correct it, or leave its lines out with --skip-lines ${this.line}${text.trim().includes('\n') ? '-N' : ''}`,
     )
   }
 }

@@ -15,6 +15,8 @@ export function withoutLines(
   comment?: RegExp,
 ): TextFile {
   const lastLine = Math.max(1, ...ranges.map(([, last]) => last))
+  const isInRanges = (line: number): boolean =>
+    ranges.some(([first, last]) => line >= first && line <= last)
   async function* chunks(): AsyncGenerator<string> {
     let [line, rest, isFenced] = [1, '', false]
     /** Undefined at the start of a line. */
@@ -23,10 +25,7 @@ export function withoutLines(
       text.replace(/([^\r\n]*)(\r\n?|\n|$)/g, (whole, content: string, end: string) => {
         if (whole === '') return ''
         const isFence = /^```\w*\s*$/.test(content) && (isFenced ||= line === 1)
-        isSkipped ??=
-          isFence ||
-          comment?.test(content) === true ||
-          ranges.some(([first, last]) => line >= first && line <= last)
+        isSkipped ??= isFence || comment?.test(content) === true || isInRanges(line)
         const kept = isSkipped ? end : whole
         if (end !== '') [line, isSkipped] = [line + 1, undefined]
         return kept
@@ -42,5 +41,11 @@ export function withoutLines(
     }
     yield filter(rest)
   }
-  return { ...file, chunks }
+  return { ...file, chunks, isSkipped: line => isInRanges(line) || file.isSkipped?.(line) === true }
+}
+
+/** The argument of `--skip-lines` for a record with this text. */
+export function linesOf(line: number, text: string): string {
+  const count = text.match(/\r\n?|\n/g)?.length ?? 0
+  return count === 0 ? String(line) : `${line}-${line + count}`
 }

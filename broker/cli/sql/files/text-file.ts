@@ -10,20 +10,23 @@ import { sqlError } from '../../../applications/sql/session/errors.ts'
 export interface TextFile {
   readonly path: string
   readonly hasUtf8Bom?: boolean
+  readonly isSkipped?: (line: number) => boolean
   /** Reads it from the start. */
   chunks(): AsyncGenerator<string>
 }
 
-/** A value of a file that is not null. */
+/** A value of a file. */
 export interface Cell {
   readonly line: number
   /** That of its column. */
   readonly name: string
   readonly text: string
   /** As the copy has it. */
-  readonly value: string
-  /** Another cell of its column, because of which this one was not read as a number or a date. */
-  readonly cause?: Pick<Cell, 'line' | 'name' | 'text'> | undefined
+  readonly value: string | null
+  /** Those of its record, for `--skip-lines`. Undefined if other records share them. */
+  readonly lines: string | undefined
+  /** The line of another value of its column, because of which this one was not read as a number or a date. */
+  readonly causeLine?: number | undefined
 }
 
 export const cellText = (

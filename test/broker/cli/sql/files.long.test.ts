@@ -6,7 +6,7 @@ import { gzipSync } from 'node:zlib'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { EngineProcess } from '../../../../broker/applications/sql/session/engine-process.ts'
 import { SqlSession } from '../../../../broker/applications/sql/session/session.ts'
-import type { CsvOptions } from '../../../../broker/cli/sql/files/csv-file.ts'
+import type { CsvOptions } from '../../../../broker/cli/sql/files/csv-survey.ts'
 import { FileEngine } from '../../../../broker/cli/sql/files/file-engine.ts'
 import { csvFormat, jsonFormat } from '../../../../broker/cli/sql/result-formats.ts'
 import { startBroker } from '../../../../broker/index.ts'
@@ -115,6 +115,7 @@ it.each([
   ['A-1,tea\nB-22,rice\n', /header, but "A-1"/],
   ['ann,Oslo\nbob,Rome\n', /header, but "ann,Oslo" may be a row/],
   ['ann,2019\nbob,2020\n', /header, but "/],
+  ['k,n\na,9\nb,n/a\n', /line 3 .* so that column is text; .* --null 'n\/a'/],
   ['id,k\n1,a\n2,b\n3,\n', /^$/],
   ['name,line1\nTotal,1 Main St\n', /^$/],
 ])('warns if the first or last line of %j is suspect', async (content, warning) => {
@@ -205,6 +206,7 @@ describe('a file for typed columns', () => {
     ['f.csv', 'n;d\n-2,50 €;02-Jan-2026\n', {}],
     ['f.csv', 'n,d\n$-２．５,2026-01-02\n', {}],
     ['f.csv', '```csv\nn,d\n-2.5,2026-01-02\n```\n', {}],
+    ['f.csv', '-2,5;2.1.2026\n', { columns: ['n', 'd'] }],
     ['f.csv', '-2.5,2026-01-02\n', { columns: ['n', 'd'] }],
     [
       'f.csv',
@@ -242,6 +244,10 @@ describe('a file for typed columns', () => {
     ['f.csv', 'k,n\na,12345678901\n', /^line 2 .* "12345678901"/, 'correct the value'],
     ['f.csv', 'k,d\na,\nb,46024\n', /^line 3 .* "46024"/, "date '1899-12-30'"],
     ['f.csv', 'k,d\na,2026-01-02 08:00\n', /^line 2 .* would change/, '--skip-lines 2'],
+    ['f.csv', 'n,k\nq,"a\n1,b"\n', /^line 2 .* "q"/, '--skip-lines 2-3'],
+    ['f.csv', "k,n\na,don't\n", /^line 2 /, `--null 'don'\\''t'`],
+    ['f.json', '[\n{\n"n":"x"\n}]', /^line 2 .* "x"/, '--skip-lines 2-4'],
+    ['f.csv', 'ann,n/a\nbob,3\n', /^line 1 .* values instead of column names/, '--columns'],
     ['f.csv', 'k,x\na,1\n', /^line 1 .* column "x"/, 'EXCLUDE ("x")'],
     ['f.json', '[\n{"n":1},\n{"n":NaN}]', /^line 3 .* "NaN"/, "--null 'NaN'"],
     ['f.ndjson', '{"n":1}\n{"x":1}', /^line 2 .* column "x"/, 'EXCLUDE ("x")'],
@@ -323,6 +329,34 @@ describe('writes', () => {
       ['AP8='],
       [null],
     ])
+  })
+
+  it.each([
+    ['f.csv', 'k,n\na,1\nb,\n', /^line 3 .* NOT NULL/],
+    ['f.csv', 'k,n\na,1\nb,2\na,3\n', /^line 4 .* duplicate key/i],
+    ['f.ndjson', '{"k":"a","n":1}\n{"k":"b"}', /^line 2 .* NOT NULL/],
+    ['f.ndjson', '{"k":"a","n":1}\n{"k":"b","n":1,"s":{"c":"n/a"}}', /^line 2 .* column "s"/],
+  ])(
+    'names the line of %s with %j that a constraint or a struct rejects',
+    async (name, content, message) => {
+      const create = 'create table checked (k text primary key, n int not null, s struct(c int))'
+      await expect(
+        run(name, content, `${create}; insert into checked by name from FILE`),
+      ).rejects.toThrow(message)
+    },
+  )
+
+  it('makes no null of a skipped line in an export', async () => {
+    const { rows } = await run('f.csv', '\ufeff"a"\r\n1\r\n2\r\n\r\n', undefined, {
+      skipLines: [[2, 2]],
+    })
+    expect(rows).toEqual([['2'], [null]])
+  })
+
+  it('keeps the mixed values inside the objects of a JSON file', async () => {
+    const text = 'create table mixed as from FILE; select _value from mixed order by 1'
+    const { rows } = await run('f.ndjson', '{"a":{"x":"s"}}\n{"a":{"x":1}}', text)
+    expect(rows).toEqual([['{"a":{"x":"s"}}'], ['{"a":{"x":1}}']])
   })
 
   it('rejects a value that its column would change', async () => {

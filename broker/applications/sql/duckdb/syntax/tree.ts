@@ -178,6 +178,23 @@ export function numberLiteral(text: string): Node {
 
 export const nullLiteral = (): Node => ({ ...constant(0), literal: { kind: 'NULL_LITERAL' } })
 
+export const isNull = ({ literal }: Node): boolean =>
+  (literal as Node | undefined)?.['kind'] === 'NULL_LITERAL'
+
+/** The same for two nodes of the same expression. */
+export const withoutLocations = (node: Node): string =>
+  JSON.stringify(node, (name, value: unknown) =>
+    name.startsWith('query_location') || name === 'alias' ? undefined : value,
+  )
+
+/** What the macro `nullif` stands for. The comparison has the original operands. */
+export function nullifAsCase(call: Node): Node {
+  const [left, right] = argumentsOf(call)
+  const when_expr = { class: 'COMPARISON', type: 'COMPARE_EQUAL', left, right }
+  const case_checks = [{ when_expr, then_expr: nullLiteral() }]
+  return { class: 'CASE', type: 'CASE_EXPR', case_checks, else_expr: structuredClone(left) }
+}
+
 export const star = (): Node => ({ class: 'STAR', type: 'STAR', columns: false })
 
 export function tableRef(name: string): Node {

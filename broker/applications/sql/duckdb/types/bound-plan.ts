@@ -24,13 +24,17 @@ export const boundTypeOf = (node: Bound | undefined): BoundType | undefined =>
 export const isBoundJson = (node: Bound | undefined): boolean =>
   boundTypeOf(node)?.type_info?.alias === 'JSON'
 
-/** All of its objects. An expression is an operand if it is inside another, or in the condition of a join. */
-export function boundNodesOf(plan: unknown): [node: Bound, isOperand: boolean][] {
-  const nodes: [Bound, boolean][] = plan === undefined ? [] : [[plan as Bound, false]]
-  for (const [node, isOperand] of nodes) {
-    const hasOperands = isOperand || node.expression_class !== undefined || 'comparison' in node
+/** An operand is inside another expression. */
+export type Role = 'joinKey' | 'operand' | 'other'
+
+/** All of its objects. */
+export function boundNodesOf(plan: unknown): [Bound, Role][] {
+  const nodes: [Bound, Role][] = plan === undefined ? [] : [[plan as Bound, 'other']]
+  for (const [node, role] of nodes) {
+    const isExpression = role !== 'other' || node.expression_class !== undefined
+    const inner = 'comparison' in node ? 'joinKey' : isExpression ? 'operand' : 'other'
     for (const child of Object.values(node))
-      if (typeof child === 'object' && child !== null) nodes.push([child as Bound, hasOperands])
+      if (typeof child === 'object' && child !== null) nodes.push([child as Bound, inner])
   }
   return nodes
 }

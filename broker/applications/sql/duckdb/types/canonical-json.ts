@@ -1,31 +1,73 @@
-// One text for equal JSON values. DuckDB groups and compares JSON as text, in which spaces, the order of members and
-// the spelling of numbers would count.
+// DuckDB groups and compares JSON as text, in which spaces, the order of members and the spelling of numbers count.
+// These give equal values the same text.
 
 import { elementsOf, entriesOf, isJsonContainer } from '../../../../../wire/text/json-text.ts'
 import { plainDecimal } from '../conversions.ts'
-import { depthMax } from './checks.ts'
+import { connection } from '../duckdb.ts'
+import { DuckDBScalarFunction, VARCHAR } from '../duckdb-api.ts'
 
-/** Members are in the order in which the job has first seen their names, so most objects stay as they are. */
-const ranks = new Map<string, number>()
-const ranksMax = 10_000
+const depthMax = 64
 const digitsMax = 400
+/** By canonical text, the first spelling that the job has read of each object and array. */
+const spellings = new Map<string, string>()
+const spellingsLengthMax = 16 << 20
+let spellingsLength = 0
 
-export const forgetMemberOrder = (): void => ranks.clear()
+export function forgetSpellings(): void {
+  spellings.clear()
+  spellingsLength = 0
+}
 
-/** @returns undefined unless the text is an object or an array */
-export const canonicalJson = (text: string): string | undefined =>
-  isJsonContainer(text) ? canonical(text.trim(), 4 * depthMax) : undefined
+/** For grouping, whose result should have values as they are stored. The text must be valid JSON. */
+export const firstSpellingOf = (json: string): string => formsOf(json, depthMax, true).spelled
 
-function canonical(json: string, depth: number): string {
-  if (depth === 0) return json
+/** For comparing. */
+export const canonicalFunction = 'logloom_canonical'
+
+connection.registerScalarFunction(
+  DuckDBScalarFunction.create({
+    name: canonicalFunction,
+    parameterTypes: [VARCHAR],
+    returnType: VARCHAR,
+    mainFunction(_, input, output) {
+      const texts = input.getColumnVector(0)
+      for (let row = 0; row < input.rowCount; row++) {
+        const text = texts.getItem(row) as string | null
+        const isNested = text !== null && isJsonContainer(text)
+        output.setItem(row, isNested ? formsOf(text.trim(), depthMax, false).canonical : text)
+      }
+      output.flush()
+    },
+  }),
+)
+
+function formsOf(
+  json: string,
+  depth: number,
+  isKept: boolean,
+): { canonical: string; spelled: string } {
+  const isArray = json[0] === '['
+  if (depth === 0 || (!isArray && json[0] !== '{'))
+    return { canonical: scalarOf(json), spelled: json }
+  const entries = isArray
+    ? Array.from(elementsOf(json), item => ['', item.trim()] as const)
+    : Array.from(
+        new Map(entriesOf(json)),
+        ([name, value]) => [`${JSON.stringify(name)}:`, value] as const,
+      )
+  const parts = entries.map(([name, value]) => ({ name, ...formsOf(value, depth - 1, isKept) }))
+  const enclosed = (texts: string[]): string =>
+    isArray ? `[${texts.join()}]` : `{${texts.join()}}`
+  const members = parts.map(part => part.name + part.canonical)
+  const canonical = enclosed(isArray ? members : members.sort())
+  if (isKept && spellingsLength < spellingsLengthMax && !spellings.has(canonical)) {
+    spellings.set(canonical, enclosed(parts.map(part => part.name + part.spelled)))
+    spellingsLength += 2 * canonical.length + 64
+  }
+  return { canonical, spelled: spellings.get(canonical) ?? canonical }
+}
+
+function scalarOf(json: string): string {
   if (json[0] === '"') return json.includes('\\') ? JSON.stringify(JSON.parse(json)) : json
-  if (json[0] === '[')
-    return `[${Array.from(elementsOf(json), item => canonical(item.trim(), depth - 1)).join()}]`
-  if (json[0] !== '{') return plainDecimal(json, digitsMax, digitsMax) ?? json
-  const members = [...new Map(entriesOf(json))]
-  for (const [name] of members)
-    if (!ranks.has(name) && ranks.size < ranksMax) ranks.set(name, ranks.size)
-  const rankOf = (name: string): number => ranks.get(name) ?? ranksMax
-  members.sort(([a], [b]) => rankOf(a) - rankOf(b) || (a < b ? -1 : 1))
-  return `{${members.map(([name, value]) => `${JSON.stringify(name)}:${canonical(value, depth - 1)}`).join()}}`
+  return plainDecimal(json, digitsMax, digitsMax) ?? json
 }

@@ -2,60 +2,53 @@
 
 import type { SqlParameter } from '../../../../../wire/sql.ts'
 import {
-  argumentsOf,
+  cast,
   columnRef,
   constant,
   functionCall,
   integerOf,
+  isNull,
   type Node,
-  pathOf,
+  nodesOf,
   replace,
   stringOf,
 } from '../syntax/tree.ts'
-import { canonicalJson } from './canonical-json.ts'
+import { visitCall } from './calls.ts'
+import { canonicalFunction } from './canonical-json.ts'
 import {
   eitherOf,
   type Field,
+  findColumn,
   findTable,
-  innerScope,
-  type Origin,
   resolve,
   type Scope,
   type ScopeColumn,
 } from './scope.ts'
 import { isScalar } from './shape.ts'
-import { type FieldConverter, typeOfField, type Use } from './typed-fields.ts'
+import { type FieldConverter, isInside, typeOfField, type Use } from './typed-fields.ts'
 
 export interface ExpressionContext {
   readonly converter: FieldConverter
   readonly values: readonly SqlParameter[]
   /** @returns its columns */
   subquery(query: Node, scope: Scope): readonly ScopeColumn[]
+  /** @returns its columns */
+  star(star: Node, scope: Scope): readonly ScopeColumn[]
   /** The statement reads all columns of a table, as with `*`. */
   readsAll(columns: readonly ScopeColumn[]): void
 }
 
-const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
-const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/
-const listFunction =
-  /^((list|array)_(?!agg$|value$)\w+|unnest|unlist|flatten|contains|generate_subscripts|apply|filter|reduce|aggregate|@>|<@|&&|<->|<=>)$/
-const structFunction = /^(struct_(?!pack$)\w+|unnest|unlist)$/
-const lengthFunction = /^(len|length|array_length|cardinality)$/
-const orderFunction = /^(min|max|least|greatest|median|(approx_|reservoir_)?quantile\w*)$/
-const argFunction = /^(arg_?(min|max)(_null)?|(min|max)_by)$/
-/** These return one of the values of their first argument. */
-const selectingFunction =
-  /^(any_value|arbitrary|first|last|(first|last|nth)_value|lag|lead|arg_?(min|max)(_null)?|(min|max)_by)$/
 const nonTextFunction =
   /^([-+*/%]|\/\/|now|today|date_trunc|date_add|to_timestamp|make_\w+|epoch\w*|strptime|get_current_timestamp|avg|sum|count\w*)$/
 const textType = /^(varchar|text|string|bpchar|char)$/i
 
 export class ExpressionVisitor {
-  /** The columns that the statement names. */
-  readonly named: Origin[] = []
+  readonly converter: FieldConverter
+  /** Whether it is inside the new value of a column. */
+  isAssigning = false
   private readonly context: ExpressionContext
-  private readonly converter: FieldConverter
-  private isAssigning = false
+  /** The expressions whose values become that of the column, or items of it. */
+  private readonly assigned = new WeakSet<Node>()
 
   constructor(context: ExpressionContext) {
     this.context = context
@@ -65,15 +58,24 @@ export class ExpressionVisitor {
   /** Rewrites an expression. @returns the field that it still is afterwards */
   visit(node: Node, scope: Scope, use: Use): Field | undefined {
     const field = this.fieldOf(node, scope)
-    if (use === 'group') this.converter.compare(field)
+    if (use === 'group') this.converter.group(field)
     return field && this.converter.convert(node, field, use)
   }
 
   /** For the new value of a column. */
   visitAssigned(node: Node, scope: Scope): void {
     this.isAssigning = true
+    this.markAssigned([node])
     this.visit(node, scope, 'copy')
     this.isAssigning = false
+  }
+
+  markAssigned(nodes: readonly Node[]): void {
+    for (const node of nodes) this.assigned.add(node)
+  }
+
+  isAssigned(node: Node): boolean {
+    return this.assigned.has(node)
   }
 
   /** Visits the expressions in any part of a tree. */
@@ -84,7 +86,7 @@ export class ExpressionVisitor {
   }
 
   /** Rewrites the parts of an expression. If it is a field itself, the caller converts it. */
-  private fieldOf(node: Node, scope: Scope): Field | undefined {
+  fieldOf(node: Node, scope: Scope): Field | undefined {
     const children = (node['children'] ?? []) as Node[]
     switch (node.class === 'OPERATOR' ? node.type : node.class) {
       case 'COLUMN_REF':
@@ -94,13 +96,15 @@ export class ExpressionVisitor {
         return this.extract(node, scope)
       case 'FUNCTION':
       case 'WINDOW':
-        return this.call(node, scope)
+      case 'ARRAY_SLICE':
+        return visitCall(this, node, scope)
       case 'OPERATOR_COALESCE':
-        return this.either(children, scope)
+        return this.either(node, children, scope)
       case 'CASE': {
         const checks = node['case_checks'] as { when_expr: Node; then_expr: Node }[]
         for (const { when_expr } of checks) this.visit(when_expr, scope, 'compute')
         return this.either(
+          node,
           [...checks.map(each => each.then_expr), node['else_expr'] as Node],
           scope,
         )
@@ -109,9 +113,9 @@ export class ExpressionVisitor {
         const [column] = this.context.subquery((node['subquery'] as Node)['node'] as Node, scope)
         if (node['subquery_type'] === 'SCALAR') return column?.field
         if (node['child'] === undefined) return undefined
-        this.converter.compare(column?.field)
-        this.comparison([node['child'] as Node], scope, String(node['comparison_type']))
-        return undefined
+        const use = /LESS|GREATER/.test(String(node['comparison_type'])) ? 'order' : 'group'
+        this.converter.group(column?.field)
+        return void this.visit(node['child'] as Node, scope, use)
       }
       case 'COMPARISON':
         return this.comparison([node['left'], node['right']] as Node[], scope, node.type)
@@ -125,21 +129,24 @@ export class ExpressionVisitor {
       case 'COMPARE_NOT_IN':
         return this.comparison(children, scope, node.type)
       case 'CAST': {
-        const isJson = /^json$/i.test(String((node['type_expr'] as Node)['type_name']))
-        return void this.visit(node['child'] as Node, scope, isJson ? 'json' : 'cast')
+        const [child, type] = [
+          node['child'] as Node,
+          String((node['type_expr'] as Node)['type_name']),
+        ]
+        const hasDigits = /^(decimal|numeric)$/i.test(type) || textType.test(type)
+        const use = hasDigits && !this.converter.isGroupKey(child) ? 'digits' : 'cast'
+        return void this.visit(child, scope, /^json$/i.test(type) ? 'json' : use)
       }
       // Outside the arguments of a function, an arrow is JSON's.
       case 'LAMBDA':
-        this.jsonOperand(node['lhs'] as Node, scope, node['expr'] as Node)
+        this.visitJsonOperand(node['lhs'] as Node, scope, node['expr'] as Node)
         return void this.visit(node['expr'] as Node, scope, 'compute')
       case 'OPERATOR_IS_NULL':
       case 'OPERATOR_IS_NOT_NULL':
         return void this.visitAll(children, scope, 'copy')
-      case 'ARRAY_SLICE':
-        this.visitAll(children.slice(1), scope, 'compute')
-        return void this.operand(children[0] as Node, scope, 'list_slice')
+      // As in `max(COLUMNS(…))`.
       case 'STAR':
-        return this.context.readsAll(scope.columns) as undefined
+        return void this.context.star(node, scope)
       default:
         return void this.visitAll(Object.values(node), scope, 'compute')
     }
@@ -147,9 +154,9 @@ export class ExpressionVisitor {
 
   private column(node: Node, scope: Scope): Field | undefined {
     const names = node['column_names'] as string[]
-    const { column, length = 0 } = resolve(scope, names) ?? {}
+    const { column, length = 0 } = resolve(scope, names, watchFor) ?? {}
     if (column === undefined) this.context.readsAll(findTable(scope, names.at(-1) ?? '') ?? [])
-    if (column?.origin !== undefined) this.named.push(column.origin)
+    if (column?.origin !== undefined) this.converter.named.push(column.origin)
     if (column?.field === undefined || length === names.length) return column?.field
     const children = [columnRef(...names.slice(0, -1)), constant(names.at(-1) as string)]
     replace(node, () => ({ class: 'OPERATOR', type: 'STRUCT_EXTRACT', children }))
@@ -172,55 +179,67 @@ export class ExpressionVisitor {
     return inner
   }
 
-  /** For the branches of `CASE` and the like. They stay JSON if they all are, or are strings. */
-  private either(branches: readonly Node[], scope: Scope): Field | undefined {
-    const given = branches.filter(({ literal }) => (literal as Node)?.['kind'] !== 'NULL_LITERAL')
+  /** For the branches of `CASE` and the like. They stay JSON if they all are, or if they are assigned. */
+  either(node: Node, branches: readonly Node[], scope: Scope): Field | undefined {
+    const isAssigned = this.isAssigned(node)
+    if (isAssigned) this.markAssigned(branches)
+    const given = branches.filter(branch => !isNull(branch))
     const fields = given.map(branch => this.fieldOf(branch, scope))
-    const all = eitherOf(fields)
-    const isCopied = all !== undefined && (all.declared === 'column' || !isScalar(typeOfField(all)))
-    const hasNested = given.some(isNestedLiteral)
-    const copies = given.map((branch, i) => {
-      const field = fields[i]
-      return (
-        field &&
-        this.converter.convert(branch, field, isCopied ? 'copy' : this.useOf(field, hasNested))
-      )
-    })
+    const known = eitherOf(fields.filter(field => field !== undefined))
+    const type = known?.declared === 'column' ? 'array' : known && typeOfField(known)
+    const others = given.filter((_, i) => fields[i] === undefined)
+    const isEmpty = (branch: Node): boolean =>
+      /^(array|object)$/.test(type ?? '') &&
+      /^(\[\]|\{\})$/.test(this.textOf((branch['child'] ?? branch) as Node) ?? '')
+    const isCopied =
+      type !== undefined &&
+      !isScalar(type) &&
+      others.every(isEmpty) &&
+      !others.some(isNestedLiteral)
+    const isKept = isAssigned && type === 'mixed' && known?.isJson === true
+    const nested = this.isAssigning ? 'edit' : 'nested'
+    const use = isCopied || isKept ? 'copy' : others.some(isNestedLiteral) ? nested : 'compute'
+    const copies = fields.flatMap((field, i) =>
+      field ? [this.converter.convert(given[i] as Node, field, use)] : [],
+    )
+    if (isKept) for (const other of others) replace(other, value => functionCall('to_json', value))
     return isCopied ? eitherOf(copies) : undefined
   }
 
-  private useOf(field: Field, needsNested: boolean): Use {
-    if (!needsNested) return 'compute'
-    return this.isAssigning && typeOfField(field) === 'array' ? 'edit' : 'nested'
+  /** Whether a name in it is that of a field. */
+  mayBeField(node: Node, scope: Scope): boolean {
+    return [...nodesOf(node)].some(
+      ({ column_names: names }) => names && resolve(scope, names as string[])?.column.field,
+    )
   }
 
   private comparison(operands: readonly Node[], scope: Scope, type = ''): undefined {
-    const fields = operands.map(operand => this.fieldOf(operand, scope))
+    const fields = operands.map(operand => {
+      const names = (operand['column_names'] ?? []) as string[]
+      const alias =
+        scope.prefersAliases && names.length === 1 && findColumn(scope.aliases ?? [], names.join())
+      return alias ? alias.field : this.fieldOf(operand, scope)
+    })
     if (fields.every(field => field === undefined)) return undefined
     const isEquality = !/LESS|GREATER|BETWEEN/.test(type)
     const hasNonText = operands.some((operand, i) => this.isNonText(operand, fields[i], scope))
     const hasNested = operands.some(isNestedLiteral)
     // A string with its quotes can only be meant for JSON.
     const hasJsonString = operands.some(operand => /^".*"$/s.test(this.textOf(operand) ?? ''))
+    const use = hasNested ? 'nested' : isEquality ? 'compute' : hasNonText ? 'compare' : 'order'
+    let hasJson = false
     for (const [i, field] of fields.entries()) {
-      const operand = operands[i] as Node
-      if (field === undefined || (field.declared === 'column' && !hasNested)) continue
-      const isInside = field.origins().every(({ shape }) => shape.parent?.parent !== undefined)
-      if (hasJsonString && isInside && field.isJson) continue
-      if (isEquality && !hasNested && this.converter.compare(field))
-        for (const other of operands) this.toCanonical(other)
-      const use = isEquality ? 'compute' : hasNonText ? 'compare' : 'order'
-      this.converter.convert(operand, field, hasNested ? 'nested' : use)
+      if (field === undefined || (hasJsonString && field.isJson && isInside(field.origins())))
+        continue
+      hasJson = this.converter.convert(operands[i] as Node, field, use)?.isJson === true || hasJson
     }
+    if (hasJson && isEquality && !hasNonText)
+      for (const operand of operands)
+        replace(operand, value => functionCall(canonicalFunction, cast(value, 'JSON')))
     return undefined
   }
 
-  private toCanonical(operand: Node): void {
-    const json = canonicalJson(this.textOf(operand) ?? '')
-    if (json !== undefined) replace(operand, () => constant(json))
-  }
-
-  private textOf(node: Node): string | undefined {
+  textOf(node: Node): string | undefined {
     const value = this.context.values[Number(node['identifier']) - 1]
     return typeof value === 'string' ? value : stringOf(node)
   }
@@ -229,108 +248,34 @@ export class ExpressionVisitor {
   private isNonText(node: Node, field: Field | undefined, scope: Scope): boolean {
     if (field !== undefined)
       return field.declared !== 'column' && /^(?!VARCHAR)[A-Z]/.test(typeOfField(field))
-    if (node.class === 'CONSTANT') return stringOf(node) === undefined
+    if (node.class === 'CONSTANT') return stringOf(node) === undefined && !isNull(node)
     if (node.class === 'PARAMETER')
       return /number|bigint/.test(typeof this.context.values[Number(node['identifier']) - 1])
     if (node.class === 'CAST')
-      return !textType.test(String((node['type_expr'] as Node)['type_name']))
+      return !textType.test(
+        String((node['type_expr'] as Node)['type_name']).replace(/^json$/i, 'text'),
+      )
     if (node.class !== 'COLUMN_REF') return nonTextFunction.test(String(node['function_name']))
     const names = node['column_names'] as string[]
     const type = resolve(scope, names)?.column.type
     return type === undefined
       ? /^current_(date|timestamp)$/i.test(names.join())
-      : type !== 'VARCHAR'
-  }
-
-  private call(node: Node, scope: Scope): Field | undefined {
-    // As in `tags.len()`.
-    const receiver = pathOf(node).slice(0, -1)
-    if (resolve(scope, receiver)?.column.field !== undefined)
-      replace(node, call => ({
-        ...functionCall(call['function_name'] as string),
-        arguments: [
-          { expression: columnRef(...receiver) },
-          ...((call['arguments'] ?? []) as Node[]),
-        ],
-      }))
-    const name = String(node['function_name']).toLowerCase()
-    const operands = argumentsOf(node)
-    const [first] = operands
-    const { arguments: _, orders, order_bys, arg_orders, partitions, ...rest } = node
-    this.visitAll([orders, order_bys, arg_orders], scope, 'order')
-    this.visitAll(partitions, scope, 'group')
-    this.visitAll(Object.values(rest), scope, 'compute')
-    if (first === undefined) return undefined
-    if (name === 'ifnull') return this.either(operands, scope)
-    if (name === 'if')
-      return this.visit(first, scope, 'compute'), this.either(operands.slice(1), scope)
-    if (selectingFunction.test(name) && operands.length < 3) {
-      this.visitAll(operands.slice(1), scope, argFunction.test(name) ? 'order' : 'compute')
-      return this.visit(first, scope, 'copy')
-    }
-    if (jsonExtraction.test(name)) {
-      this.jsonOperand(first, scope, name === 'json_type' ? undefined : operands[1])
-      return void this.visitAll(operands.slice(1), scope, 'compute')
-    }
-    let items: Field | undefined
-    for (const [i, operand] of operands.entries())
-      if (operand.class === 'LAMBDA' && i > 0 && listFunction.test(name))
-        this.lambda(operand, scope, items)
-      else if (jsonFunction.test(name))
-        this.visit(operand, scope, name.endsWith('_object') && i % 2 === 0 ? 'compute' : 'json')
-      else if (name === 'count') this.visit(operand, scope, node['distinct'] ? 'group' : 'copy')
-      else if (orderFunction.test(name) || (argFunction.test(name) && i === 1))
-        this.visit(operand, scope, 'order')
-      else items = this.operand(operand, scope, name, node)
-    return undefined
-  }
-
-  /** Visits an argument of any other function. @returns the items, if it has become a list of JSON values */
-  private operand(node: Node, scope: Scope, name: string, call?: Node): Field | undefined {
-    const field = this.fieldOf(node, scope)
-    if (field === undefined) return undefined
-    const isJoin = /^(\|\||concat)$/.test(name)
-    const isForNested = [listFunction, structFunction, lengthFunction].some(each => each.test(name))
-    const type = isForNested || isJoin || name === 'typeof' ? typeOfField(field) : ''
-    if (type === 'array' && lengthFunction.test(name) && call?.['arguments'] !== undefined) {
-      this.converter.length(node, field)
-      replace(call, () => node)
-      return undefined
-    }
-    const needsNested =
-      type === 'array'
-        ? !isJoin || argumentsOf(call ?? {}).every(each => this.textOf(each) === undefined)
-        : type === 'object'
-          ? structFunction.test(name) || name === 'typeof'
-          : isForNested &&
-            !/^(len|length|contains|list_slice)$/.test(name) &&
-            node === argumentsOf(call ?? {})[0]
-    const isEdited =
-      this.isAssigning && !/^un(nest|list)$|contains|has|position|to_string/.test(name)
-    const use = !needsNested ? 'compute' : isEdited ? 'edit' : 'nested'
-    if (call?.['distinct'] === true) this.converter.compare(field)
-    this.converter.convert(node, field, use)
-    return use === 'edit' && node.class === 'CAST' && type === 'array'
-      ? this.converter.itemsOf(field)
-      : undefined
+      : type !== 'VARCHAR' && type !== 'JSON'
   }
 
   /** A string may have JSON in it, unless the path asks for the string itself. */
-  private jsonOperand(node: Node, scope: Scope, path: Node | undefined): void {
+  visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void {
     const field = this.fieldOf(node, scope)
     if (field === undefined || field.declared === 'column') return
     if (path !== undefined && this.textOf(path) !== '$' && typeOfField(field) === 'VARCHAR')
       this.converter.convert(node, field, 'compute')
   }
+}
 
-  private lambda(node: Node, scope: Scope, items: Field | undefined): void {
-    const lhs = node['lhs'] as Node
-    const columns = (lhs.class === 'COLUMN_REF' ? [lhs] : argumentsOf(lhs)).map((parameter, i) => ({
-      name: String((parameter['column_names'] as string[] | undefined)?.[0]),
-      field: i === 0 ? items : undefined,
-    }))
-    this.visit(node['expr'] as Node, innerScope(scope, { tables: [], columns }), 'copy')
-  }
+/** A name that is no column of a relation may still be a field of its later records, and would then mean that. */
+function watchFor(name: string, columns: readonly ScopeColumn[]): void {
+  if (!/^current_/i.test(name))
+    for (const { origin } of columns) origin?.inference.watched.add(name.toLowerCase())
 }
 
 function isNestedLiteral({ function_name, type, type_expr }: Node): boolean {

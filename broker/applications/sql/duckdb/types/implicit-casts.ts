@@ -17,12 +17,14 @@ import {
   functionCall,
   type Node,
   nodesOf,
+  nullifAsCase,
   numberLiteral,
   replace,
   stringOf,
   template,
+  withoutLocations,
 } from '../syntax/tree.ts'
-import { type Bound, type BoundType, boundTypeOf, isBoundJson } from './bound-plan.ts'
+import { type Bound, type BoundType, boundTypeOf, isBoundJson, type Role } from './bound-plan.ts'
 
 /** A cast from text or JSON that may change the value. Only the statement's tree shows whether it is implicit. */
 export interface SuspectCast {
@@ -30,6 +32,7 @@ export interface SuspectCast {
   readonly location: string
   readonly target: BoundType
   readonly isJson: boolean
+  readonly isJoinKey: boolean
   /** If the operand is a literal. */
   readonly text: string | undefined
 }
@@ -41,10 +44,11 @@ const number = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:e[+-]?\d+)?$/i
 const locationOf = (node: Bound): string => `${node.query_location},${node.query_location_length}`
 
 /** A cast that is no operand is that of an assignment or a set operation. */
-export function suspectCastOf(node: Bound, isOperand: boolean): SuspectCast | undefined {
+export function suspectCastOf(node: Bound, role: Role): SuspectCast | undefined {
   const { type, return_type: target, children: [operand] = [] } = node
   if (type !== 'OPERATOR_CAST' || target === undefined || boundTypeOf(operand)?.id !== 'VARCHAR')
     return undefined
+  const isOperand = role !== 'other'
   const text = operand?.value === undefined ? undefined : String(operand.value.value).trim()
   const isInteger = integerType.test(target.id)
   const isSuspect =
@@ -53,7 +57,13 @@ export function suspectCastOf(node: Bound, isOperand: boolean): SuspectCast | un
       : ((isInteger || (isOperand && target.id === 'DECIMAL')) && losesDigits(text, target)) ||
         (isOperand && /^TIMESTAMP_M?S$/.test(target.id) && text.includes('.'))
   return isSuspect
-    ? { location: locationOf(node), target, isJson: isBoundJson(operand), text }
+    ? {
+        location: locationOf(node),
+        target,
+        isJson: isBoundJson(operand),
+        isJoinKey: role === 'joinKey',
+        text,
+      }
     : undefined
 }
 
@@ -81,32 +91,32 @@ export async function makeExact(
   for (const each of casts) {
     const operand = expressions.get(each.location)
     if (operand !== undefined && !isExplicit(operand)) operands.set(operand, each)
-    else if (operand === undefined && Number.parseInt(each.location, 10) > Number.MAX_SAFE_INTEGER)
+    else if (operand === undefined && each.isJoinKey)
       warnings.add(
         `text is compared with ${each.target.id} and rounded to it, as by USING; compare it with ON and =`,
       )
   }
+  // It returns the operand that it compares.
+  for (const node of all.filter(({ function_name }) => function_name === 'nullif'))
+    if (operands.has(argumentsOf(node)[0] as Node)) replace(node, nullifAsCase)
   if (operands.size > 0) addRepetitions(operands, all)
   for (const [operand, each] of operands) replace(operand, await exactOperand(each))
 }
 
 /** The plan has a comparison only once if the statement also groups or orders by it. */
 function addRepetitions(operands: Map<Node, SuspectCast>, nodes: readonly Node[]): void {
-  const textOf = (node: Node): string => JSON.stringify(node, withoutLocations)
   const childrenOf = (node: Node): Node[] => Object.values(node).flat() as Node[]
   const comparisons = nodes.filter(({ type = '' }) => type.startsWith('COMPARE_'))
   const originals = new Map<string, Node>()
   for (const node of comparisons)
-    if (childrenOf(node).some(child => operands.has(child))) originals.set(textOf(node), node)
+    if (childrenOf(node).some(child => operands.has(child)))
+      originals.set(withoutLocations(node), node)
   for (const node of comparisons)
-    for (const [i, child] of childrenOf(originals.get(textOf(node)) ?? {}).entries()) {
+    for (const [i, child] of childrenOf(originals.get(withoutLocations(node)) ?? {}).entries()) {
       const suspect = operands.get(child)
       if (suspect !== undefined) operands.set(childrenOf(node)[i] as Node, suspect)
     }
 }
-
-const withoutLocations = (name: string, value: unknown): unknown =>
-  name.startsWith('query_location') || name === 'alias' ? undefined : value
 
 /** A cast to text has an implicit one at the same location. */
 const isExplicit = ({ type_expr }: Node): boolean =>

@@ -3,7 +3,7 @@
 
 import type { Relation, ScanFilter } from '../../session/messages.ts'
 import { recordsOfFile } from '../file-records.ts'
-import { JsonFields } from '../json-fields.ts'
+import { JsonFields, type JsonFieldsOptions } from '../json-fields.ts'
 import { RecordCursor } from '../record-cursor.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import { fieldsOf, type SampledValue, valuesOf } from '../sampled-values.ts'
@@ -30,8 +30,10 @@ export class Inference {
   readonly relation: Relation
   /** What the current statement relies on. */
   readonly needs: Needs = new Map()
-  /** The columns whose objects and arrays it compares, so that equal values must have equal text. */
-  readonly compared = new Set<Shape>()
+  /** The columns whose objects and arrays it groups, so that equal values must have equal text. */
+  readonly grouped = new Set<Shape>()
+  /** In lower case, the names that it has resolved elsewhere because they are no columns. */
+  readonly watched = new Set<string>()
   isSampled = false
   /** Whether it has seen all records. */
   isComplete = false
@@ -91,11 +93,23 @@ export class Inference {
     return this.observedBytes
   }
 
+  /** For a scan of inferred columns: which other members of a record it reports. */
+  fieldOptions(): JsonFieldsOptions {
+    const { record, watched } = this
+    const needsAll = this.needs.get(record) === 'members'
+    if (needsAll || watched.size === 0)
+      return { known: record.members, isClosed: needsAll && !record.isMap }
+    const has = (name: string): boolean =>
+      record.members.has(name) ||
+      (!watched.has(name.toLowerCase()) && record.spellingsOf(name).length === 0)
+    return { known: { has }, isClosed: !record.isMap }
+  }
+
   /** For the scan of a column. */
-  checksOf(field: string): { check?: Check | undefined; isCompared?: boolean } {
+  checksOf(field: string): { check?: Check | undefined; isGrouped?: boolean } {
     const shape = this.root.members.get(field)
     return shape
-      ? { check: checkOf(shape, this.allNeeds()), isCompared: this.compared.has(shape) }
+      ? { check: checkOf(shape, this.allNeeds()), isGrouped: this.grouped.has(shape) }
       : {}
   }
 

@@ -1,6 +1,7 @@
 // Warns where a statement treats JSON as if it had a type. Such JSON comes from `->`, from a cast, or from a field that
 // has passed through something that we do not follow, such as `list()` or a recursive CTE.
 
+import { sqlError } from '../../session/errors.ts'
 import { type Bound, isBoundJson } from './bound-plan.ts'
 
 const orderFunction = /^([<>]=?|min|max|least|greatest|list_(reverse_)?sort|median|quantile\w*)$/
@@ -9,15 +10,33 @@ const nullTest = /^(OPERATOR_(IS_(NOT_)?NULL|COALESCE)|count)$/
 
 const nameOf = (node: Bound | undefined): string => node?.qname?.path.at(-1) ?? node?.type ?? ''
 
-/** The nodes are those of the plan of `statement`. */
-export function* jsonWarningsOf(nodes: readonly Bound[], statement: string): Generator<string> {
+const textFunction = /^(len|length|strlen|upper|lower|contains)$/
+const acceptsJson =
+  /json|^(->>?|[=<>!]+|__cast|logloom_\w+|list_value|struct_pack|row|typeof|hash)$/
+
+/** The nodes are those of the plan of `statement`. @throws SQL_ERROR in a write, except for an order */
+export function jsonWarningsOf(
+  nodes: readonly Bound[],
+  statement: string,
+  isWrite: boolean,
+): string[] {
   let bytes: Buffer | undefined
+  const sourceOf = ({
+    query_location: from = 0,
+    query_location_length: length = 0,
+  }: Bound): string =>
+    (bytes ??= Buffer.from(statement)).toString('utf8', from, from + Math.min(length, 100))
   /** The source text of `a.b` or `[1]`. Undefined for anything else, also for the same with `->`. */
-  const accessOf = (node: Bound | undefined): string | undefined => {
-    if (nameOf(node) !== 'json_extract') return undefined
-    const { query_location: from = 0, query_location_length: length = 0 } = node as Bound
-    const text = (bytes ??= Buffer.from(statement)).toString('utf8', from, from + length)
-    return /^$|->|json_extract|_headers/i.test(text) ? undefined : text.slice(0, 100)
+  const accessOf = (node: Bound | undefined): string | undefined =>
+    node === undefined ||
+    nameOf(node) !== 'json_extract' ||
+    /^$|->|json_extract|_headers/i.test(sourceOf(node))
+      ? undefined
+      : sourceOf(node)
+  const warnings: string[] = []
+  const report = (message: string, hint: string): void => {
+    if (isWrite) throw sqlError('dataException', message, hint)
+    warnings.push(`${message}; ${hint}`)
   }
   for (const node of nodes) {
     const [first, second] = node.children ?? []
@@ -27,10 +46,32 @@ export function* jsonWarningsOf(nodes: readonly Bound[], statement: string): Gen
       (argFunction.test(name) && isBoundJson(second)) ||
       node.orders?.some?.(({ expression }) => isBoundJson(expression))
     )
-      yield "JSON is ordered as text, in which 9 is after 10; cast it, as in (a->>'b')::double"
-    if (/^\$\[\d/.test(String(second?.value?.value)) && accessOf(node) !== undefined)
-      yield `${accessOf(node)} is an index into JSON, whose arrays start at 0, unlike lists; write -> to make that clear`
+      warnings.push(
+        "JSON is ordered as text, in which 9 is after 10; cast it, as in (a->>'b')::double",
+      )
+    const isIndex = /^\$\[\d/.test(String(second?.value?.value))
+    if (isIndex && accessOf(node) !== undefined)
+      report(
+        `${accessOf(node)} is an index into JSON, whose arrays start at 0, unlike lists`,
+        'write -> to make that clear',
+      )
     if (nullTest.test(name) && accessOf(first) !== undefined)
-      yield `${accessOf(first)} is JSON, whose null is a value; read it with ->> to make that a null`
+      report(
+        `${accessOf(first)} is JSON, whose null is a value`,
+        'read it with ->> to make that a null',
+      )
+    if (node.type !== 'BOUND_FUNCTION' || acceptsJson.test(name)) continue
+    for (const child of node.children ?? []) {
+      const isImplicit =
+        child.type === 'OPERATOR_CAST' && !/^(::|(try_)?cast)/i.test(sourceOf(child))
+      const operand =
+        isImplicit && child.return_type?.id === 'VARCHAR' ? child.children?.[0] : child
+      if (isBoundJson(operand) && (textFunction.test(name) || accessOf(operand) !== undefined))
+        report(
+          `${accessOf(operand) ?? `the argument of ${name}()`} is JSON, and is read as text with its quotes and brackets`,
+          'read a string with ->>, count items with json_array_length(), or cast it with ::text',
+        )
+    }
   }
+  return warnings
 }

@@ -27,6 +27,8 @@ export interface ScopeColumn {
   /** For a column of a relation. */
   readonly type?: string
   readonly origin?: Origin | undefined
+  /** Whether it is the literal `NULL`. */
+  readonly isNull?: boolean
 }
 
 /** Stands for any number of columns with any names. */
@@ -46,6 +48,8 @@ export interface Scope extends Sources {
   readonly ctes: ReadonlyMap<string, readonly ScopeColumn[]>
   /** The items of the select list so far. */
   readonly aliases?: readonly ScopeColumn[]
+  /** In `HAVING` and `QUALIFY`, outside of aggregates. */
+  readonly prefersAliases?: boolean
 }
 
 export const noSources: Sources = { tables: [], columns: [] }
@@ -74,6 +78,7 @@ export function tableOf(name: string, columns: readonly ScopeColumn[]): Sources 
 export function resolve(
   scope: Scope | undefined,
   names: readonly string[],
+  onMissing?: (name: string, columns: readonly ScopeColumn[]) => void,
 ): { column: ScopeColumn; length: number } | undefined {
   const [first = ''] = names
   for (; scope !== undefined; scope = scope.parent) {
@@ -87,7 +92,10 @@ export function resolve(
     }
     const column = findColumn(scope.columns, first)
     if (column !== undefined) return { column, length: 1 }
-    if (scope.columns.includes(unknownColumns)) return undefined
+    onMissing?.(first, scope.columns)
+    const isQualified = (outer: Scope | undefined): boolean =>
+      outer !== undefined && (findTable(outer, first) !== undefined || isQualified(outer.parent))
+    if (scope.columns.includes(unknownColumns) && !isQualified(scope.parent)) return undefined
     const alias = names.length === 1 ? findColumn(scope.aliases ?? [], first) : undefined
     if (alias !== undefined) return { column: alias, length: 1 }
   }
@@ -153,6 +161,10 @@ export function combined(
     .map(({ name }, i) => {
       const columns = operands.flatMap(each => (isByName ? findColumn(each, name) : each[i]) ?? [])
       const { origin } = columns.find(column => column.origin) ?? {}
-      return { name, origin, field: eitherOf(columns.map(({ field }) => field)) }
+      return {
+        name,
+        origin,
+        field: eitherOf(columns.flatMap(({ field, isNull }) => (isNull ? [] : [field]))),
+      }
     })
 }

@@ -8,13 +8,14 @@ import {
   ctesOf,
   functionCall,
   integerOf,
+  isNull,
   isWrite,
   type Node,
-  nodesOf,
   pathOf,
   replace,
   selectOf,
   star,
+  stringOf,
 } from '../syntax/tree.ts'
 import { addNeed } from './checks.ts'
 import { type ExpressionContext, ExpressionVisitor } from './expressions.ts'
@@ -35,9 +36,11 @@ import {
   tableOf,
   unknownColumns,
 } from './scope.ts'
-import { FieldConverter, spellingsMessage, typeOfField } from './typed-fields.ts'
+import { FieldConverter, nameOf, typeOfField } from './typed-fields.ts'
 
 type Columns = readonly ScopeColumn[]
+
+const jsonEachColumns = ['key', 'value', 'type', 'atom', 'id', 'parent', 'fullkey', 'path']
 
 export interface FieldOptions {
   readonly relations: readonly TypedRelation[]
@@ -48,10 +51,7 @@ export interface FieldOptions {
 
 /** Rewrites the statement, and notes in each relation's inference what its scans must check. */
 export function convertFields(statement: Node, options: FieldOptions): FieldConverter {
-  const visitor = new StatementVisitor(options)
-  visitor.converter.hasGroupKeys = [...nodesOf(statement)].some(
-    ({ group_expressions: keys }) => (keys as Node[] | undefined)?.[0] !== undefined,
-  )
+  const visitor = new StatementVisitor(options, new FieldConverter(statement))
   const columns = visitor.subquery(statement, { ...noSources, parent: undefined, ctes: new Map() })
   for (const { field } of columns) visitor.converter.output(field)
   if (options.keepsTypes && !isWrite(statement))
@@ -63,12 +63,13 @@ export function convertFields(statement: Node, options: FieldOptions): FieldConv
 }
 
 class StatementVisitor implements ExpressionContext {
-  readonly converter = new FieldConverter()
+  readonly converter: FieldConverter
   readonly values: readonly SqlParameter[]
   private readonly relations: readonly TypedRelation[]
   private readonly expressions: ExpressionVisitor
 
-  constructor({ relations, values }: FieldOptions) {
+  constructor({ relations, values }: FieldOptions, converter: FieldConverter) {
+    this.converter = converter
     this.relations = relations
     this.values = values
     this.expressions = new ExpressionVisitor(this)
@@ -90,7 +91,7 @@ class StatementVisitor implements ExpressionContext {
       query.type === 'SET_OPERATION_NODE' ? combined(operands, isByName) : [unknownColumns]
     const isAll = query['setop_all'] === true && String(query['setop_type']).startsWith('UNION')
     for (const { name, field } of operands.flat()) {
-      if (!isAll) this.converter.compare(field)
+      if (!isAll) this.converter.group(field)
       if (!isAll || findColumn(columns, name)?.field === undefined) this.converter.output(field)
     }
     this.modifiers(query, innerScope(scope, noSources), columns)
@@ -114,7 +115,7 @@ class StatementVisitor implements ExpressionContext {
         return []
       if (name === '' || !/^(object|array)$/.test(typeOfField(field)) || !isChosen(field)) return []
       const value = columnRef(name)
-      this.converter.convert(value, field, 'nested')
+      this.converter.convert(value, field, 'keep')
       return { key: name, value }
     })
     if (replace_list.length === 0) return
@@ -125,13 +126,14 @@ class StatementVisitor implements ExpressionContext {
 
   /** A field with several spellings has a column for each, and one alone misses the records with another. */
   checkSpellings(isError: boolean): void {
-    const named = new Set(this.expressions.named.map(({ shape }) => shape))
-    for (const origin of this.expressions.named) {
-      const { record } = origin.inference
-      const spellings = record.spellingsOf(origin.shape.name)
-      if (spellings.every(spelling => named.has(record.member(spelling)))) continue
-      const message = spellingsMessage([origin], spellings)
-      const hint = 'DESCRIBE lists a column for each: combine them with coalesce()'
+    const named = new Set(this.converter.named.map(({ shape }) => shape))
+    for (const origin of this.converter.named) {
+      const { name, parent = origin.shape } = origin.shape
+      const spellings = parent.spellingsOf(name)
+      if (spellings.every(spelling => named.has(parent.member(spelling)))) continue
+      const list = spellings.map(each => JSON.stringify(each)).join(' and ')
+      const message = `${nameOf([origin])} is read with only one of its spellings ${list}`
+      const hint = 'combine them with coalesce(); DESCRIBE lists the columns'
       if (isError) throw sqlError('ambiguousColumn', message, hint)
       this.converter.warnings.add(`${message}; ${hint}`)
     }
@@ -148,7 +150,7 @@ class StatementVisitor implements ExpressionContext {
         continue
       }
       const name = item.alias || (item['column_names'] as string[] | undefined)?.at(-1) || ''
-      const column = { name, field: expressions.visit(item, scope, 'copy') }
+      const column = { name, isNull: isNull(item), field: expressions.visit(item, scope, 'copy') }
       columns.push(column)
       if (item.alias) aliases.push(column)
       if (hasManyColumns(item)) columns.push(unknownColumns)
@@ -158,14 +160,9 @@ class StatementVisitor implements ExpressionContext {
       if (integerOf(key) === undefined) expressions.visit(key, scope, 'group')
       else this.group([columnAt(columns, key)])
     if (query['aggregate_handling'] === 'FORCE_AGGREGATES') this.group(columns)
-    // There an alias may take precedence over a column.
-    const shadowed = scope.columns.map(column => {
-      const alias = findColumn(aliases, column.name)
-      return alias === undefined || alias.field === column.field ? column : { name: column.name }
-    })
     expressions.visitAll(
       [query['having'], query['qualify']],
-      { ...scope, columns: shadowed },
+      { ...scope, prefersAliases: true },
       'compute',
     )
     this.modifiers(query, scope, columns)
@@ -173,7 +170,7 @@ class StatementVisitor implements ExpressionContext {
   }
 
   private group(columns: readonly (ScopeColumn | undefined)[]): void {
-    for (const column of columns) this.converter.compare(column?.field)
+    for (const column of columns) this.converter.group(column?.field)
   }
 
   private modifiers(query: Node, scope: Scope, columns: Columns): void {
@@ -204,7 +201,7 @@ class StatementVisitor implements ExpressionContext {
     }
   }
 
-  private star(star: Node, scope: Scope): Columns {
+  star(star: Node, scope: Scope): Columns {
     const table = star['relation_name'] as string | undefined
     const columns = table ? findTable(scope, table) : scope.columns
     const replaced = (star['replace_list'] ?? []) as { key: string; value: Node }[]
@@ -220,16 +217,26 @@ class StatementVisitor implements ExpressionContext {
       name: key,
       field: this.expressions.visit(value, scope, 'copy'),
     }))
-    const isKnown = ['qualified_exclude_list', 'rename_list'].every(
-      list => !(star[list] as [])?.length,
-    )
-    if (!isKnown || star['expr'] !== undefined) {
-      for (const { field } of columns) this.converter.output(field)
-      return [unknownColumns]
-    }
-    return columns
+    const renames = (star['rename_list'] ?? []) as { key: { column: string }; value: string }[]
+    const selected = columns
       .filter(({ name }) => !excluded.some(each => each.toLowerCase() === name.toLowerCase()))
-      .map(column => findColumn(replacements, column.name) ?? column)
+      .map(column => {
+        const rename = renames.find(
+          ({ key }) => key.column.toLowerCase() === column.name.toLowerCase(),
+        )
+        return {
+          ...(findColumn(replacements, column.name) ?? column),
+          name: rename?.value ?? column.name,
+        }
+      })
+      .map(column => (column.name === unknownColumns.name ? unknownColumns : column))
+    if (star['columns'] !== true && !(star['qualified_exclude_list'] as Node[] | undefined)?.length)
+      return selected
+    // DuckDB chooses among these, and may apply any function to them.
+    const pattern = stringOf((star['expr'] ?? {}) as Node) ?? ''
+    const names = /^[\w|^$]*$/.test(pattern) ? new RegExp(pattern, 'i') : /^/
+    for (const { name, field } of selected) if (names.test(name)) this.converter.output(field)
+    return [unknownColumns]
   }
 
   private from(table: Node | undefined, scope: Scope): Sources {
@@ -282,10 +289,18 @@ class StatementVisitor implements ExpressionContext {
       }
       default: {
         expressions.visitAll([table['function'], table['values']], scope, 'compute')
+        const [row] = (table['values'] ?? []) as Node[][]
+        const name = String(
+          (table['function'] as Node | undefined)?.['function_name'],
+        ).toLowerCase()
         const aliases = (table['column_name_alias'] ?? []) as string[]
-        const name = String((table['function'] as Node | undefined)?.['function_name'])
-        const hasOneColumn = /^(unnest|range|generate_series)$/i.test(name) && aliases.length > 0
-        return hasOneColumn ? aliases.map(alias => ({ name: alias })) : [unknownColumns]
+        const names =
+          row?.map((_, i) => `col${i}`) ??
+          (/^json_(each|tree)$/.test(name) ? jsonEachColumns : undefined) ??
+          (/^(unnest|range|generate_series)$/.test(name)
+            ? [name, 'ordinality'].slice(0, Math.max(1, aliases.length))
+            : undefined)
+        return names?.map(each => ({ name: each })) ?? [unknownColumns]
       }
     }
   }

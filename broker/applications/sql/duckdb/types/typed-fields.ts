@@ -9,9 +9,12 @@ import {
   cast,
   constant,
   functionCall,
+  integerOf,
   type Node,
+  nodesOf,
   nullLiteral,
   replace,
+  withoutLocations,
 } from '../syntax/tree.ts'
 import { addNeed, depthMax, type Need } from './checks.ts'
 import type { Field, Origin } from './scope.ts'
@@ -22,29 +25,51 @@ import { describeKinds, isScalar, type Shape, typeOf } from './shape.ts'
  * - `json`: applies a JSON operator or function
  * - `copy`: passes it on, or tests it for null
  * - `cast`: converts it explicitly
+ * - `digits`, `text`: needs a number as it is written, in a cast or in a function for text
  * - `group`: groups by it
  * - `compute`, `order`: anything else, and what depends on the order of values
  * - `compare`: compares it with something that is not text
  * - `nested`: needs a list or a struct
- * - `edit`: needs a list, to make the new value of a column from its items
+ * - `edit`: likewise, for the new value of a column
+ * - `keep`: likewise, for a result whose values must not change
  */
 export type Use =
   | 'json'
   | 'copy'
   | 'cast'
+  | 'digits'
+  | 'text'
   | 'group'
   | 'compute'
   | 'order'
   | 'compare'
   | 'nested'
   | 'edit'
+  | 'keep'
 
 export class FieldConverter {
   readonly warnings = new Set<string>()
   /** Nested fields that the statement names, and that no record of the sample has. */
   readonly absent: Origin[] = []
-  /** Whether it groups by expressions. A field inside a key must then be written in terms of that key. */
-  hasGroupKeys = false
+  /** The fields that the statement names. */
+  readonly named: Origin[] = []
+  /** As {@link keyOf} gives them. An expression that contains a key must contain it in the same form. */
+  private readonly groupKeys = new Set<string>()
+
+  constructor(statement?: Node) {
+    for (const { group_expressions: keys = [], select_list: items = [] } of nodesOf(statement))
+      for (const key of keys as Node[]) {
+        const name = String(key['column_names']).toLowerCase()
+        const isItem = (item: Node, i: number): boolean =>
+          i + 1 === integerOf(key) || item.alias?.toLowerCase() === name
+        this.groupKeys.add(keyOf(key)).add(keyOf((items as Node[]).find(isItem) ?? key))
+      }
+  }
+
+  /** Call it before the node is rewritten. */
+  isGroupKey(node: Node): boolean {
+    return this.groupKeys.size > 0 && this.groupKeys.has(keyOf(node))
+  }
 
   /** Rewrites `node`, whose value is `field`. @returns what it is afterwards */
   convert(node: Node, field: Field, use: Use): Field | undefined {
@@ -57,6 +82,12 @@ export class FieldConverter {
       need(origins, 'type')
       // DuckDB casts JSON to the type of the other operand, as it must for a time or a number in a string.
       if (use === 'compare' && type === 'VARCHAR') withoutJsonNull(node)
+      else if (
+        (use === 'digits' || use === 'text') &&
+        /^(\w+INT|DOUBLE)$/.test(type) &&
+        isInside(origins)
+      )
+        toScalar(node, 'VARCHAR')
       else toScalar(node, type)
       return undefined
     }
@@ -64,16 +95,13 @@ export class FieldConverter {
     if (field.isJson && isStep(node)) withoutJsonNull(node)
     if (use === 'copy' || use === 'group') return field
     if (type === 'mixed') this.convertMixed(node, field, use)
-    else if (use === 'edit' && /^(object|array|mixed)$/.test(typeOf(...itemsOf(origins)))) {
-      need(origins, 'type')
-      replace(node, json => cast(json, 'JSON[]'))
-    } else if (use === 'edit' && type === 'object')
+    else if (use === 'edit' && type === 'object')
       throw sqlError(
         'featureNotSupported',
         `${nameOf(origins)} is JSON, so a struct function would add its absent members as nulls`,
         "change its members with json_merge_patch(column, {'member': value})",
       )
-    else if (use !== 'compute' && use !== 'cast') this.toNested(node, origins, use)
+    else if (!/^(compute|cast|digits|text)$/.test(use)) this.toNested(node, origins, use)
     else return field
     return undefined
   }
@@ -88,8 +116,8 @@ export class FieldConverter {
     const spelled = spellings.length === 1 ? (spellings[0] as string) : name
     const origins = field.origins().map(each => ({ ...each, shape: each.shape.member(spelled) }))
     if (spellings.length === 0) this.absent.push(...origins)
-    if (spellings.length > 1) this.warnings.add(spellingsMessage(origins, spellings))
-    if (this.hasGroupKeys && isStep(node)) withoutJsonNull(node)
+    this.named.push(...origins)
+    if (this.groupKeys.size > 0 && isStep(node)) withoutJsonNull(node)
     replace(node, json =>
       step(json, constant(`/${spelled.replaceAll('~', '~0').replaceAll('/', '~1')}`)),
     )
@@ -103,12 +131,12 @@ export class FieldConverter {
     const type = typeOfField(field)
     if (isScalar(type) || type === 'object' || !this.isJson(field)) return undefined
     if (declared !== undefined) {
-      if (position === undefined) return undefined
-      if (position >= 0)
+      if (type === 'array' && (position ?? 0) >= 0)
         this.warnings.add(
           `${nameOf(origins)} is declared as JSON, whose arrays start at 0, unlike lists; ` +
-            `write ->${position} to make that clear, or declare a list`,
+            'write -> to make that clear, or declare a list',
         )
+      if (position === undefined) return undefined
     } else if (position === 0)
       throw sqlError(
         'dataException',
@@ -116,14 +144,27 @@ export class FieldConverter {
         'add 1 to each index, or use ->0 and ->>0, which count from 0',
       )
     const fromZero = position !== undefined && position > 0 && !declared ? position - 1 : position
-    if (this.hasGroupKeys && isStep(node)) withoutJsonNull(node)
+    if (this.groupKeys.size > 0 && isStep(node)) withoutJsonNull(node)
     if (fromZero !== undefined) replace(node, json => step(json, constant(fromZero)))
     else replace(node, json => functionCall('list_extract', cast(json, 'JSON[]'), index))
     if (!field.isJson) need(origins, 'type')
     return this.itemsOf(field)
   }
 
-  itemsOf({ origins, declared }: Field): Field {
+  /** Whether it is an array whose items would change as structs, lists or text. */
+  hasNestedItems(field: Field | undefined): boolean {
+    if (field?.isJson !== true || typeOfField(field) !== 'array') return false
+    return /^(object|array|mixed)$/.test(typeOf(...itemsOf(field.origins())))
+  }
+
+  /** Rewrites `node`, an array, to a list of JSON values. @returns these */
+  toJsonList(node: Node, field: Field): Field {
+    need(field.origins(), 'type')
+    replace(node, json => cast(json, 'JSON[]'))
+    return this.itemsOf(field)
+  }
+
+  private itemsOf({ origins, declared }: Field): Field {
     const items = origins().map(each => ({ ...each, shape: each.shape.items }))
     return { origins: () => items, isJson: true, declared: declared && 'inside' }
   }
@@ -135,15 +176,14 @@ export class FieldConverter {
     replace(node, json => cast(functionCall('json_array_length', json), 'BIGINT'))
   }
 
-  /** For a value that is grouped, or compared for equality. @returns whether it is an object or an array */
-  compare(field: Field | undefined): boolean {
+  /** For a value that is grouped, or that is the key of a join or a set operation. */
+  group(field: Field | undefined): void {
     this.output(field)
-    if (field?.isJson !== true || field.declared === 'column') return false
+    if (field?.isJson !== true || /^([A-Z]|null)/.test(typeOfField(field))) return
     for (let { inference, shape } of field.origins()) {
       while (shape.parent?.parent !== undefined) shape = shape.parent
-      if (!/^([A-Z]|null)/.test(typeOfField(field))) inference.compared.add(shape)
+      inference.grouped.add(shape)
     }
-    return /^(object|array)$/.test(typeOfField(field))
   }
 
   /** For a column of the result. */
@@ -173,12 +213,16 @@ export class FieldConverter {
     if (use === 'order' || use === 'nested' || use === 'edit') throw mixedError(origins)
     // Each value of JSON is then compared as a number or a time, or is an error.
     if (use === 'compare' && field.isJson) return
-    if (use !== 'cast') this.warnOfText(origins)
+    if (use !== 'cast' && use !== 'digits') this.warnOfText(origins)
     if (field.isJson) toScalar(node, 'VARCHAR')
   }
 
   private toNested(node: Node, origins: readonly Origin[], use: Use): void {
     need(origins, 'all')
+    if (use === 'edit' && typeOf(...itemsOf(origins)) === 'object')
+      this.warnings.add(
+        `the items of ${nameOf(origins)} become structs, in which an absent member is null`,
+      )
     const structure = this.structureOf(origins, use, depthMax)
     replace(node, json => functionCall('json_transform', json, constant(structure)))
   }
@@ -196,6 +240,7 @@ export class FieldConverter {
     if (type === 'null')
       return origins.every(({ inference }) => inference.isComplete) ? '"NULL"' : '"VARCHAR"'
     if (type === 'mixed') {
+      if (use === 'keep' || use === 'edit') return '"JSON"'
       if (use === 'order' || use === 'compare') throw mixedError(origins)
       this.warnOfText(origins)
       return '"VARCHAR"'
@@ -225,12 +270,6 @@ export function nameOf([origin]: readonly Origin[]): string {
   return `field ${origin?.shape.path} of ${quoteName(origin?.inference.relation.name.trim() ?? '')}`
 }
 
-export const spellingsMessage = (
-  origins: readonly Origin[],
-  spellings: readonly string[],
-): string =>
-  `${nameOf(origins)} is read with only one of its spellings ${spellings.map(each => JSON.stringify(each)).join(' and ')}`
-
 const kindsMessage = (origins: readonly Origin[]): string =>
   `${nameOf(origins)} has ${describeKinds(...origins.map(({ shape }) => shape))}`
 
@@ -247,6 +286,12 @@ const itemsOf = (origins: readonly Origin[]): Shape[] => origins.map(({ shape })
 function need(origins: readonly Origin[], what: Need): void {
   for (const { inference, shape } of origins) addNeed(inference.needs, shape, what)
 }
+
+/** Whether they are nested fields. */
+export const isInside = (origins: readonly Origin[]): boolean =>
+  origins.every(({ shape }) => shape.parent?.parent !== undefined)
+
+const keyOf = (node: Node): string => withoutLocations(node).toLowerCase()
 
 const step = (json: Node, path: Node): Node => functionCall('json_extract', json, path)
 const isStep = (node: Node): boolean => node['function_name'] === 'json_extract'

@@ -84,7 +84,8 @@ export class Widening {
     const inference = this.inferences.get(relation.name) ?? new Inference(relation, declared)
     this.inferences.set(relation.name, inference)
     inference.needs.clear()
-    inference.compared.clear()
+    inference.grouped.clear()
+    inference.watched.clear()
     return inference
   }
 
