@@ -96,6 +96,8 @@ it('gives a string the type of the other operand, also without a table', async (
   const text =
     "select decode('68', 'hex') || 'i', 1.5 = '1.54', '2026-01-02'::timestamp(0) = '2026-01-02 00:00:00.1'"
   expect(await cells(text)).toEqual([hi, false, false])
+  const withNull = String.raw`select (array['a'::bytea || null, '\x6869'])[2], array(select 1) || null`
+  expect(await cells(withNull)).toEqual([hi, [1]])
   expect(await cells("select case when false then 1.5 else '19.99' end")).toEqual(['19.99'])
 })
 

@@ -138,6 +138,18 @@ class Probe {
   }
 
   private operation(operator: string, operands: Node[], copyOf: (node: Node) => Node): Node {
+    // DuckDB would replace the whole operation by a null without a type.
+    const isNull = (node: Node): boolean =>
+      !this.markers.has(node) &&
+      (node.class === 'PARAMETER'
+        ? this.valueOf(node) == null
+        : (node['literal'] as Node | undefined)?.['kind'] === 'NULL_LITERAL')
+    if (operator === '||' && operands.some(isNull)) {
+      const rest = operands.find(each => !isNull(each)) ?? nullLiteral()
+      // In a chain, the inner operation already has the type of the result.
+      if (rest['function_name'] === operator) return copyOf(rest)
+      return { ...functionCall(operator, copyOf(rest), copyOf(rest)), is_operator: true }
+    }
     const [marker, second] = operands.filter(each => this.markers.has(each))
     const other = operands.find(each => each !== marker) as Node
     const withOperands = (map: (operand: Node) => Node): Node => ({

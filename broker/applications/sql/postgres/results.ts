@@ -57,7 +57,9 @@ export function checkColumns(known: readonly SqlColumn[], actual: readonly SqlCo
     const { oid, name: typeName } = postgresTypeOf(told.type)
     // The name of an expression depends on how its parameters were bound.
     const isSameName = name === told.name || told.name.includes('$')
-    return isSameName && (typeName === 'text' || oid === postgresTypeOf(type).oid)
+    return (
+      isSameName && ((typeName === 'text' && type !== 'BLOB') || oid === postgresTypeOf(type).oid)
+    )
   }
   if (known.length === actual.length && actual.every(isSame)) return
   // JDBC and others prepare the statement again when they see PostgreSQL's text and routine.

@@ -49,6 +49,7 @@ function isArray(node: Node, translation: Translation): boolean {
   const named = translation.columns.filter(column => column.name.toLowerCase() === name)
   return (
     node.type === 'ARRAY_CONSTRUCTOR' ||
+    (node.class === 'SUBQUERY' && /^array\b/i.test(translation.sourceOf(node))) ||
     (node.type === 'ARRAY_SLICE' && isArray((node['children'] as Node[])[0] ?? {}, translation)) ||
     castTypeOf(node) === 'list' ||
     /^(array_(append|cat|prepend)|list_slice|string_to_array)$/.test(functionNameOf(node)) ||
