@@ -56,8 +56,20 @@ const fixedParts: TestList = {
         tables/slow-store tables/snapshots tables/storage tables/watch verifiable/cluster
         verifiable/storage zookeeper/limits zookeeper/storage`,
       sql: `clients/catalog clients/drivers clients/psql confinement engine postgres/connection
-        postgres/queries pushdown read/consistency read/schemas server tpch`,
+        postgres/queries pushdown read/consistency server tpch`,
     }),
+  },
+  'sql-queries': {
+    programs: [
+      ['sql/differential/run', '50000', '1'],
+      ['sql/differential/run', '50000', '2'],
+    ],
+  },
+  'sql-statements': {
+    longer: {
+      env: { LOGLOOM_TEST_STATEMENTS: '20000', LOGLOOM_TEST_SEQUENCES: '200', LOGLOOM_TEST_ROUNDS: '100' },
+      files: longFiles({ sql: 'differential/round-trip postgres/differential write-model' }),
+    },
   },
   backends: {
     files: longFiles({

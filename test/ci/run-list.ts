@@ -34,7 +34,8 @@ export const runList: TestList = {
       grafana: 'values',
       loglets: 'crash-points file/crash-points',
       reliability: 'supply-chain',
-      sql: 'clients/node-postgres writes',
+      sql: `clients/libraries clients/node-postgres differential/events differential/round-trip
+        postgres/differential postgres/translation read/schemas read/types write-model write-values writes`,
     }),
   },
   chaos: {

@@ -37,7 +37,7 @@ const outputLengthMax = 100_000
 const vitest = ['node', 'node_modules/vitest/vitest.mjs', 'run'] as const
 
 export async function runStage(stage: Stage): Promise<Counts> {
-  const { script, onNode, files, programs = [], workers = 2 } = stage
+  const { script, onNode, files, longer, programs = [], workers = 2 } = stage
   const env = { VITEST_MAX_WORKERS: String(workers) }
   const counts: Counts[] = []
   if (script === 'check') counts.push(await runCommand(['npm', 'run', 'check']))
@@ -45,9 +45,9 @@ export async function runStage(stage: Stage): Promise<Counts> {
   for (const major of onNode?.majors ?? []) {
     counts.push(await runTests(vitest, onNode?.paths ?? [], { ...env, PATH: pathWithNode(major) }))
   }
-  if (files !== undefined) {
-    counts.push(await runTests([...vitest, '--config', 'vitest.all.config.ts'], files, env))
-  }
+  const all = [...vitest, '--config', 'vitest.all.config.ts'] as const
+  if (files !== undefined) counts.push(await runTests(all, files, env))
+  if (longer !== undefined) counts.push(await runTests(all, longer.files, { ...env, ...longer.env }))
   await forEachConcurrent(programs, workers, async ([module, ...args]) => {
     counts.push(await runCommand(['node', `dist/test/${module}.js`, ...args]))
   })

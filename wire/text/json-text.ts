@@ -174,7 +174,7 @@ export function isJsonContainer(text: string): boolean {
   }
 }
 
-/** Valid JSON on one line. The input may also have, like DuckDB's and Python's JSON, trailing commas, `NaN` and `Infinity`. */
+/** Valid JSON on one line. Like DuckDB's JSON, the input may have trailing commas, `NaN` and `Infinity`. */
 export function strictJson(text: string): string {
   if (!/[\n\r]|,\s*[\]}]|nan|inf/i.test(text)) return text
   return text.replace(

@@ -64,7 +64,7 @@ export async function runQueries(count: number, seed: number, perDataset = 300):
         const isNotable = outcome === 'different' || (!query.isAmbiguous && /^re/.test(outcome))
         if (isNotable && report.examples.length < examplesMax)
           report.examples.push(
-            `seed ${seed}, dataset ${dataset}, ${outcome}: ${text} with ${query.values}\n  ${detail}`,
+            `seed ${seed}, dataset ${dataset}, ${outcome}: ${text} with ${query.values.join()}\n  ${detail}`,
           )
       }
       await Promise.all([
@@ -128,7 +128,7 @@ function judge(query: Query, { columns, rows, warnings }: Result): readonly [Out
   if (at < 0) return [warnings.length > 0 ? 'warned' : 'equal', '']
   return [
     warnings.length > 0 ? 'reported' : 'different',
-    `${got[at]} instead of ${want[at]} ${warnings}`,
+    `${got[at]} instead of ${want[at]} ${warnings.join()}`,
   ]
 }
 

@@ -124,7 +124,7 @@ export async function prepare(
   for (const { record, needs, relation } of inferences)
     if (record.isMap && needs.get(record) === 'members')
       warnings.add(
-        `${quoteName(relation.name)} has more than ${membersMax} fields, and the others are no columns; read them from _value`,
+        `${quoteName(relation.name)} has more than ${membersMax} fields; read the others from _value`,
       )
   return {
     text,

@@ -366,7 +366,8 @@ class Scan {
     if (number !== undefined)
       this.warnings.set(
         column,
-        `column ${quoteName(column.name)} has ${number.slice(0, quotedLengthMax)} at ${this.location()}, which may be rounded to a DOUBLE; declare a DECIMAL`,
+        `column ${quoteName(column.name)} has ${number.slice(0, quotedLengthMax)} at ${this.location()}, ` +
+'which may be rounded to a DOUBLE; declare a DECIMAL',
       )
   }
 

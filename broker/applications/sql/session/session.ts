@@ -69,7 +69,8 @@ export class SqlSession {
 
   /**
    * Runs the statements of a text. Those outside `BEGIN` are one implicit transaction, which commits before
-   * its last `end`. All are parsed first. Returning early cancels the statement, and rolls that transaction back unless `isPipelined`.
+   * its last `end`. All are parsed first. Returning early cancels the statement, and rolls that transaction back
+   * unless `isPipelined`.
    */
   async *execute(text: string, options: ExecuteOptions = {}): AsyncGenerator<SqlEvent, void> {
     try {

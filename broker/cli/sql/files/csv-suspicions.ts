@@ -33,8 +33,10 @@ export const missingHeader = (path: string, reason: string): Suspicion => ({
   hint: 'if it is data, give the names with --columns a,b,c',
 })
 
-const usualName =
-  /^[a-z]\d?$|_|(^|\s)(id|key|name|type|code|title|label|value|text|status|description|comment|notes?|category|e-?mail|phone|url|address|city|country|user|product|sku|date|year)s?$/i
+const usualWords =
+  'id key name type code title label value text status description comment note category e-?mail phone url ' +
+  'address city country user product sku date year'
+const usualName = new RegExp(`^[a-z]\\d?$|_|(^| )(${usualWords.replaceAll(' ', '|')})s?$`, 'i')
 
 /** Whether a header is likelier to have this text than a row is. */
 export const isUsualName = (name: string): boolean =>

@@ -61,10 +61,11 @@ export class JsonSplitter {
   }
 
   private invalid(text: string, reason: string): Error {
+    const lines = text.trim().includes('\n') ? `${this.line}-N` : this.line
     const [start = ''] = text.slice(0, 100).split(/[\n\r]/)
     return fileError(
       `line ${this.line} of ${this.path} has ${start}, ${reason}`,
-      `${formatHint}: correct it, or leave its lines out with --skip-lines ${this.line}${text.trim().includes('\n') ? '-N' : ''}`,
+      `${formatHint}: correct it, or leave its lines out with --skip-lines ${lines}`,
     )
   }
 }

@@ -102,7 +102,8 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
     decoder ??= new TextDecoder(marked, { fatal: true })
     if (marked === undefined && bytes.includes(0))
       throw fileError(
-        `line ${lineOf(bytes, bytes.indexOf(0))} of ${path} has a NUL byte, so the file may be binary, or UTF-16 without a byte order mark`,
+        `line ${lineOf(bytes, bytes.indexOf(0))} of ${path} has a NUL byte, ` +
+'so the file may be binary, or UTF-16 without a byte order mark',
         `${hint}; or remove such bytes: tr -d '\\0' < FILE`,
       )
     validate(bytes)

@@ -62,7 +62,8 @@ export async function withoutPivotLists(text: string): Promise<string> {
     const aggregates = node['aggregates'] as Node[]
     const groups = await listOf((node['groups'] as string[]).map(name => columnRef(name)))
     const name = `logloom pivot ${pivots.size}`
-    const pivot = `PIVOT ${source} ON ${keys.join()} USING ${await listOf(aggregates)}${groups && ` GROUP BY ${groups}`}`
+    const rest = `USING ${await listOf(aggregates)}${groups && ` GROUP BY ${groups}`}`
+    const pivot = `PIVOT ${source} ON ${keys.join()} ${rest}`
     pivots.set(`"${name}"`, `(${withPivots(pivot)})`)
     replace(node, ({ column_name_alias }) => ({ ...tableRef(name), column_name_alias }))
   }

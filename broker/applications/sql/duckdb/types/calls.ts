@@ -17,7 +17,9 @@ import { typeOfField, type Use } from './typed-fields.ts'
 const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
 const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/
 const listFunction =
-  /^((list|array)_(?!agg$|value$)\w+|unnest|unlist|flatten|contains|generate_subscripts|apply|filter|reduce|aggregate|@>|<@|&&|<->|<=>)$/
+  new RegExp(
+  '^((list|array)_(?!agg$|value$).+|unnest|unlist|flatten|contains|generate_subscripts|' +
+ 'apply|filter|reduce|aggregate|@>|<@|&&|<->|<=>)$')
 const structFunction = /^(struct_(?!pack$)\w+|unnest|unlist)$/
 const lengthFunction = /^(len|length|array_length|cardinality)$/
 const textFunction = /^(\|\||concat(_ws)?|!?~~\*?|regexp_\w+|starts_with|ends_with|prefix|suffix)$/
@@ -41,7 +43,7 @@ export function visitCall(visitor: ExpressionVisitor, node: Node, scope: Scope):
       ...functionCall(call['function_name'] as string),
       arguments: [{ expression: columnRef(...receiver) }, ...((call['arguments'] ?? []) as Node[])],
     }))
-  const name = String(node['function_name'] ?? 'list_slice').toLowerCase()
+  const name = (pathOf(node).at(-1) ?? 'list_slice').toLowerCase()
   const operands = (node['children'] as Node[] | undefined) ?? argumentsOf(node)
   const [first, second, third] = operands
   const { arguments: _, children: __, orders, order_bys, arg_orders, partitions, ...rest } = node

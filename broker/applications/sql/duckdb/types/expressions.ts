@@ -39,7 +39,7 @@ export interface ExpressionContext {
 }
 
 const nonTextFunction =
-  /^([-+*/%]|\/\/|now|today|date_trunc|date_add|to_timestamp|make_\w+|epoch\w*|strptime|get_current_timestamp|avg|sum|count\w*)$/
+  /^([-+*/%]|\/\/|now|today|date_(trunc|add)|\w+_timestamp|make_\w+|epoch\w*|strptime|avg|sum|count\w*)$/
 const textType = /^(varchar|text|string|bpchar|char)$/i
 
 export class ExpressionVisitor {
@@ -88,7 +88,7 @@ export class ExpressionVisitor {
   /** Rewrites the parts of an expression. If it is a field itself, the caller converts it. */
   fieldOf(node: Node, scope: Scope): Field | undefined {
     const children = (node['children'] ?? []) as Node[]
-    switch (node.class === 'OPERATOR' ? node.type : node.class) {
+    switch ((node.class === 'OPERATOR' ? node.type : node.class) ?? '') {
       case 'COLUMN_REF':
         return this.column(node, scope)
       case 'STRUCT_EXTRACT':
@@ -143,12 +143,14 @@ export class ExpressionVisitor {
         return void this.visit(node['expr'] as Node, scope, 'compute')
       case 'OPERATOR_IS_NULL':
       case 'OPERATOR_IS_NOT_NULL':
-        return void this.visitAll(children, scope, 'copy')
+        this.visitAll(children, scope, 'copy')
+        return undefined
       // As in `max(COLUMNS(…))`.
       case 'STAR':
         return void this.context.star(node, scope)
       default:
-        return void this.visitAll(Object.values(node), scope, 'compute')
+        this.visitAll(Object.values(node), scope, 'compute')
+        return undefined
     }
   }
 

@@ -146,12 +146,14 @@ async function exactOperand({
   const digits = isWidened ? 18 : scale
   const value = `$1::decimal(38, ${digits})`
   const isRounded = isWidened
-    ? String.raw`(regexp_matches($1, '\.\d{18,}[1-9]') and ${value} = round(${value}, 10)) or (${value} = 0 and $1::double <> 0)`
+    ? String.raw`(regexp_matches($1, '\.\d{18,}[1-9]') and ${value} = round(${value}, 10))
+        or (${value} = 0 and $1::double <> 0)`
     : `${value}::varchar::double <> $1::double or regexp_matches($1, '\\.\\d{${digits},}[1-9]\\d*\\s*$')`
   // The error is that of a cast, because error() is volatile, which some clauses reject.
   const exact = await template(String.raw`case
     when not regexp_matches($1, '\.\d{${digits},}[1-9]|[eE]') then ${value}
-    when ${isRounded} then (left($1, 100) || ' (too many digits for an exact comparison: cast it with ::double)')::decimal(38, ${digits})
+    when ${isRounded}
+    then (left($1, 100) || ' (too many digits to compare exactly: cast it with ::double)')::decimal(38, ${digits})
     else ${value} end`)
   return operand => exact(textOf(operand))
 }

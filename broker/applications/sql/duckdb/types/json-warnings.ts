@@ -68,7 +68,7 @@ export function jsonWarningsOf(
         isImplicit && child.return_type?.id === 'VARCHAR' ? child.children?.[0] : child
       if (isBoundJson(operand) && (textFunction.test(name) || accessOf(operand) !== undefined))
         report(
-          `${accessOf(operand) ?? `the argument of ${name}()`} is JSON, and is read as text with its quotes and brackets`,
+          `${accessOf(operand) ?? `the argument of ${name}()`} is JSON, and is read with its quotes and brackets`,
           'read a string with ->>, count items with json_array_length(), or cast it with ::text',
         )
     }

@@ -16,8 +16,8 @@ export class Shape {
   readonly name: string
   readonly parent: Shape | undefined
   /**
-   * SQL types, `object`, `array`, `integer` (one that a DOUBLE also holds), `number` (one that no type holds), and `NaN`
-   * (a string that stands for a DOUBLE).
+   * SQL types, `object`, `array`, `integer` (one that a DOUBLE also holds), `number` (one that no type holds), and
+   * `NaN` (a string that stands for a DOUBLE).
    */
   readonly kinds = new Set<string>()
   /** Whether any record has it, even as null. */

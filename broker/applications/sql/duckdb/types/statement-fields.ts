@@ -260,7 +260,7 @@ class StatementVisitor implements ExpressionContext {
 
   private columnsOf(table: Node, scope: Scope): Columns {
     const { expressions } = this
-    switch (table.type) {
+    switch (table.type ?? '') {
       case 'BASE_TABLE': {
         const path = pathOf(table)
         const name = path.at(-1)?.toLowerCase() ?? ''

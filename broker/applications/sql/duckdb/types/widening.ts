@@ -37,11 +37,12 @@ export function misfitError(
   { shape, member, json = '' }: Misfit,
   location: string,
 ): LogloomError {
-  const hint = `declare the columns in the topic setting ${sqlColumnsKey}, or use --output, which infers them from all records`
+  const hint = `declare the columns in the topic setting ${sqlColumnsKey}, or use --output, which reads all records first`
   const relation = quoteName(inference.relation.name)
   if (member !== undefined) {
     const owner = shape.parent === undefined ? relation : nameOf([{ inference, shape }])
-    const message = `${owner} has the field ${JSON.stringify(member.slice(0, 100))} at ${location}, which the result lacks`
+    const name = JSON.stringify(member.slice(0, 100))
+    const message = `${owner} has the field ${name} at ${location}, which the result lacks`
     return sqlError('dataException', message, hint)
   }
   const type =
@@ -106,7 +107,7 @@ export class Widening {
     return inference.version !== version
   }
 
-  /** The sample may lack a field that the statement names, or have only nulls in it. @returns like {@link afterMisfit} */
+  /** The sample may lack a field that the statement names, or have only nulls in it. @returns likewise */
   afterBindError(): boolean {
     if (this.hasBindError || !this.canRestart) return false
     this.hasBindError = true

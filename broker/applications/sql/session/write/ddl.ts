@@ -1,4 +1,4 @@
-// `CREATE TABLE` and `DROP TABLE`. Later statements of their query see them, and they take effect once it has succeeded.
+// `CREATE TABLE` and `DROP TABLE`. Later statements of their query see them. They take effect once it has succeeded.
 
 import { LogloomError } from '../../../../../wire/errors.ts'
 import { type SqlColumn, type SqlSummary, sqlColumnsBytesMax } from '../../../../../wire/sql.ts'
