@@ -67,7 +67,11 @@ const fixedParts: TestList = {
   },
   'sql-statements': {
     longer: {
-      env: { LOGLOOM_TEST_STATEMENTS: '20000', LOGLOOM_TEST_SEQUENCES: '200', LOGLOOM_TEST_ROUNDS: '100' },
+      env: {
+        LOGLOOM_TEST_STATEMENTS: '20000',
+        LOGLOOM_TEST_SEQUENCES: '200',
+        LOGLOOM_TEST_ROUNDS: '100',
+      },
       files: longFiles({ sql: 'differential/round-trip postgres/differential write-model' }),
     },
   },

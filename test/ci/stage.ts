@@ -9,7 +9,10 @@ export interface Stage {
   /** Long test files. */
   readonly files?: readonly string[]
   /** Long test files that another stage has too, with the variables that make them generate more cases. */
-  readonly longer?: { readonly env: Readonly<Record<string, string>>; readonly files: readonly string[] }
+  readonly longer?: {
+    readonly env: Readonly<Record<string, string>>
+    readonly files: readonly string[]
+  }
   readonly programs?: readonly Program[]
   /** How many files or programs run at once. Default: 2. */
   readonly workers?: number

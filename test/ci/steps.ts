@@ -47,7 +47,8 @@ export async function runStage(stage: Stage): Promise<Counts> {
   }
   const all = [...vitest, '--config', 'vitest.all.config.ts'] as const
   if (files !== undefined) counts.push(await runTests(all, files, env))
-  if (longer !== undefined) counts.push(await runTests(all, longer.files, { ...env, ...longer.env }))
+  if (longer !== undefined)
+    counts.push(await runTests(all, longer.files, { ...env, ...longer.env }))
   await forEachConcurrent(programs, workers, async ([module, ...args]) => {
     counts.push(await runCommand(['node', `dist/test/${module}.js`, ...args]))
   })

@@ -367,7 +367,7 @@ class Scan {
       this.warnings.set(
         column,
         `column ${quoteName(column.name)} has ${number.slice(0, quotedLengthMax)} at ${this.location()}, ` +
-'which may be rounded to a DOUBLE; declare a DECIMAL',
+          'which may be rounded to a DOUBLE; declare a DECIMAL',
       )
   }
 

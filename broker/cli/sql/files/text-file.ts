@@ -103,7 +103,7 @@ export async function openTextFile(path: string, { warn, signal }: FileContext):
     if (marked === undefined && bytes.includes(0))
       throw fileError(
         `line ${lineOf(bytes, bytes.indexOf(0))} of ${path} has a NUL byte, ` +
-'so the file may be binary, or UTF-16 without a byte order mark',
+          'so the file may be binary, or UTF-16 without a byte order mark',
         `${hint}; or remove such bytes: tr -d '\\0' < FILE`,
       )
     validate(bytes)

@@ -16,10 +16,10 @@ import { typeOfField, type Use } from './typed-fields.ts'
 
 const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
 const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/
-const listFunction =
-  new RegExp(
+const listFunction = new RegExp(
   '^((list|array)_(?!agg$|value$).+|unnest|unlist|flatten|contains|generate_subscripts|' +
- 'apply|filter|reduce|aggregate|@>|<@|&&|<->|<=>)$')
+    'apply|filter|reduce|aggregate|@>|<@|&&|<->|<=>)$',
+)
 const structFunction = /^(struct_(?!pack$)\w+|unnest|unlist)$/
 const lengthFunction = /^(len|length|array_length|cardinality)$/
 const textFunction = /^(\|\||concat(_ws)?|!?~~\*?|regexp_\w+|starts_with|ends_with|prefix|suffix)$/
