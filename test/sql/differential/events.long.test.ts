@@ -5,7 +5,7 @@ import { testSeed } from '../../seed.ts'
 import { runQueries } from './run.ts'
 
 it('has no silent difference, and answers ordinary queries', { timeout: 300_000 }, async () => {
-  const { counts, examples } = await runQueries(480, testSeed, 60)
+  const { counts, examples } = await runQueries(480, testSeed, 40)
   expect(examples).toEqual([])
   expect(counts.ordinary.equal).toBeGreaterThan(350)
 })

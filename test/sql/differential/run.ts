@@ -23,16 +23,16 @@ export interface Report {
    * has a warning and the expected rows, and `reported` has a warning and other rows.
    */
   readonly counts: Record<'ordinary' | 'ambiguous', Record<Outcome, number>>
-  /** The first few silent differences, and ordinary queries that were rejected or reported. */
+  /** For the first few datasets, one of the silent differences or ordinary queries that were rejected or reported. */
   readonly examples: string[]
 }
 
 type Outcome = 'equal' | 'warned' | 'reported' | 'rejected' | 'different'
 
-const examplesMax = 12
+const examplesMax = 20
 
 /** Each query runs on one of the three sources, in turn. */
-export async function runQueries(count: number, seed: number, perDataset = 300): Promise<Report> {
+export async function runQueries(count: number, seed: number, perDataset = 100): Promise<Report> {
   const broker = await startBroker({ loglet: 'memory', port: 0 })
   const [client, sql] = [await connect(broker.url), await openSql(broker.url)]
   const directory = await mkdtemp(join(tmpdir(), 'logloom-differential-'))
@@ -46,7 +46,7 @@ export async function runQueries(count: number, seed: number, perDataset = 300):
       const random = new FuzzRandom(seed * 2 ** 20 + dataset)
       const specs = specsOf(random)
       // The middle of the larger ones is outside the sample.
-      const events = eventsOf(random, specs, dataset % 2 === 0 ? 1100 : 60)
+      const events = eventsOf(random, specs, dataset % 6 === 0 ? 1100 : 60)
       const sources = [
         `topic${dataset}`,
         `table${dataset}`,
@@ -62,7 +62,9 @@ export async function runQueries(count: number, seed: number, perDataset = 300):
         )
         report.counts[query.isAmbiguous ? 'ambiguous' : 'ordinary'][outcome]++
         const isNotable = outcome === 'different' || (!query.isAmbiguous && /^re/.test(outcome))
-        if (isNotable && report.examples.length < examplesMax)
+        const isShown =
+          report.examples.at(-1)?.startsWith(`seed ${seed}, dataset ${dataset},`) === true
+        if (isNotable && !isShown && report.examples.length < examplesMax)
           report.examples.push(
             `seed ${seed}, dataset ${dataset}, ${outcome}: ${text} with ${query.values.join()}\n  ${detail}`,
           )

@@ -250,11 +250,13 @@ export class FieldConverter {
     const members = origins.flatMap(({ shape }) => [...shape.members.values()])
     const names = [...new Set(members.flatMap(({ name, isPresent }) => (isPresent ? name : [])))]
     // The names of a struct must not be empty, and must differ in more than case.
-    const isStruct =
-      names.length > 0 &&
-      new Set(['', ...names.map(name => name.toLowerCase())]).size > names.length &&
-      !origins.some(({ shape }) => shape.isMap)
-    if (!isStruct) return '"JSON"'
+    const isAmbiguous = new Set(['', ...names.map(name => name.toLowerCase())]).size <= names.length
+    if (isAmbiguous && use !== 'keep')
+      this.warnings.add(
+        `${nameOf(origins)} is JSON, because names in it are empty or differ only in case; read them with ->>`,
+      )
+    if (isAmbiguous || names.length === 0 || origins.some(({ shape }) => shape.isMap))
+      return '"JSON"'
     return `{${names.map(name => `${JSON.stringify(name)}:${inside(shape => shape.member(name))}`).join()}}`
   }
 
