@@ -105,7 +105,9 @@ async function store(
   await producer.close()
 }
 
-function judge(query: Query, { columns, rows, warnings }: Result): readonly [Outcome, string] {
+function judge(query: Query, { columns, rows, ...result }: Result): readonly [Outcome, string] {
+  // This one does not excuse a difference.
+  const warnings = result.warnings.filter(warning => !warning.startsWith('no record that was read'))
   const actual = rows.map(row => row.map((cell, i) => valueOf(cell, columns[i] as SqlColumn)))
   // A column is null where an event lacks its field. A field with another spelling has a suffix.
   const fieldsOf = (entries: [string, Value][]): Value[] => [

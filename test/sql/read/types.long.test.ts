@@ -172,6 +172,17 @@ it('warns if a copy may round a long fraction', async () => {
 })
 
 describe('a record outside the sample', () => {
+  it('has a field inside one that the sample lacks', async () => {
+    const values = Array.from(
+      { length: 1100 },
+      (_, i) => ({ 550: '{"l":[]}', 551: '{"l":[{"n":1}]}' })[i] ?? '{"id":0}',
+    )
+    await client.admin().createTopic('inner', { partitions: 1 })
+    const producer = client.producer()
+    await Promise.all(values.map(value => producer.send('inner', { value })))
+    expect(await shown('select sum(l[1].n) from "inner"')).toBe('1')
+  })
+
   it('has a field whose name would otherwise mean something else', async () => {
     expect(await shown('select id, id < 0 as extra from late where extra')).toBe('39000,false')
     expect(await shown('select (select count(extra) from late) from (select 1 extra)')).toBe('1')

@@ -131,7 +131,7 @@ export async function prepare(
     relations,
     plan,
     readsFile: relations.some(({ file }) => file) || [...nodesOf(tree)].some(isFileScan),
-    hasChecks: inferences.some(({ isComplete }) => !isComplete),
+    hasChecks: inferences.some(inference => !inference.isCertain()),
     warnings: () => [
       ...warnings,
       ...new Set(

@@ -35,6 +35,13 @@ export function addNeed(needs: Needs, shape: Shape, need: Need): void {
   if (shape.parent !== undefined) addNeed(needs, shape.parent, 'inside')
 }
 
+/** Whether the checks for `needs` include those for this one. */
+export function covers(needs: Needs, shape: Shape, need: Need): boolean {
+  for (let outer: Shape | undefined = shape; outer !== undefined; outer = outer.parent)
+    if (needs.get(outer) === 'all') return true
+  return need === 'inside' || order.indexOf(needs.get(shape) as Need) >= order.indexOf(need)
+}
+
 /** @returns undefined if any value will do */
 export function checkOf(shape: Shape, needs: Needs, inheritedDepth = 0): Check | undefined {
   const need = inheritedDepth > 0 ? 'all' : needs.get(shape)

@@ -7,7 +7,7 @@ import { JsonFields, type JsonFieldsOptions } from '../json-fields.ts'
 import { RecordCursor } from '../record-cursor.ts'
 import { recordsOf, type ScannedRecord } from '../records.ts'
 import { fieldsOf, type SampledValue, valuesOf } from '../sampled-values.ts'
-import { type Check, checkOf, type Needs } from './checks.ts'
+import { type Check, checkOf, covers, type Needs } from './checks.ts'
 import { Shape, typeOf } from './shape.ts'
 
 export interface InferredColumn {
@@ -35,12 +35,14 @@ export class Inference {
   /** In lower case, the names that it has resolved elsewhere because they are no columns. */
   readonly watched = new Set<string>()
   isSampled = false
-  /** Whether it has seen all records. */
-  isComplete = false
+  /** Changes whenever a type does. */
+  version = 0
   private readonly root: Shape
   /** By lower-case name, the declared JSON columns. Their content is inferred, and all other fields are ignored. */
   private readonly declared: ReadonlyMap<string, string> | undefined
   private observedBytes = 0
+  /** What the last search has checked, and whether it has reached the end of its filter and of the relation. */
+  private searched: { needs: Needs; isFinished: boolean; isComplete: boolean } | undefined
 
   constructor(relation: Relation, declared?: readonly string[]) {
     this.relation = relation
@@ -75,6 +77,7 @@ export class Inference {
         check = this.recordCheck()
         // As when versions of a schema contradict each other. The scan reports it.
         if (check(0, bytes, from, to) !== undefined) return false
+        this.version++
       }
       while (!cursor.next()) if (!cursor.load()) return true
     }
@@ -85,12 +88,26 @@ export class Inference {
   search(filter: ScanFilter, recordsMax?: number): void {
     const cursor = new RecordCursor(this.relation, filter, { fields: ['value'], isSample: true })
     const isAll = Object.values(filter).every(value => value === undefined)
-    if (this.widen(cursor, recordsMax) && isAll) this.isComplete = true
+    const isFinished = this.widen(cursor, recordsMax)
+    this.searched = { needs: this.allNeeds(), isFinished, isComplete: isFinished && isAll }
   }
 
-  /** Changes whenever a type does. */
-  get version(): number {
-    return this.observedBytes
+  get isSearchFinished(): boolean {
+    return this.isSearched && this.searched?.isFinished === true
+  }
+
+  /** Whether a search has checked what the statement needs now. A wider type can lead to more needs. */
+  get isSearched(): boolean {
+    const needs = this.searched?.needs
+    return (
+      needs !== undefined && [...this.needs].every(([shape, need]) => covers(needs, shape, need))
+    )
+  }
+
+  /** Whether no record can widen the type of this shape, or without one, any type that the statement needs. */
+  isCertain(shape?: Shape): boolean {
+    if (this.searched?.isComplete !== true) return false
+    return shape === undefined ? this.isSearched : covers(this.searched.needs, shape, 'type')
   }
 
   /** For a scan of inferred columns: which other members of a record it reports. */

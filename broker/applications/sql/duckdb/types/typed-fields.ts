@@ -201,7 +201,7 @@ export class FieldConverter {
     need(field.origins(), 'type')
     if (field.isJson) toScalar(node, 'VARCHAR')
     if (use === 'copy' || use === 'group') return field.isJson ? { ...field, isJson: false } : field
-    const isCertain = field.origins().every(({ inference }) => inference.isComplete)
+    const isCertain = field.origins().every(({ inference, shape }) => inference.isCertain(shape))
     if (isCertain && use !== 'order') replace(node, nullLiteral)
     else if (use === 'nested' || use === 'edit') replace(node, text => cast(text, 'VARCHAR[]'))
     else if (use === 'compare') replace(node, text => cast(text, 'JSON'))
@@ -238,7 +238,9 @@ export class FieldConverter {
       )
     if (isScalar(type)) return JSON.stringify(type === 'BLOB' ? 'VARCHAR' : type)
     if (type === 'null')
-      return origins.every(({ inference }) => inference.isComplete) ? '"NULL"' : '"VARCHAR"'
+      return origins.every(({ inference, shape }) => inference.isCertain(shape))
+        ? '"NULL"'
+        : '"VARCHAR"'
     if (type === 'mixed') {
       if (use === 'keep' || use === 'edit') return '"JSON"'
       if (use === 'order' || use === 'compare') throw mixedError(origins)

@@ -58,11 +58,10 @@ export const searchRecordsMax = 200_000
 
 export class Widening {
   private readonly inferences = new Map<string, Inference>()
-  private readonly searched = new Set<Inference>()
   /** Whether a misfit ends an attempt. If not, it is a warning or an error. */
   private readonly widensScans: boolean
   private attempt = 1
-  private hasBindError = false
+  private bindErrors = 0
 
   constructor(widensScans: boolean) {
     this.widensScans = widensScans
@@ -90,10 +89,9 @@ export class Widening {
     return inference
   }
 
-  /** Checks these records, once for each job. @returns whether the job must start over */
+  /** Checks these records, unless it has done so. @returns whether the job must start over */
   searchFirst(inference: Inference, filter: ScanFilter, recordsMax?: number): boolean {
-    if (!inference.isSampled || this.searched.has(inference)) return false
-    this.searched.add(inference)
+    if (!inference.isSampled || inference.isSearchFinished) return false
     const { version } = inference
     inference.search(filter, recordsMax)
     return inference.version !== version
@@ -109,13 +107,15 @@ export class Widening {
 
   /** The sample may lack a field that the statement names, or have only nulls in it. @returns likewise */
   afterBindError(): boolean {
-    if (this.hasBindError || !this.canRestart) return false
-    this.hasBindError = true
+    if (++this.bindErrors === attemptsMax || !this.canRestart) return false
     let hasChanged = false
     for (const inference of this.inferences.values()) {
-      const { version, isComplete, isSampled } = inference
-      if (isSampled && !isComplete) inference.search({}, searchRecordsMax)
-      hasChanged ||= inference.version !== version || inference.isComplete
+      const { version, isSampled, isSearched } = inference
+      if (isSampled && !isSearched) inference.search({}, searchRecordsMax)
+      // A field that is certainly null fits any expression.
+      hasChanged ||=
+        inference.version !== version ||
+        (inference.isCertain() && (!isSearched || this.bindErrors === 1))
     }
     return hasChanged
   }
