@@ -9,17 +9,15 @@ import { DuckDBTypeId, StatementType } from './duckdb-api.ts'
 import { literalOf, withoutGaps } from './parameters.ts'
 import { emit } from './parent.ts'
 import { columnsOf, typeName } from './results.ts'
-import { comparedArrayOf, parameterIndexOf } from './syntax/expressions.ts'
 import {
+  comparedArrayOf,
   isWrite,
   type Node,
   nodesOf,
-  parse,
-  render,
+  parameterIndexOf,
   replace,
-  rewrite,
-  template,
-} from './syntax/tree.ts'
+} from './syntax/nodes.ts'
+import { parse, render, rewrite, template } from './syntax/tree.ts'
 import { expectedTypesOf } from './untyped.ts'
 
 /** As in PostgreSQL's protocol. */

@@ -10,7 +10,7 @@ import {
   nodesOf,
   replace,
   stringOf,
-} from './syntax/tree.ts'
+} from './syntax/nodes.ts'
 
 /** Makes each such empty string depend on x, so that it is no constant. */
 export function hideEmptyNeedles(statement: Node, values: readonly SqlParameter[]): void {

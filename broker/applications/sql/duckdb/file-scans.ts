@@ -3,17 +3,8 @@
 import { namesIn, quoteName } from '../session/lexer.ts'
 import { query, sideConnection, withPrepared } from './duckdb.ts'
 import { columnsOf } from './results.ts'
-import {
-  type Node,
-  nodesOf,
-  parse,
-  pathOf,
-  render,
-  replace,
-  selectOf,
-  star,
-  tableRef,
-} from './syntax/tree.ts'
+import { type Node, nodesOf, pathOf, replace, selectOf, star, tableRef } from './syntax/nodes.ts'
+import { parse, render } from './syntax/tree.ts'
 
 const fileFunction = /^(read_(csv|json|ndjson|parquet)\w*|parquet_scan)$/i
 

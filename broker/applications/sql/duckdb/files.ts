@@ -7,16 +7,8 @@ import type { FileRequest, Relation } from '../session/messages.ts'
 import { sideConnection, withPrepared } from './duckdb.ts'
 import { call } from './parent.ts'
 import type { TypedRelation } from './relations.ts'
-import {
-  ctesOf,
-  isWrite,
-  type Node,
-  nodesOf,
-  parse,
-  pathOf,
-  replace,
-  tableRef,
-} from './syntax/tree.ts'
+import { ctesOf, isWrite, type Node, nodesOf, pathOf, replace, tableRef } from './syntax/nodes.ts'
+import { parse } from './syntax/tree.ts'
 
 /** Replaces each by a query, or by a relation. @returns those relations */
 export async function openFiles(

@@ -60,7 +60,7 @@ async function runWithWidening(job: Job): Promise<Outcome> {
           prepared,
           isExplained,
         )
-        return { ...outcome, warnings: prepared.warnings() }
+        return { ...outcome, warnings: prepared.warnings }
       }
     } catch (thrown) {
       error = scanFailure() instanceof MisfitError ? scanFailure() : thrown

@@ -10,7 +10,7 @@ import { withoutFileScans } from './file-scans.ts'
 import { withLiterals } from './parameters.ts'
 import { filterOf, type Operator, type PlanNode } from './pushdown.ts'
 import type { TypedRelation } from './relations.ts'
-import type { Node } from './syntax/tree.ts'
+import { type Node } from './syntax/nodes.ts'
 
 export interface Plan {
   /** False if DuckDB gave no plan for the unchanged statement. All relations are then read, and none is a target. */

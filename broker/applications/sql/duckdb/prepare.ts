@@ -12,21 +12,13 @@ import { translateStrings } from './postgres/strings.ts'
 import { translateSyntax } from './postgres/translate.ts'
 import { declareRelations, type TypedRelation } from './relations.ts'
 import { beginScans } from './scan.ts'
+import { integerOf, isWrite, type Node, nodesOf, numberLiteral, replace } from './syntax/nodes.ts'
 import { withoutPivotLists, withPivotLists } from './syntax/pivot.ts'
-import {
-  integerOf,
-  isWrite,
-  type Node,
-  nodesOf,
-  numberLiteral,
-  parse,
-  render,
-  replace,
-  rewrite,
-} from './syntax/tree.ts'
+import { parse, render, rewrite } from './syntax/tree.ts'
 import { boundNodesOf } from './types/bound-plan.ts'
 import { forgetSpellings } from './types/canonical-json.ts'
 import { makeExact, numericOperands, suspectCastOf } from './types/implicit-casts.ts'
+import type { Inference } from './types/inference.ts'
 import { jsonWarningsOf } from './types/json-warnings.ts'
 import { membersMax } from './types/shape.ts'
 import { convertFields } from './types/statement-fields.ts'
@@ -41,8 +33,7 @@ export interface Prepared {
   readonly readsFile: boolean
   /** Whether a record may still widen a type. */
   readonly hasChecks: boolean
-  /** For after the statement has run. */
-  warnings(): string[]
+  readonly warnings: readonly string[]
 }
 
 /** @returns undefined if it has widened a type, so that the job must start over */
@@ -51,26 +42,77 @@ export async function prepare(
   statement: string,
   widening: Widening,
 ): Promise<Prepared | undefined> {
-  const { values } = job
   const plain = await parse(statement)
   const listed = plain === undefined ? withPivotLists(statement) : statement
   const tree = listed === statement ? plain : await parse(listed)
   const isPivot = tree !== plain
   const writes = tree !== undefined && isWrite(tree)
-  const isExhaustive = job.isExhaustive === true || job.output !== undefined
-  const createsTable = isExhaustive && job.type === 'describe'
-  const asJson = writes ? ['null', 'mixed'] : createsTable ? ['mixed'] : []
-  const declaration = { names: namesIn(statement), widening, asJson }
+  const isStrict = writes || isExhaustive(job)
   forgetSpellings()
-  beginScans({ canWiden: () => widening.canWidenScan, isStrict: writes || isExhaustive })
-  const relations = await declareRelations(job.relations, declaration)
+  beginScans({ canWiden: () => widening.canWidenScan, isStrict })
+  const rewritten = await rewriteForTypes({ ...job, text: listed }, tree, widening)
+  const { relations, converter } = rewritten
+  const files = relations.flatMap(({ file, inference }) => (file && inference) ?? [])
+  if (files.some(inference => widening.searchFirst(inference, {}))) return undefined
 
-  const source = { ...job, text: listed }
-  const isTranslated = tree !== undefined && (await translateSyntax(source, tree, relations))
+  let { text } = rewritten
+  let plan: Plan | undefined
+  if (job.type === 'execute' || isExhaustive(job)) {
+    plan = await planOf(text, job.values, relations)
+    // Reports an invalid statement in terms of tables, not of the views that replace them.
+    if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
+    const exact = await withExactCasts(plan, converter.warnings, writes)
+    if (exact !== undefined && job.type === 'execute') {
+      text = exact
+      plan = await planOf(text, job.values, relations)
+    }
+  }
+  if (isPivot) {
+    text = text === listed ? statement : await withoutPivotLists(text)
+    // The values come from all rows, whatever the conditions on the result are.
+    plan &&= await planOf(text, job.values, relations)
+    if (plan !== undefined) await withPrepared(text, () => {})
+  }
+  const recordsMax = tree !== undefined && readsOnlyStart(tree) ? searchRecordsMax : undefined
+  const widened = relations.filter(({ name, inference }) => {
+    const filter = isStrict ? plan?.scans.get(name) : undefined
+    // Without bulk mode, the changes to a target are few.
+    const isChecked = inference && filter && (job.isBulk || !plan?.targets.includes(name))
+    return isChecked && widening.searchFirst(inference, filter, recordsMax)
+  })
+  if (widened.length > 0) return undefined
+
+  const inferences = relations.flatMap(({ inference }) => (inference?.isSampled ? inference : []))
+  return {
+    text,
+    relations,
+    plan,
+    readsFile: files.length > 0 || [...nodesOf(tree)].some(isFileScan),
+    hasChecks: inferences.some(inference => !inference.isCertain()),
+    warnings: [...converter.warnings, ...new Set(omissionsOf(converter, inferences))],
+  }
+}
+
+const isExhaustive = (job: Job): boolean => job.isExhaustive === true || job.output !== undefined
+
+/** Declares the relations and files. `tree` is that of the job's text. */
+async function rewriteForTypes(job: Job, tree: Node | undefined, widening: Widening) {
+  const { text, values } = job
+  const createsTable = isExhaustive(job) && job.type === 'describe'
+  const asJson =
+    tree !== undefined && isWrite(tree) ? ['null', 'mixed'] : createsTable ? ['mixed'] : []
+  const declaration = { names: namesIn(text), widening, asJson }
+  const relations = await declareRelations(job.relations, declaration)
   let converter = new FieldConverter()
-  const isRewritten =
-    tree !== undefined &&
-    (await rewrite(tree, async () => {
+  if (tree === undefined) {
+    converter.warnings.add(
+      'in a PIVOT with IN (SELECT …), nested fields are JSON, and DuckDB guesses the types of files',
+    )
+    return { text, relations, converter }
+  }
+  const changes = [
+    await translateSyntax(job, tree, relations),
+    await rewrite(tree, async () => {
       if (job.hasFiles)
         relations.push(...(await declareRelations(await openFiles(tree, relations), declaration)))
       const keepsTypes = createsTable || job.output !== undefined
@@ -78,69 +120,21 @@ export async function prepare(
         converter = convertFields(tree, { relations, values, keepsTypes })
       hideEmptyNeedles(tree, values)
       await unquoteOperands(tree, job)
-    }))
-  if (
-    relations.some(
-      ({ file, inference }) => file && inference && widening.searchFirst(inference, {}),
-    )
-  )
-    return undefined
-  const hasStrings = tree !== undefined && (await translateStrings(source, tree, relations))
-  const isChanged = isTranslated || isRewritten || hasStrings
-  let text = isChanged ? await render(tree) : isPivot ? listed : statement
-  const { warnings } = converter
+    }),
+    await translateStrings(job, tree, relations),
+  ]
+  return { text: changes.includes(true) ? await render(tree) : text, relations, converter }
+}
 
-  let plan: Plan | undefined
-  if (job.type === 'execute' || isExhaustive) {
-    plan = await planOf(text, values, relations)
-    // Reports an invalid statement in terms of tables, not of the views that replace them.
-    if (!plan.isKnown && !isPivot) await withPrepared(text, () => {})
-    const exact = await withExactCasts(plan, warnings, writes)
-    if (exact !== undefined && job.type === 'execute') {
-      text = exact
-      plan = await planOf(text, values, relations)
-    }
-    const recordsMax = tree !== undefined && readsOnlyStart(tree) ? searchRecordsMax : undefined
-    let isWidened = false
-    for (const { name, inference } of writes || isExhaustive ? relations : []) {
-      const filter = plan.scans.get(name)
-      // Without bulk mode, the changes to a target are few.
-      if (inference && filter && (job.isBulk || !plan.targets.includes(name)))
-        isWidened = widening.searchFirst(inference, filter, recordsMax) || isWidened
-    }
-    if (isWidened) return undefined
-  }
-  if (isPivot) {
-    text = text === listed ? statement : await withoutPivotLists(text)
-    // The values come from all rows, whatever the conditions on the result are.
-    plan &&= await planOf(text, values, relations)
-    if (plan !== undefined) await withPrepared(text, () => {})
-  }
-  if (tree === undefined && job.type === 'execute')
-    warnings.add(
-      'in a PIVOT with IN (SELECT …), nested fields are JSON, and DuckDB guesses the types of files',
-    )
-  const inferences = relations.flatMap(({ inference }) => (inference?.isSampled ? inference : []))
+/** These are true once the statement has run without a record that widens a type. */
+function* omissionsOf(
+  { absent }: FieldConverter,
+  inferences: readonly Inference[],
+): Generator<string> {
+  for (const origin of absent) yield `no record that was read has a value in ${nameOf([origin])}`
   for (const { record, needs, relation } of inferences)
     if (record.isMap && needs.get(record) === 'members')
-      warnings.add(
-        `${quoteName(relation.name)} has more than ${membersMax} fields; read the others from _value`,
-      )
-  return {
-    text,
-    relations,
-    plan,
-    readsFile: relations.some(({ file }) => file) || [...nodesOf(tree)].some(isFileScan),
-    hasChecks: inferences.some(inference => !inference.isCertain()),
-    warnings: () => [
-      ...warnings,
-      ...new Set(
-        converter.absent.map(
-          origin => `no record that was read has a value in ${nameOf([origin])}`,
-        ),
-      ),
-    ],
-  }
+      yield `${quoteName(relation.name)} has more than ${membersMax} fields; read the others from _value`
 }
 
 /** PostgreSQL's drivers send numbers as strings. If DuckDB cannot choose an operator for one, it becomes a number. */

@@ -6,19 +6,22 @@
 import type { SqlParameter } from '../../../../wire/sql.ts'
 import { query } from './duckdb.ts'
 import { castsIn, markerPrefix, type PlanNode } from './marker-casts.ts'
-import { comparedArrayOf, literal, mapTree, parameterIndexOf } from './syntax/expressions.ts'
 import {
   argumentsOf,
   cast,
+  comparedArrayOf,
   constant,
   functionCall,
+  literal,
+  mapTree,
   type Node,
   nodesOf,
   nullLiteral,
   numberLiteral,
-  render,
+  parameterIndexOf,
   stringOf,
-} from './syntax/tree.ts'
+} from './syntax/nodes.ts'
+import { render } from './syntax/tree.ts'
 
 export interface ExpectedTypes {
   /** Has no entry for a node that stays text. */

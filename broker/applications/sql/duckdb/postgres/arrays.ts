@@ -1,15 +1,15 @@
 // Operators on arrays, which differ in how they treat null.
 
 import { invalidArray, parseArray } from '../../session/postgres-input.ts'
-import { comparedArrayOf } from '../syntax/expressions.ts'
 import {
   argumentsOf,
+  comparedArrayOf,
   constant,
   functionCall,
   type Node,
   nullLiteral,
   replace,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import {
   castTypeOf,
   columnNamesOf,

@@ -3,18 +3,18 @@
 import { sqlError } from '../../session/errors.ts'
 import { quoteString } from '../../session/lexer.ts'
 import type { CatalogRows, PostgresClient } from '../../session/messages.ts'
-import { literal } from '../syntax/expressions.ts'
 import {
   constant,
   ctesOf,
+  literal,
   type Node,
   nodesOf,
   nullLiteral,
-  parse,
   pathOf,
   replace,
   selectOf,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
+import { parse } from '../syntax/tree.ts'
 import { conjunctsOf } from './catalog-scope.ts'
 import { catalogOids, emptyCatalogs, objectNames, tables, views } from './system-catalog.ts'
 import {

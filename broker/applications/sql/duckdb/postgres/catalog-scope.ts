@@ -3,8 +3,8 @@
 // The query's conditions on the names and OIDs of relations are evaluated on the list of relations. The query itself
 // still applies them, so a scope that is too wide only costs time.
 
-import { conjunction, literal, mapTree } from '../syntax/expressions.ts'
-import { columnRef, type Node, nodesOf, parse } from '../syntax/tree.ts'
+import { columnRef, conjunction, literal, mapTree, type Node, nodesOf } from '../syntax/nodes.ts'
+import { parse } from '../syntax/tree.ts'
 import { views } from './system-catalog.ts'
 import { columnNamesOf, functionNameOf } from './translation.ts'
 

@@ -2,8 +2,15 @@
 
 import { isUtf8 } from 'node:buffer'
 import { sqlError } from '../../session/errors.ts'
-import { conjunction } from '../syntax/expressions.ts'
-import { argumentsOf, constant, type Node, nodesOf, replace, stringOf } from '../syntax/tree.ts'
+import {
+  argumentsOf,
+  conjunction,
+  constant,
+  type Node,
+  nodesOf,
+  replace,
+  stringOf,
+} from '../syntax/nodes.ts'
 import { translateAny, translateArrayCall } from './arrays.ts'
 import { translatePattern } from './patterns.ts'
 import { functionNameOf, substitute, type Translation, update } from './translation.ts'

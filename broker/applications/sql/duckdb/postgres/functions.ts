@@ -10,7 +10,7 @@ import {
   nullLiteral,
   replace,
   selectOf,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import { catalogFunctions } from './system-catalog.ts'
 import {
   columnNamesOf,

@@ -1,7 +1,7 @@
 // `LIKE`, `SIMILAR TO` and regular expressions.
 
 import { sqlError } from '../../session/errors.ts'
-import { argumentsOf, constant, functionCall, type Node, replace } from '../syntax/tree.ts'
+import { argumentsOf, constant, functionCall, type Node, replace } from '../syntax/nodes.ts'
 import { functionNameOf, type Translation } from './translation.ts'
 
 const likeFunctions: Readonly<Record<string, string>> = {

@@ -4,15 +4,8 @@
 import { sqlError } from '../../session/errors.ts'
 import type { Job } from '../../session/messages.ts'
 import { isTypeDependent, toDuckDbInput } from '../../session/postgres-input.ts'
-import {
-  argumentsOf,
-  cast,
-  constant,
-  type Node,
-  nodesOf,
-  replace,
-  rewrite,
-} from '../syntax/tree.ts'
+import { argumentsOf, cast, constant, type Node, nodesOf, replace } from '../syntax/nodes.ts'
+import { rewrite } from '../syntax/tree.ts'
 import { expectedTypesOf } from '../untyped.ts'
 import {
   castTypeOf,

@@ -5,7 +5,8 @@
 // answers or an error.
 
 import type { Job } from '../../session/messages.ts'
-import { type Node, nodesOf, parse, render, rewrite } from '../syntax/tree.ts'
+import { type Node, nodesOf } from '../syntax/nodes.ts'
+import { parse, render, rewrite } from '../syntax/tree.ts'
 import { defineCatalogs, resolveCatalogs, translateObjectIds } from './catalog-references.ts'
 import { scopeQueryOf } from './catalog-scope.ts'
 import { translateExpressions } from './expressions.ts'

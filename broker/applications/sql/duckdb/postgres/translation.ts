@@ -1,8 +1,8 @@
 // What the steps of a translation share.
 
 import type { Job, PostgresClient } from '../../session/messages.ts'
-import { parameterIndexOf } from '../syntax/expressions.ts'
-import { type Node, nodesOf, replace, stringOf, template } from '../syntax/tree.ts'
+import { type Node, nodesOf, parameterIndexOf, replace, stringOf } from '../syntax/nodes.ts'
+import { template } from '../syntax/tree.ts'
 
 const templates = new Map<string, (...operands: Node[]) => Node>()
 

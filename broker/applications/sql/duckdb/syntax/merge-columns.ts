@@ -1,6 +1,6 @@
 // Spells out the columns that a MERGE action copies from its source, as in `INSERT BY NAME` or `UPDATE SET *`.
 
-import { columnRef, type Node, selectOf } from './tree.ts'
+import { columnRef, type Node, selectOf } from './nodes.ts'
 
 /**
  * @param targetNames the columns of the target

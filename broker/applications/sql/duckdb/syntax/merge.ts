@@ -2,7 +2,7 @@
 // it does serialize, and the results are assembled into the node that it can turn back into text.
 
 import { type Token, tokenize } from '../../session/lexer.ts'
-import type { Node } from './tree.ts'
+import { type Node } from './nodes.ts'
 
 /** A statement that is `prefix`, the text `[from, to)` of the MERGE, and `suffix`. */
 export interface Clause {

@@ -2,17 +2,8 @@
 // list of values, and only the text that runs is without them.
 
 import { tokenize } from '../../session/lexer.ts'
-import {
-  columnRef,
-  type Node,
-  nodesOf,
-  parse,
-  render,
-  replace,
-  selectOf,
-  star,
-  tableRef,
-} from './tree.ts'
+import { columnRef, type Node, nodesOf, replace, selectOf, star, tableRef } from './nodes.ts'
+import { parse, render } from './tree.ts'
 
 const placeholder = "'logloom values'"
 const endsList = /^(using|group|order|limit|offset|union|except|intersect|returning|\))$/

@@ -9,7 +9,7 @@ import {
   nullifAsCase,
   pathOf,
   replace,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import type { ExpressionVisitor } from './expressions.ts'
 import { type Field, innerScope, resolve, type Scope } from './scope.ts'
 import { typeOfField, type Use } from './typed-fields.ts'

@@ -12,7 +12,7 @@ import {
   nodesOf,
   replace,
   stringOf,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import { visitCall } from './calls.ts'
 import { canonicalFunction } from './canonical-json.ts'
 import {

@@ -21,9 +21,9 @@ import {
   numberLiteral,
   replace,
   stringOf,
-  template,
   withoutLocations,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
+import { template } from '../syntax/tree.ts'
 import { type Bound, type BoundType, boundTypeOf, isBoundJson, type Role } from './bound-plan.ts'
 
 /** A cast from text or JSON that may change the value. Only the statement's tree shows whether it is implicit. */

@@ -1,7 +1,7 @@
 // Resolves the names of a statement as DuckDB does, as far as needed to follow fields through subqueries and joins.
 // Where it cannot be sure, it finds nothing.
 
-import type { Node } from '../syntax/tree.ts'
+import { type Node } from '../syntax/nodes.ts'
 import type { Inference } from './inference.ts'
 import type { Shape } from './shape.ts'
 

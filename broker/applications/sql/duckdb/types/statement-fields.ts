@@ -16,7 +16,7 @@ import {
   selectOf,
   star,
   stringOf,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import { addNeed } from './checks.ts'
 import { type ExpressionContext, ExpressionVisitor } from './expressions.ts'
 import {

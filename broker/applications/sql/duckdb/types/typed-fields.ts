@@ -15,7 +15,7 @@ import {
   nullLiteral,
   replace,
   withoutLocations,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
 import { addNeed, depthMax, type Need } from './checks.ts'
 import type { Field, Origin } from './scope.ts'
 import { describeKinds, isScalar, type Shape, typeOf } from './shape.ts'

@@ -29,10 +29,10 @@ import {
   functionCall,
   type Node,
   nodesOf,
-  render,
   replace,
   selectOf,
-} from '../syntax/tree.ts'
+} from '../syntax/nodes.ts'
+import { render } from '../syntax/tree.ts'
 import { Converter, kindOf, memberNamed } from './converter.ts'
 import type { SetList } from './parse-write.ts'
 import { warnOnce } from './warnings.ts'

@@ -5,7 +5,7 @@ import { quoteName } from '../../session/lexer.ts'
 import type { Relation } from '../../session/messages.ts'
 import { topicsWithHeaders } from '../record-cursor.ts'
 import type { TypedRelation } from '../relations.ts'
-import { type Node, nodesOf } from '../syntax/tree.ts'
+import { type Node, nodesOf } from '../syntax/nodes.ts'
 import { warnOnce } from './warnings.ts'
 
 /**

@@ -2,7 +2,8 @@
 // target. The parts are nodes of that tree, so replacing one changes the statement.
 
 import { classify } from '../../session/statement.ts'
-import { constant, isWrite, type Node, nodesOf, parse, render } from '../syntax/tree.ts'
+import { constant, isWrite, type Node, nodesOf } from '../syntax/nodes.ts'
+import { parse, render } from '../syntax/tree.ts'
 import { withoutPivots } from './pivots.ts'
 
 export interface Write {

@@ -13,15 +13,8 @@ import { recordsOf, type ScannedRecord } from '../records.ts'
 import type { TypedRelation } from '../relations.ts'
 import { columnsOf } from '../results.ts'
 import { nameMergeColumns } from '../syntax/merge-columns.ts'
-import {
-  columnRef,
-  type Node,
-  nodesOf,
-  parse,
-  replace,
-  selectOf,
-  template,
-} from '../syntax/tree.ts'
+import { columnRef, type Node, nodesOf, replace, selectOf } from '../syntax/nodes.ts'
+import { parse, template } from '../syntax/tree.ts'
 import { Assignments } from './assignments.ts'
 import { warnOfLostParts } from './copies.ts'
 import {
