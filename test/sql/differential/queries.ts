@@ -25,7 +25,9 @@ export const keyOf = (value: Value | readonly Value[]): string =>
     // Sums of doubles depend on the order of their terms.
     if (typeof each === 'number') return Math.round(each * 1e6) / 1e6
     const isObject = typeof each === 'object' && each !== null && !Array.isArray(each)
-    return isObject ? Object.fromEntries(Object.entries(each).sort()) : each
+    return isObject
+      ? Object.fromEntries(Object.entries(each).sort(([a], [b]) => compare(a, b)))
+      : each
   })
 
 function groupBy(events: readonly Event[], key: Expression): Event[][] {

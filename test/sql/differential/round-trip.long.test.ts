@@ -23,36 +23,10 @@ import { keyOf } from './queries.ts'
 const rounds = Number(process.env['LOGLOOM_TEST_ROUNDS'] ?? 4)
 const texts = [
   ...words,
-  ...[
-    '007',
-    '1.10',
-    '1,234',
-    '=1+1',
-    '-x',
-    '@a',
-    ' a ',
-    'a\nb',
-    'a\r\nb',
-    '\t',
-    'a\0b',
-    '\\N',
-    'NULL',
-    'NaN',
-  ],
-  ...[
-    'true',
-    '01/02/26',
-    '2026-01-02',
-    '1e5',
-    '{"a": 1}',
-    '[1',
-    '\ufeffa',
-    '```',
-    'Total',
-    'a;b',
-    '// a',
-    "'",
-  ],
+  ...'007|1.10|1,234|=1+1|-x|@a| a |a\nb|a\r\nb|\t|a\0b|\\N|NULL|NaN|true|01/02/26|2026-01-02|1e5'.split(
+    '|',
+  ),
+  ...'{"a": 1}|[1|\ufeffa|```|Total|a;b|// a|\''.split('|'),
 ].map(text => JSON.stringify(text))
 const listOf = (items: string[]): string[] => [
   '[]',

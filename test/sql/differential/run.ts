@@ -61,7 +61,8 @@ export async function runQueries(count: number, seed: number, perDataset = 100):
           (error: LogloomError) => ['rejected', `${error.code}: ${error.message}`] as const,
         )
         report.counts[query.isAmbiguous ? 'ambiguous' : 'ordinary'][outcome]++
-        const isNotable = outcome === 'different' || (!query.isAmbiguous && /^re/.test(outcome))
+        const isNotable =
+          outcome === 'different' || (!query.isAmbiguous && outcome.startsWith('re'))
         const isShown =
           report.examples.at(-1)?.startsWith(`seed ${seed}, dataset ${dataset},`) === true
         if (isNotable && !isShown && report.examples.length < examplesMax)

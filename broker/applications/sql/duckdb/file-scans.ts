@@ -17,8 +17,8 @@ export async function withoutFileScans(
 ): Promise<{ text: string; restore: (tree: Node) => void }> {
   const calls = new Map<string | undefined, Node>()
   const restore = (tree: Node): void => {
-    for (const node of [...nodesOf(tree)]) {
-      const call = node.type === 'BASE_TABLE' ? calls.get(pathOf(node)[0]) : undefined
+    for (const node of [...nodesOf(tree)].filter(({ type }) => type === 'BASE_TABLE')) {
+      const call = calls.get(pathOf(node)[0])
       if (call !== undefined) replace(node, () => call)
     }
   }

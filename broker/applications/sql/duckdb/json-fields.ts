@@ -34,6 +34,7 @@ const invalid = 2 ** 30 - 1
 
 /** The index of a member whose name was not asked for: one to ignore, and one to report. */
 const [ignored, unknown] = [-1, -2]
+const noIndexes: readonly number[] = []
 
 export interface JsonFieldsOptions {
   /** A name that an object lacks then matches a member that differs only in case. */
@@ -144,9 +145,10 @@ export class JsonFields {
     if (this.form === forms.escapedString)
       return this.indexOfText(JSON.parse(bytes.toString('utf8', from, to)) as string)
     const length = to - from - 2
-    const indexes = length < this.indexesByLength.length ? this.indexesByLength[length] : undefined
+    const { indexesByLength } = this
+    const indexes = (length < indexesByLength.length && indexesByLength[length]) || noIndexes
     let isSimilar = this.options.isClosed === true
-    for (let i = 0; indexes !== undefined && i < indexes.length; i++) {
+    for (let i = 0; i < indexes.length; i++) {
       const name = this.nameBytes[indexes[i] as number] as Buffer
       let same = 0
       while (same < length && name[same] === bytes[from + 1 + same]) same++

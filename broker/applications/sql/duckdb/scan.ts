@@ -3,38 +3,14 @@
 //
 // Fields are passed as text and cast in SQL. The SQL has no checks of its own, since those would hinder the optimizer.
 
-import { isUtf8 } from 'node:buffer'
-import type { DataChunk } from '@duckdb/node-bindings'
-import { type RecordField, recordFields } from '../../../../wire/schemas.ts'
-import { cellKindOf, sqlColumnsKey } from '../../../../wire/sql.ts'
-import { numbersIn } from '../../../../wire/text/json-text.ts'
 import { pluralize } from '../../../../wire/text/plural.ts'
-import { jsonHeaders } from '../../../batches/json-record.ts'
-import { sqlError } from '../session/errors.ts'
-import { quoteName, quoteString } from '../session/lexer.ts'
+import { quoteName } from '../session/lexer.ts'
 import type { JobResult, ScanFilter } from '../session/messages.ts'
-import { conversionTo, quickCheckOf } from './conversions.ts'
 import { connection } from './duckdb.ts'
-import {
-  BIGINT,
-  bindings,
-  DuckDBTableFunction,
-  INTEGER,
-  TIMESTAMPTZ,
-  VARCHAR,
-} from './duckdb-api.ts'
-import { forms, JsonFields } from './json-fields.ts'
-import { RecordCursor } from './record-cursor.ts'
-import type { ScannedRecord } from './records.ts'
+import { DuckDBTableFunction, INTEGER } from './duckdb-api.ts'
 import type { Column, TypedRelation } from './relations.ts'
 import { nativeTypeOf, Scan, type ScanPolicy, type Source } from './scan-rows.ts'
 import { takeSchemaWarnings } from './schema-versions.ts'
-import { firstSpellingOf } from './types/canonical-json.ts'
-import type { Misfit } from './types/checks.ts'
-import type { Inference } from './types/inference.ts'
-import { exceedsDouble, type Shape } from './types/shape.ts'
-import { isTolerable, MisfitError, misfitError } from './types/widening.ts'
-import { rowsMax, TextVectorBuilder, VectorBuilder } from './vectors.ts'
 
 let sources: Source[] = []
 let scans: Scan[] = []

@@ -10,9 +10,23 @@ import {
   pathOf,
   replace,
 } from '../syntax/nodes.ts'
-import type { ExpressionVisitor } from './expressions.ts'
 import { type Field, innerScope, resolve, type Scope } from './scope.ts'
-import { typeOfField, type Use } from './typed-fields.ts'
+import { type FieldConverter, typeOfField, type Use } from './typed-fields.ts'
+
+/** As expressions.ts implements it. */
+interface Visitor {
+  readonly converter: FieldConverter
+  readonly isAssigning: boolean
+  visit(node: Node, scope: Scope, use: Use): Field | undefined
+  visitAll(part: unknown, scope: Scope, use: Use): void
+  visitJsonOperand(node: Node, scope: Scope, path: Node | undefined): void
+  fieldOf(node: Node, scope: Scope): Field | undefined
+  either(node: Node, branches: readonly Node[], scope: Scope): Field | undefined
+  mayBeField(node: Node, scope: Scope): boolean
+  isAssigned(node: Node): boolean
+  markAssigned(nodes: readonly Node[]): void
+  textOf(node: Node): string | undefined
+}
 
 const jsonFunction = /^(->>$|json|(to|from|row_to|array_to)_json)/
 const jsonExtraction = /^(->>|json_(extract\w*|value|exists|keys|type|array_length))$/
@@ -35,7 +49,7 @@ const argFunction = /^(arg_?(min|max)(_null)?|(min|max)_by)$/
 const selectingFunction = /^(any_value|arbitrary|first|last|(first|last|nth)_value)$/
 
 /** Rewrites the arguments of a function, a window function or a slice. @returns the field that its result is */
-export function visitCall(visitor: ExpressionVisitor, node: Node, scope: Scope): Field | undefined {
+export function visitCall(visitor: Visitor, node: Node, scope: Scope): Field | undefined {
   // As in `tags.len()`.
   const receiver = pathOf(node).slice(0, -1)
   if (resolve(scope, receiver)?.column.field !== undefined)
@@ -92,7 +106,7 @@ interface Call {
 }
 
 /** A list of objects becomes a list of JSON values where that is enough, so that its items stay as they are. */
-function visitOperands(visitor: ExpressionVisitor, call: Call, scope: Scope): Field | undefined {
+function visitOperands(visitor: Visitor, call: Call, scope: Scope): Field | undefined {
   const { converter } = visitor
   const { node, name, operands } = call
   const isLambda = (operand: Node, i: number): boolean =>
@@ -137,7 +151,7 @@ function visitOperands(visitor: ExpressionVisitor, call: Call, scope: Scope): Fi
   return { ...(field as Field), declared: field?.declared && 'inside' }
 }
 
-function useOf(visitor: ExpressionVisitor, { name, operands }: Call, i: number, field: Field): Use {
+function useOf(visitor: Visitor, { name, operands }: Call, i: number, field: Field): Use {
   const isForNested = [listFunction, structFunction, lengthFunction].some(each => each.test(name))
   const isJoin = /^(\|\||concat)$/.test(name)
   const isPlain = !isForNested && !isJoin && name !== 'typeof' && !containerFunction.test(name)
@@ -157,7 +171,7 @@ function useOf(visitor: ExpressionVisitor, { name, operands }: Call, i: number, 
   return textFunction.test(name) ? 'text' : 'compute'
 }
 
-function visitLambda(visitor: ExpressionVisitor, node: Node, scope: Scope, items?: Field): void {
+function visitLambda(visitor: Visitor, node: Node, scope: Scope, items?: Field): void {
   const lhs = node['lhs'] as Node
   const columns = (lhs.class === 'COLUMN_REF' ? [lhs] : argumentsOf(lhs)).map((parameter, i) => ({
     name: String((parameter['column_names'] as string[] | undefined)?.[0]),

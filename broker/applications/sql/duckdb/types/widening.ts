@@ -37,7 +37,7 @@ export function misfitError(
   { shape, member, json = '' }: Misfit,
   location: string,
 ): LogloomError {
-  const hint = `declare the columns in the topic setting ${sqlColumnsKey}, or use --output, which reads all records first`
+  const hint = `declare the columns in ${sqlColumnsKey}, or use --output, which reads all records first`
   const relation = quoteName(inference.relation.name)
   if (member !== undefined) {
     const owner = shape.parent === undefined ? relation : nameOf([{ inference, shape }])
