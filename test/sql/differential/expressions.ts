@@ -239,9 +239,7 @@ export class Expressions {
         const value = this.number(0)
         return random.oneIn(2)
           ? strict(`(${value.sql} between 1 and 100)`, [value], (x: number) => x >= 1 && x <= 100)
-          : strict(`(${value.sql} in (0, 20, 100))`, [value], (x: number) =>
-              [0, 20, 100].includes(x),
-            )
+          : strict(`(${value.sql} in (0, 20, 100))`, [value], x => [0, 20, 100].includes(Number(x)))
       },
       () => compared(this.ofKind('long'), this.constant(random.pick(longs))),
       () => compared(this.ofKind('word'), this.constant(random.pick(words))),

@@ -167,3 +167,9 @@ it('stores an interval that equals the old one, but has other fields', async () 
     "insert into spans values (1, '720 hours') on conflict do update set span = excluded.span"
   expect(await cells(`${upsert}; select span::text from spans`)).toEqual(['720:00:00'])
 })
+
+it('stores the local time of a driver in a TIMESTAMP, as PostgreSQL does', async () => {
+  await db.query('create table local (at_ timestamp)')
+  const insert = 'insert into local values ($1) returning at_::text'
+  expect(await cells(insert, ['2026-01-01T00:30:00.000+02:00'])).toEqual(['2026-01-01 00:30:00'])
+})

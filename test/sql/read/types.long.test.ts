@@ -172,6 +172,14 @@ it('warns if a copy may round a long fraction', async () => {
 })
 
 describe('a record outside the sample', () => {
+  it('spells the name of an object differently', async () => {
+    await table(
+      'cased',
+      Array.from({ length: 1100 }, (_, i) => `{"a":{"${i === 600 ? 'O' : 'o'}":{}}}`),
+    )
+    expect(await shown('select count(a.o) from cased')).toMatch(/^1099 ! .*"[oO]" and "[oO]"/)
+  })
+
   it('has a field inside one that the sample lacks', async () => {
     const values = Array.from(
       { length: 1100 },

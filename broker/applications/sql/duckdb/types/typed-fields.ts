@@ -117,6 +117,8 @@ export class FieldConverter {
     const origins = field.origins().map(each => ({ ...each, shape: each.shape.member(spelled) }))
     if (spellings.length === 0) this.absent.push(...origins)
     this.named.push(...origins)
+    // The scan then finds other spellings.
+    need(origins, 'inside')
     if (this.groupKeys.size > 0 && isStep(node)) withoutJsonNull(node)
     replace(node, json =>
       step(json, constant(`/${spelled.replaceAll('~', '~0').replaceAll('/', '~1')}`)),
