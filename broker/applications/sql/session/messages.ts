@@ -20,7 +20,7 @@ export interface Relation {
   readonly recordsEstimate: number
   /** The column list of its `CREATE TABLE`. Without one, the columns are inferred. */
   readonly definition?: string | undefined
-  /** Which of `create`, `write` and `delete` the caller may not do. Brokers before 0.10.0 do not say. */
+  /** Which of `create`, `write` and `delete` the caller may not do. Brokers up to 0.9.1 do not say. */
   readonly denied?: readonly string[] | undefined
   /** For a JSON file, which the engine reads itself. With `isCopied`, its columns are the JSON of its fields. */
   readonly file?: { readonly copy: string; readonly isCopied: boolean }
