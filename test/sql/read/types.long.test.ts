@@ -104,6 +104,7 @@ describe('nested fields', () => {
       '250',
     ],
     ['select count(*) as items from t having items > 1 and max(len(items)) = 2', '3'],
+    ['select coalesce(a.n, a.s, a.t) from t order by id', '"Oslo"; "Rome"; 250'],
     ['select max from (summarize select id from t)', '3'],
     ["select '' in [a.s], '' in a.s from t where id = 1", 'false,true'],
   ])('answers %s', async (text, expected) => {

@@ -201,8 +201,11 @@ export class ExpressionVisitor {
     const isKept = isAssigned && type === 'mixed' && known?.isJson === true
     const nested = this.isAssigning ? 'edit' : 'nested'
     const use = isCopied || isKept ? 'copy' : others.some(isNestedLiteral) ? nested : 'compute'
+    // Copies of several types must all stay JSON.
     const copies = fields.flatMap((field, i) =>
-      field ? [this.converter.convert(given[i] as Node, field, use)] : [],
+      field
+        ? [this.converter.convert(given[i] as Node, use === 'copy' ? (known ?? field) : field, use)]
+        : [],
     )
     if (isKept) for (const other of others) replace(other, value => functionCall('to_json', value))
     return isCopied ? eitherOf(copies) : undefined

@@ -92,7 +92,7 @@ class StatementVisitor implements ExpressionContext {
     const isAll = query['setop_all'] === true && String(query['setop_type']).startsWith('UNION')
     for (const { name, field } of operands.flat()) {
       if (!isAll) this.converter.group(field)
-      if (!isAll || findColumn(columns, name)?.field === undefined) this.converter.output(field)
+      if (findColumn(columns, name)?.field === undefined) this.converter.output(field, true)
     }
     this.modifiers(query, innerScope(scope, noSources), columns)
     return columns

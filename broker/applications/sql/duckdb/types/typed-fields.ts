@@ -188,9 +188,10 @@ export class FieldConverter {
     }
   }
 
-  /** For a column of the result. */
-  output(field: Field | undefined): void {
-    if (field?.isJson === false && typeOfField(field) === 'mixed') this.warnOfText(field.origins())
+  /** For a column of the result, or with `isCombined`, one that a set operation combines with another type. */
+  output(field: Field | undefined, isCombined = false): void {
+    if (field === undefined || field.declared === 'column' || (field.isJson && !isCombined)) return
+    if (typeOfField(field) === 'mixed') this.warnOfText(field.origins())
   }
 
   /** A column without values is VARCHAR, but can be taken for JSON. */
