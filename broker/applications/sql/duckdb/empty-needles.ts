@@ -9,7 +9,7 @@ import {
   type Node,
   nodesOf,
   replace,
-  stringOf,
+  valueOf,
 } from './syntax/nodes.ts'
 
 /** Makes each such empty string depend on x, so that it is no constant. */
@@ -17,7 +17,7 @@ export function hideEmptyNeedles(statement: Node, values: readonly SqlParameter[
   for (const call of [...nodesOf(statement)].filter(node => node['function_name'] === 'contains')) {
     const [haystack, needle] = argumentsOf(call)
     if (haystack === undefined || needle === undefined) continue
-    if ((stringOf(needle) ?? values[Number(needle['identifier']) - 1]) === '')
+    if (valueOf(needle, values) === '')
       replace(needle, () =>
         functionCall('left', cast(structuredClone(haystack), 'VARCHAR'), constant(0)),
       )

@@ -187,6 +187,10 @@ export function conjunction(type: 'AND' | 'OR', children: readonly Node[]): Node
 export const parameterIndexOf = (node: Node): number | undefined =>
   node.class === 'PARAMETER' ? Number(node['identifier']) - 1 : undefined
 
+/** The text of a string literal, or the value of a parameter. */
+export const valueOf = <T>(node: Node, values: readonly T[]): string | T | undefined =>
+  stringOf(node) ?? values[parameterIndexOf(node) ?? -1]
+
 /** The array of `x = ANY(array)` and the like, which the parser turns into `x = ANY(SELECT unnest(array))`. */
 export function comparedArrayOf(node: Node): Node | undefined {
   if (node['subquery_type'] !== 'ANY') return undefined

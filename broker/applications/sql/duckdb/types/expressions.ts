@@ -12,6 +12,7 @@ import {
   nodesOf,
   replace,
   stringOf,
+  valueOf,
 } from '../syntax/nodes.ts'
 import { visitCall } from './calls.ts'
 import { canonicalFunction } from './canonical-json.ts'
@@ -245,8 +246,8 @@ export class ExpressionVisitor {
   }
 
   textOf(node: Node): string | undefined {
-    const value = this.context.values[Number(node['identifier']) - 1]
-    return typeof value === 'string' ? value : stringOf(node)
+    const value = valueOf(node, this.context.values)
+    return typeof value === 'string' ? value : undefined
   }
 
   /** Whether it is evidently a number, a boolean or a time. */
@@ -255,7 +256,7 @@ export class ExpressionVisitor {
       return field.declared !== 'column' && /^(?!VARCHAR)[A-Z]/.test(typeOfField(field))
     if (node.class === 'CONSTANT') return stringOf(node) === undefined && !isNull(node)
     if (node.class === 'PARAMETER')
-      return /number|bigint/.test(typeof this.context.values[Number(node['identifier']) - 1])
+      return /number|bigint/.test(typeof valueOf(node, this.context.values))
     if (node.class === 'CAST')
       return !textType.test(
         String((node['type_expr'] as Node)['type_name']).replace(/^json$/i, 'text'),

@@ -20,7 +20,7 @@ import {
   nullifAsCase,
   numberLiteral,
   replace,
-  stringOf,
+  valueOf,
   withoutLocations,
 } from '../syntax/nodes.ts'
 import { template } from '../syntax/tree.ts'
@@ -166,7 +166,7 @@ export function numericOperands(
   return [...nodesOf(statement)].flatMap(node =>
     /^[-+*/%]$/.test(String(node['function_name']))
       ? argumentsOf(node).flatMap((operand): [Node, string][] => {
-          const text = stringOf(operand) ?? values[Number(operand['identifier']) - 1]
+          const text = valueOf(operand, values)
           return typeof text === 'string' && number.test(text.trim())
             ? [[operand, text.trim()]]
             : []
