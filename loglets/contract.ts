@@ -41,6 +41,9 @@ export interface TailState {
   readonly lostFrom?: Position
 }
 
+/** Gets a committed tail. It MUST NOT throw. */
+export type TailListener = (tail: Position) => void
+
 /**
  * Why a range cannot be read. `filler`: padding without content; `trimmed`: removed on request; `lost`: written, but no
  * longer readable.
@@ -141,6 +144,12 @@ export interface Loglet {
   ): Promise<readonly LogItem[]>
 
   /**
+   * The bytes that `readHeads` would return for a committed position, if it is an entry whose head is in memory, or
+   * `filler` for such a gap. Optional: it lets a reader at the tail avoid a promise for each entry.
+   */
+  peekHead?(at: Position, offset: number): Uint8Array | 'filler' | undefined
+
+  /**
    * Reads parts of entries; results are in the order of `slices`, and may be views of one buffer. A slice outside its
    * entry is a RangeError. A call may have tens of thousands of small slices, in any order, so a loglet SHOULD coalesce
    * neighbors and read each stored value once.
@@ -153,6 +162,12 @@ export interface Loglet {
    * decides where a segment ends. Rejects with the signal's reason when aborted.
    */
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState>
+
+  /**
+   * Like repeated calls of `waitTail`, without a promise for each: calls `listener` with the known tail, now and
+   * whenever it advances, but never with that of a sealed loglet. Resolves when the loglet is known to be sealed.
+   */
+  followTail?(listener: TailListener, signal: AbortSignal): Promise<TailState>
 
   /** Drops `[0, before)`, clamped to the tail. Idempotent and monotonic. Returns the current trim point. */
   prefixTrim(before: Position): Promise<Position>

@@ -43,15 +43,24 @@ export function headOf(entry: Uint8Array, offset = 0): Uint8Array | undefined {
  * A copy of the entry up to the end of its head, or of all of it if it has none. Undefined if that exceeds `bytesMax`,
  * or if the head fails its CRC.
  */
-export function copyHead(entry: Entry, offset: number, bytesMax: number): Uint8Array | undefined {
+export function copyHead(
+  entry: Entry,
+  offset: number,
+  bytesMax: number,
+  allocate = (length: number): Uint8Array => new Uint8Array(length),
+): Uint8Array | undefined {
   const total = entryBytes(entry)
-  const declared = headLength(
-    Buffer.concat(entry, Math.min(total, offset + headPrefixBytes)),
-    offset,
-  )
+  const prefixEnd = Math.min(total, offset + headPrefixBytes)
+  const [first] = entry
+  const start = first && first.length >= prefixEnd ? first : Buffer.concat(entry, prefixEnd)
+  const declared = headLength(start, offset)
   const length = declared === undefined ? total : offset + declared
   if (length > Math.min(total, bytesMax)) return undefined
-  const pooled = Buffer.concat(entry, length)
-  if (declared !== undefined && headOf(pooled, offset) === undefined) return undefined
-  return new Uint8Array(pooled)
+  const copy = allocate(length)
+  for (let i = 0, at = 0; at < length; i++) {
+    const buffer = entry[i] as Uint8Array
+    copy.set(at + buffer.length > length ? buffer.subarray(0, length - at) : buffer, at)
+    at += buffer.length
+  }
+  return declared === undefined || headOf(copy, offset) !== undefined ? copy : undefined
 }

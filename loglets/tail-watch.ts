@@ -3,10 +3,11 @@
 // Tails merge by `max` and seals by `or`, so the order of updates does not matter and the state never goes back. Every
 // waiter settles: when the tail advances, on a seal, on its own signal, or when the loglet is closed.
 
-import { type Position, position, type TailState } from './contract.ts'
+import { type Position, position, type TailListener, type TailState } from './contract.ts'
 
 interface Waiter {
   readonly beyond: number
+  readonly listener: TailListener | undefined
   readonly resolve: (state: TailState) => void
   readonly reject: (error: Error) => void
 }
@@ -50,11 +51,26 @@ export class TailWatch {
       if (this.isSealed || this.currentTail > waiter.beyond) {
         this.waiters.delete(waiter)
         waiter.resolve(this.state)
-      }
+      } else waiter.listener?.(position(this.currentTail))
+  }
+
+  /** The `followTail` of the contract. */
+  follow(listener: TailListener, signal: AbortSignal): Promise<TailState> {
+    const sealed = this.addWaiter(Number.POSITIVE_INFINITY, signal, listener)
+    if (!this.isSealed && !signal.aborted) listener(position(this.currentTail))
+    return sealed
   }
 
   /** The `waitTail` of the contract. */
   wait(beyond: Position, signal?: AbortSignal): Promise<TailState> {
+    return this.addWaiter(beyond, signal, undefined)
+  }
+
+  private addWaiter(
+    beyond: number,
+    signal: AbortSignal | undefined,
+    listener: TailListener | undefined,
+  ): Promise<TailState> {
     if (signal?.aborted) return Promise.reject(signal.reason as Error)
     if (this.ended !== undefined) return Promise.reject(this.ended)
     if (this.isSealed || this.currentTail > beyond) return Promise.resolve(this.state)
@@ -65,6 +81,7 @@ export class TailWatch {
       }
       const waiter: Waiter = {
         beyond,
+        listener,
         resolve: state => {
           signal?.removeEventListener('abort', stop)
           resolve(state)

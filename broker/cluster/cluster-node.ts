@@ -157,7 +157,7 @@ export class ClusterNode {
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog ? createLogServer({ ...options, net, dirs, incarnation }) : undefined
-    this.sequencers = new Sequencers(net, clock, incarnation, options.onReplicated)
+    this.sequencers = new Sequencers(net, clock, incarnation, { localServer: this.logServer, onReplicated: options.onReplicated })
     const origin = options.metaStoreKind.open({
       net,
       disk,

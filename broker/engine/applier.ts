@@ -3,9 +3,9 @@
 //   0            applied                known tail
 //   |--applied--|---- readable, to apply ----|---- appends in flight --->
 //
-// Entries that this broker appended are applied from memory as soon as the append is acked. Everything else (recovery,
-// fillers, other brokers' entries) is read from the log, without the records if possible. Applying a single entry is
-// synchronous.
+// Entries that this broker appended are applied from memory as soon as the append is acked, and so are recent ones whose
+// heads the log has in memory. Everything else is read from the log, without the records if possible. Applying a single
+// entry is synchronous.
 
 import { lostEndOf, resumePosition, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'
@@ -40,6 +40,8 @@ export interface ApplierOptions {
 
 /** One read may return the heads of tens of thousands of batches. */
 const sliceLimits = { msMax: 10 }
+/** Heads from memory that are applied without a time check: a few milliseconds. */
+const peekedBytesMax = 64 << 10
 
 interface Waiter {
   readonly target: number
@@ -141,17 +143,26 @@ export class Applier {
     void this.applyFromLog()
   }
 
-  /** Applies consecutive local entries from memory. Returns true if it reached the known tail. */
+  /** Applies consecutive entries from memory. Returns true if it reached the known tail. */
   private applyLocal(): boolean {
-    const { machine, onApplied } = this.options
-    for (;;) {
+    const { log, machine, onApplied } = this.options
+    for (let peekedBytes = 0; ; ) {
       const lsn = machine.applied
       if (lsn >= this.knownTail) break
       if (lsn === this.boundary) return false
       const entry = this.localEntries.get(lsn)
-      if (entry === undefined) return false
-      this.localEntries.delete(lsn)
-      onApplied(machine.apply(lsn, entry))
+      if (entry !== undefined) {
+        this.localEntries.delete(lsn)
+        onApplied(machine.apply(lsn, entry))
+        continue
+      }
+      const head = peekedBytes < peekedBytesMax ? log.peekHead(lsn as Lsn) : undefined
+      if (head === undefined) return false
+      if (head === 'filler') machine.skip(lsn, lsn + 1)
+      else {
+        peekedBytes += head.length
+        onApplied(machine.apply(lsn, parseEntry(head)))
+      }
     }
     this.progress()
     return true

@@ -1,5 +1,5 @@
 // The heads (entry-head.ts) of a native loglet's most recent entries. A log server keeps them so that following the log
-// needs no disk read, and a client so that it needs no request besides `log.wait`.
+// needs no disk read, and a client without a local replica so that it needs no request besides `log.wait`.
 //
 // It stores and returns copies: a view would keep a whole socket buffer alive. A small entry without a head is stored
 // whole. It does not know which positions are committed, so callers must limit their reads.
@@ -11,6 +11,8 @@ const cacheBytesMax = 2 << 20
 const positionsMax = 8192
 /** Longer heads are read from disk. */
 const headBytesMax = 256 << 10
+/** Small heads share buffers of this size, because allocating one costs more than the copy. */
+const slabBytes = 32 << 10
 
 export class HeadCache {
   /** The byte of each entry at which its head starts. */
@@ -19,6 +21,8 @@ export class HeadCache {
   private readonly heads = new Map<number, Uint8Array>()
   private first = 0
   private bytes = 0
+  private slab = new ArrayBuffer(0)
+  private slabUsed = 0
 
   constructor(offset: number) {
     this.offset = offset
@@ -27,7 +31,7 @@ export class HeadCache {
   /** Ignores a head that is too long or fails its CRC. Evicts the lowest positions. */
   add(at: number, entry: Entry): void {
     if (at < this.first || this.heads.has(at)) return
-    const head = copyHead(entry, this.offset, headBytesMax)
+    const head = copyHead(entry, this.offset, headBytesMax, this.allocate)
     if (head === undefined) return
     this.dropBelow(at + 1 - positionsMax)
     this.heads.set(at, head)
@@ -35,14 +39,19 @@ export class HeadCache {
     while (this.bytes > cacheBytesMax) this.dropBelow(this.first + 1)
   }
 
+  get(at: number): Uint8Array | undefined {
+    const head = this.heads.get(at)
+    return head && Buffer.from(head)
+  }
+
   /** The consecutive heads from `from` on, below `to` and up to about `maxBytes`. Empty if `from` is not cached. */
   read(from: number, to: number, maxBytes = cacheBytesMax): EntryItem[] {
     const items: EntryItem[] = []
     let bytes = 0
     for (let at = from; at < to && (at === from || bytes < maxBytes); at++) {
-      const head = this.heads.get(at)
+      const head = this.get(at)
       if (head === undefined) break
-      items.push({ kind: 'entry', position: position(at), bytes: Buffer.from(head) })
+      items.push({ kind: 'entry', position: position(at), bytes: head })
       bytes += head.length
     }
     return items
@@ -55,5 +64,15 @@ export class HeadCache {
       this.heads.delete(this.first)
     }
     this.first = Math.max(this.first, before)
+  }
+
+  private readonly allocate = (length: number): Uint8Array => {
+    if (length > slabBytes / 4) return new Uint8Array(length)
+    if (this.slabUsed + length > this.slab.byteLength) {
+      this.slab = new ArrayBuffer(slabBytes)
+      this.slabUsed = 0
+    }
+    this.slabUsed += length
+    return new Uint8Array(this.slab, this.slabUsed - length, length)
   }
 }

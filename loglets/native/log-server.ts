@@ -12,13 +12,16 @@ import {
   nativeErrors,
   parseEntry,
   slicesMessage,
+  type StoreStatus,
   stateMessage,
   stringField,
   verbs,
 } from './messages.ts'
 import type { Replica } from './replica.ts'
+import { type LinkListener, type ReplicaLink, serveStreamLink } from './replica-link.ts'
 import { ReplicaStore, type ReplicaStoreOptions } from './replica-store.ts'
 import { SharedTimeouts } from './shared-timeouts.ts'
+import { StoreSession } from './store-session.ts'
 
 export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOptions {
   /** Called when the disk becomes full, and when it has space again. */
@@ -27,11 +30,19 @@ export interface LogServerOptions extends ReplicaStoreOptions, RepairServiceOpti
   readonly onCorrupt?: (id: string) => void
 }
 
+/** What the sequencers and clients in a log server's process call directly, instead of through the Net. */
+export interface LocalServer {
+  /** The replica, if it is open. */
+  findReplica(id: string, store: string): Replica | undefined
+  /** `request` is that of the `log.store` stream. @throws {NativeError} */
+  openLink(request: Message, listener: LinkListener): ReplicaLink
+}
+
 const waitMsMax = 5000
 /** A sequencer retries sooner. Without a retry, the log has moved on, and no write would show that there is space. */
 const fullMs = 10_000
 
-export class LogServer {
+export class LogServer implements LocalServer {
   private readonly repair: RepairService
   private readonly options: LogServerOptions
   private readonly replicas: ReplicaStore
@@ -52,6 +63,9 @@ export class LogServer {
     this.unregisters = [
       serve(verbs.create, request => this.create(request)),
       serve(verbs.store, request => this.storeEntries(request)),
+      options.net.handleStream(verbs.store, (_, request, stream) =>
+        serveStreamLink(stream, listener => this.openLink(request, listener)),
+      ),
       serve(verbs.seal, request => this.seal(request)),
       serve(verbs.tail, async request => stateMessage((await this.replica(request)).state)),
       serve(verbs.wait, request => this.wait(request)),
@@ -77,6 +91,20 @@ export class LogServer {
     return [...this.corrupt]
   }
 
+  findReplica(id: string, store: string): Replica | undefined {
+    return store === this.options.store ? this.replicas.current(id) : undefined
+  }
+
+  openLink(request: Message, listener: LinkListener): ReplicaLink {
+    return new StoreSession({
+      replicas: this.replicas,
+      id: this.replicas.validatedId(request),
+      incarnation: stringField(request, 'incarnation'),
+      listener,
+      onStatus: status => this.onStoreStatus(status),
+    })
+  }
+
   /** Stops serving and closes every replica. */
   async close(): Promise<void> {
     for (const stop of this.unregisters) stop()
@@ -100,17 +128,21 @@ export class LogServer {
 
   private async storeEntries(request: Message): Promise<Message> {
     const replica = await this.replica(request)
-    const status = await replica.store({
+    const parsed = {
       incarnation: stringField(request, 'incarnation'),
       at: countField(request, 'at'),
       entries: listField(request, 'entries').map(parseEntry),
       repair: request.repair === true,
-    })
-    if (status === 'full' || status === 'stored') this.setDiskFull(status === 'full')
+    }
+    const status = await new Promise<StoreStatus | Error>(done => replica.store(parsed, done))
+    if (status instanceof Error) throw status
+    this.onStoreStatus(status)
     return { status, ...stateMessage(replica.state) }
   }
 
-  private setDiskFull(isFull: boolean): void {
+  private onStoreStatus(status: StoreStatus): void {
+    if (status !== 'full' && status !== 'stored') return
+    const isFull = status === 'full'
     if (isFull) this.refusedAt = this.options.clock.now()
     if (isFull === this.isDiskFull) return
     this.isDiskFull = isFull

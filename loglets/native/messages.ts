@@ -17,6 +17,8 @@
 //   log.append     incarnation, client, request, settled, entry      position       to the sequencer's node
 //                  limit?                                            next, if the positions below `limit` are taken
 //
+// Since peer protocol 2, `log.store` and `log.append` also open streams, whose messages are in stream-messages.ts.
+//
 // Every message carries `knownTail`, a lower bound on the global tail; receivers keep the maximum. `store` must be the
 // id of the server's data directory, or it responds with UNKNOWN_LOGLET, which does not count toward any quorum.
 // Releases up to 0.4.0 ignore `headOffset`: they send no heads with a wait, and whole entries for a read. They

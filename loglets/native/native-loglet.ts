@@ -1,8 +1,8 @@
-// The client side of the `native` loglet, the Delos paper's NativeLoglet. Appends go to the sequencer; seal.ts,
-// find-tail.ts (with repair.ts) and read.ts call the log servers.
+// The client side of the `native` loglet, the Delos paper's NativeLoglet. append-client.ts calls the sequencer;
+// seal.ts, find-tail.ts (with repair.ts) and read.ts call the log servers.
 //
-// Meets the Loglet contract while a quorum of the log servers responds; appends also need the sequencer. It holds no
-// replica itself: it reaches all servers through the Net, even one in the same process.
+// Meets the Loglet contract while a quorum of the log servers responds; appends also need the sequencer. If this
+// process has a replica, the tail and the heads come directly from it.
 
 import { setMaxListeners } from 'node:events'
 import {
@@ -17,39 +17,36 @@ import {
   position,
   type Slice,
   type SliceResult,
+  type TailListener,
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import { majority } from '../majority.ts'
 import { type Message, NetError, RemoteError } from '../ports/net.ts'
 import { TailWatch } from '../tail-watch.ts'
+import { AppendClient } from './append-client.ts'
 import { findTail } from './find-tail.ts'
 import { HeadCache } from './head-cache.ts'
-import { countField, listField, parseItems, parseState, verbs } from './messages.ts'
+import type { LocalServer } from './log-server.ts'
+import { listField, parseItems, parseState, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
 import { callQuorum, callServer, type LogletContext } from './quorum.ts'
 import { type ReadRequest, readItems, readSlices } from './read.ts'
+import type { Replica } from './replica.ts'
 import { seal } from './seal.ts'
 import type { Sequencer } from './sequencer.ts'
-import { decodeAppendError } from './sequencers.ts'
 
 export interface NativeLogletOptions
   extends Omit<LogletContext, 'knownTail' | 'closing' | 'undecided'> {
   /** The sequencer, when it runs in this process. */
   readonly sequencer: Sequencer | undefined
+  readonly localServer: LocalServer | undefined
   /** Identifies this client to the sequencer; unique per process and loglet. */
   readonly client: string
   /** The log servers ack before they sync. */
   readonly acksEarly: boolean
 }
 
-interface InFlight {
-  readonly reject: (error: Error) => void
-}
-
-/** Least timeout for an append whose sequencer does not respond or cannot reach a quorum. */
-const appendTimeoutMs = 2000
-const stallCheckMs = 250
 const waitTimeoutMs = 2000
 const trimTimeoutMs = 2000
 const syncTimeoutMs = 2000
@@ -62,13 +59,14 @@ export class NativeLoglet implements Loglet {
   private readonly context: LogletContext
   private readonly closer = new AbortController()
   private readonly watch = new TailWatch()
-  private readonly inFlight = new Map<number, InFlight>()
+  private readonly appends: AppendClient
+  /** The id of this node's log server, if the loglet has a replica there. */
+  private readonly localStore: string | undefined
   /** Lower bound on the global tail. */
   private committed = 0
-  private isSequencerSealed = false
-  private nextRequest = 0
   private following: Promise<void> | undefined
-  private watching: Promise<void> | undefined
+  /** The replica in this process, while the tail is followed there. */
+  private followed: Replica | undefined
   /** Heads that came with a wait, or from this client's appends. Set by `readHeads` while the loglet is open. */
   private heads: HeadCache | undefined
   private trimmed = 0
@@ -83,6 +81,20 @@ export class NativeLoglet implements Loglet {
     this.context = { ...options, knownTail, closing, undecided: { since: undefined } }
     // One listener per request.
     setMaxListeners(0, closing)
+    this.localStore = options.placement.servers.find(({ node }) => node === options.net.self)?.store
+    this.appends = new AppendClient({
+      ...options,
+      context: this.context,
+      onAppended: (at, entry) => {
+        if (this.followed === undefined) this.heads?.add(at, entry)
+        this.commit(at + 1)
+      },
+      onTail: tail => {
+        this.commit(tail)
+        // The sequencer sends this node no commit notice for it.
+        this.localReplica?.observeKnownTail(tail)
+      },
+    })
   }
 
   append(entry: Entry): Promise<Position> {
@@ -95,36 +107,16 @@ export class NativeLoglet implements Loglet {
     if (sizeError !== undefined) return Promise.reject(sizeError)
     if (this.watch.sealed)
       return Promise.reject(new LogletSealedError(`loglet ${this.context.id} is sealed`, 'refused'))
-    return new Promise((resolve, reject) => {
-      const request = this.nextRequest++
-      this.inFlight.set(request, { reject })
-      this.send(request, entry, limit).then(
-        at => {
-          this.inFlight.delete(request)
-          if (typeof at === 'number') {
-            this.heads?.add(at, entry)
-            this.commit(at + 1)
-          }
-          resolve(at)
-        },
-        error => {
-          this.inFlight.delete(request)
-          if (error instanceof LogletSealedError) this.isSequencerSealed = true
-          reject(error as Error)
-        },
-      )
-    })
+    return this.appends.append(entry, limit)
   }
 
   async checkTail(signal?: AbortSignal): Promise<TailState> {
     signal?.throwIfAborted()
     if (this.closed !== undefined) throw this.closedError('unknown')
-    const state = await this.rethrowClosed(findTail(this.context, signal, this.isSequencerSealed))
+    const state = await this.rethrowClosed(findTail(this.context, signal, this.appends.isSequencerSealed))
     if (state.sealed) {
       // Pending appends become unknown: no caller may see "sealed at T" while an ack can still arrive.
-      const error = new LogletSealedError(`loglet ${this.context.id} was sealed`, 'unknown')
-      for (const { reject } of this.inFlight.values()) reject(error)
-      this.inFlight.clear()
+      this.appends.reset(new LogletSealedError(`loglet ${this.context.id} was sealed`, 'unknown'))
     }
     // A sealed tail is provisional: the chain may end the segment before it, so it is not recorded as committed.
     if (state.sealed) this.learnSeal(state.tail)
@@ -183,6 +175,16 @@ export class NativeLoglet implements Loglet {
     return waiting
   }
 
+  followTail(listener: TailListener, signal: AbortSignal): Promise<TailState> {
+    const sealed = this.watch.follow(listener, signal)
+    if (this.watch.watched) this.following ??= this.follow()
+    return sealed
+  }
+
+  peekHead(at: Position, offset: number): Uint8Array | undefined {
+    return this.headCache(at, offset)?.get(at)
+  }
+
   async prefixTrim(before: Position): Promise<Position> {
     if (this.closed !== undefined) throw this.closedError('unknown')
     // There may be entries that this client does not know of yet, so check the tail first.
@@ -217,11 +219,15 @@ export class NativeLoglet implements Loglet {
 
   private async shutDown(): Promise<void> {
     const error = this.closedError('unknown')
-    for (const { reject } of this.inFlight.values()) reject(error)
-    this.inFlight.clear()
+    this.appends.reset(error)
     this.closer.abort(error)
     this.watch.end(error)
-    await Promise.all([this.following, this.watching])
+    await this.following
+  }
+
+  private get localReplica(): Replica | undefined {
+    const { id, localServer } = this.options
+    return this.localStore === undefined ? undefined : localServer?.findReplica(id, this.localStore)
   }
 
   /**
@@ -239,77 +245,24 @@ export class NativeLoglet implements Loglet {
     if (this.closed !== undefined) throw this.closedError('unknown')
     const { from, to, maxBytes, headOffset } = request
     if (from >= to) return []
-    if (headOffset !== undefined && !this.watch.sealed) {
-      if (this.heads?.offset !== headOffset) this.heads = new HeadCache(headOffset)
-      this.heads.dropBelow(from)
-      const cached = this.heads.read(from, to, maxBytes)
-      if (cached.length > 0) return cached
-    }
+    const cached =
+      headOffset === undefined ? [] : this.headCache(from, headOffset)?.read(from, to, maxBytes)
+    if (cached?.length) return cached
     return this.rethrowClosed(readItems(this.context, request, signal))
+  }
+
+  /** The cache for a reader that continues at `from`. The first call starts the caching. */
+  private headCache(from: number, offset: number): HeadCache | undefined {
+    if (this.watch.sealed || this.closed !== undefined || from < this.trimmed) return undefined
+    if (this.followed !== undefined) return this.followed.headCache(offset)
+    if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
+    this.heads.dropBelow(from)
+    return this.heads
   }
 
   private commit(tail: number): void {
     this.committed = Math.max(this.committed, tail)
     this.watch.merge(this.committed, false)
-  }
-
-  private async send(
-    request: number,
-    entry: Entry,
-    limit: Position | undefined,
-  ): Promise<Position | Conflict> {
-    const { sequencer, client } = this.options
-    if (sequencer !== undefined) {
-      this.watching ??= this.watchSequencer(sequencer)
-      return sequencer.appendBelow(entry, limit)
-    }
-    const { id, net, placement, clock, timeouts } = this.context
-    const [settled = request] = this.inFlight.keys()
-    const { incarnation, node } = placement.sequencer
-    const fields = { id, incarnation, client, request, settled, entry, limit }
-    try {
-      const timeoutMs = timeouts.forNode(
-        node,
-        timeouts.forQuorum(placement.servers, appendTimeoutMs),
-      )
-      const options = { timeoutMs, signal: this.closer.signal }
-      const sentAt = clock.now()
-      const reply = await net.call(node, verbs.append, fields, options)
-      timeouts.observe(node, sentAt)
-      if (reply.next !== undefined) return { next: position(countField(reply, 'next')) }
-      return position(countField(reply, 'position'))
-    } catch (error) {
-      if (error instanceof RemoteError) throw decodeAppendError(error.code, error.message)
-      if (error instanceof NetError)
-        throw new LogletUnavailableError(`the sequencer of loglet ${id}: ${error.message}`, error)
-      throw error
-    }
-  }
-
-  /**
-   * A sequencer in this process never abandons an append, even if it never reaches a quorum again. Such appends are
-   * rejected as unknown after a timeout, as they are when the sequencer is on another node. An append that is only slow
-   * because it is queued after others does not time out.
-   */
-  private async watchSequencer(sequencer: Sequencer): Promise<void> {
-    const { clock, id, placement, timeouts } = this.context
-    let tail = sequencer.knownTail
-    let movedAt = clock.now()
-    while (this.inFlight.size > 0 && this.closed === undefined) {
-      await clock.sleep(stallCheckMs, this.closer.signal).catch(() => {})
-      const timeoutMs = timeouts.forQuorum(placement.servers, appendTimeoutMs)
-      if (sequencer.knownTail !== tail || this.inFlight.size === 0) {
-        tail = sequencer.knownTail
-        movedAt = clock.now()
-      } else if (clock.now() - movedAt >= timeoutMs) {
-        const error = new LogletUnavailableError(
-          `the sequencer of loglet ${id} has had no quorum for ${timeoutMs} ms`,
-        )
-        for (const { reject } of this.inFlight.values()) reject(error)
-        this.inFlight.clear()
-      }
-    }
-    this.watching = undefined
   }
 
   /** Follows the tail on the log servers while there are waiters. */
@@ -319,7 +272,12 @@ export class NativeLoglet implements Loglet {
     while (this.watch.watched && !this.closer.signal.aborted) {
       const { servers } = readOrder
       const server = servers[attempt % servers.length] as LogServerId
+      const replica = server.node === net.self ? this.localReplica : undefined
       try {
+        if (replica !== undefined) {
+          await this.followReplica(replica)
+          continue
+        }
         // A remote server without news may be cut off from the sequencer, so the next wait goes to another one.
         attempt = (await this.poll(server)) || server.node === net.self ? 0 : attempt + 1
       } catch (error) {
@@ -331,6 +289,18 @@ export class NativeLoglet implements Loglet {
       }
     }
     this.following = undefined
+  }
+
+  /** Ends with the seal. */
+  private async followReplica(replica: Replica): Promise<void> {
+    this.followed = replica
+    try {
+      const { tail } = await replica.followKnownTail(known => this.commit(known), this.closer.signal)
+      this.commit(tail)
+      this.learnSeal(tail)
+    } finally {
+      this.followed = undefined
+    }
   }
 
   /** One long poll. Returns false if it timed out. */

@@ -176,6 +176,7 @@ export class NativeLogletProvider implements LogletProvider {
       readOrder: new ReadOrder(placement, net.self, this.suspected),
       timeouts: sequencers.timeouts,
       sequencer: isLocalSequencer(placement, sequencers) ? sequencers.find(id) : undefined,
+      localServer: sequencers.localServer,
       client: `${net.self}.${random.hex(6)}`,
       acksEarly: syncIntervalOf(params) !== undefined,
     })

@@ -89,6 +89,12 @@ export class ReplicaStore {
     return this.open(id)
   }
 
+  /** What `get` would return, if that needs no wait. */
+  current(id: string): Replica | undefined {
+    const isStable = !this.isClosing && this.changes.last(id) === undefined
+    return isStable ? this.known.get(id)?.replica : undefined
+  }
+
   /** The replica, if it is open and its directory is not offline. */
   loaded(id: string): Replica | undefined {
     return this.isLost(id) ? undefined : this.known.get(id)?.replica

@@ -17,6 +17,7 @@ import {
   position,
   type Slice,
   type SliceResult,
+  type TailListener,
   type TailState,
 } from '../contract.ts'
 import { headOf } from '../entry-head.ts'
@@ -36,6 +37,9 @@ export interface StoreRequest {
   /** Bypasses the seal, which must be durable: the entries come from another server, where a checkTail found them. */
   readonly repair: boolean
 }
+
+/** Gets an error if the storage has failed. */
+export type StoreCallback = (status: StoreStatus | Error) => void
 
 export interface ReplicaOptions {
   /** It acks before it syncs. */
@@ -57,12 +61,12 @@ export class Replica {
   private readonly local: TailWatch
   private staged: number
   private writing = 0
-  /** The disk was full: the staged range has holes until all running writes have ended. */
-  private full = false
+  /** A write has failed, usually on a full disk: the staged range has holes until all running writes have ended. */
+  private writeError: Error | undefined
   private sealing = false
   /** Set once a reader has said where the heads start, and until the seal. */
   private heads: HeadCache | undefined
-  private waiters: (() => void)[] = []
+  private waiters: { readonly end: number; readonly done: StoreCallback }[] = []
 
   private readonly options: ReplicaOptions
 
@@ -110,46 +114,48 @@ export class Replica {
     }
   }
 
+  /** The first position that it has not received. */
+  get next(): number {
+    return this.staged
+  }
+
   /** Records the global tail carried by a message. */
   observeKnownTail(knownTail: number): void {
     this.known.merge(knownTail, false)
   }
 
-  /** Resolves with `stored` once the entries are durable here, or with the reason why they are not. */
-  async store(request: StoreRequest): Promise<StoreStatus> {
+  /** Reports `stored` once the entries are durable here, or why they are not. `done` may be called synchronously. */
+  store(request: StoreRequest, done: StoreCallback): void {
     const { at, entries, repair } = request
+    const refusal = this.findRefusal(request)
+    if (refusal !== undefined) return done(refusal)
+    if (at > this.staged && !repair) {
+      // The other servers may not have synced the positions that this one would skip. Sealing makes the log continue in
+      // a new loglet, where every replica is complete.
+      if (this.options.acksEarly) return this.refuseBySeal(done)
+      this.missed = Math.max(this.missed, at)
+    }
+    this.stage(at, entries, repair)
+    this.whenStored(at + entries.length, done)
+  }
+
+  private findRefusal({ at, incarnation, repair }: StoreRequest): StoreStatus | undefined {
     // The order of these checks matters for safety. The seal must be checked before a duplicate is acked: the entry may
     // have arrived by repair after the segment's end was decided, and a zombie sequencer would count it as an ack.
     if (repair) {
       if (!this.local.sealed) return 'sealing'
     } else {
       if (this.sealing) return 'sealed'
-      if (request.incarnation !== this.incarnation) return 'foreign'
+      if (incarnation !== this.incarnation) return 'foreign'
     }
-    if (this.full && !this.tryResetAfterFull()) return 'full'
+    if (this.writeError !== undefined && !this.tryResetAfterError()) return 'full'
     if (at > Math.max(this.staged, this.known.tail)) return 'gap'
-    // The other servers may not have synced the positions that this one would skip. Sealing makes the log continue in a
-    // new loglet, where every replica is complete.
-    if (at > this.staged && this.options.acksEarly && !repair) {
-      await this.seal()
-      return 'sealed'
-    }
-    if (at > this.staged && !repair) this.missed = Math.max(this.missed, at)
-    const end = at + entries.length
-    const writes = this.stage(at, entries, repair)
-    try {
-      await Promise.all(writes)
-      // A duplicate of something that is still being written.
-      while (this.local.tail < end && this.writing > 0) await this.progress()
-    } catch (error) {
-      if (error instanceof LogletSealedError) return 'sealed'
-      if (error instanceof LogletRefusedError) return 'full'
-      if (!(error instanceof LogletUnavailableError)) throw error
-      // Another log directory can take the entries. Sealing makes the log continue in a new loglet, which goes there.
-      await this.seal()
-      return 'sealed'
-    }
-    return this.local.tail >= end ? 'stored' : 'full'
+    return undefined
+  }
+
+  /** Calls `listener` with the global tail, now and whenever it advances, until the seal. */
+  followKnownTail(listener: TailListener, signal: AbortSignal): Promise<TailState> {
+    return this.known.follow(listener, signal)
   }
 
   /** Resolves once everything below `upTo` is here and synced, or earlier if the signal is aborted. */
@@ -214,10 +220,15 @@ export class Replica {
    * but a position never holds two different entries. The first call starts the caching.
    */
   cachedHeads(from: number, to: number, offset: number, maxBytes?: number): readonly EntryItem[] {
-    if (this.local.sealed) return []
+    return this.headCache(offset)?.read(from, to, maxBytes) ?? []
+  }
+
+  /** Undefined after the seal. */
+  headCache(offset: number): HeadCache | undefined {
+    if (this.local.sealed) return undefined
     if (this.heads?.offset !== offset) this.heads = new HeadCache(offset)
     this.heads.dropBelow(this.loglet.trimPoint)
-    return this.heads.read(from, to, maxBytes)
+    return this.heads
   }
 
   readSlices(slices: readonly Slice[]): Promise<readonly SliceResult[]> {
@@ -227,8 +238,9 @@ export class Replica {
   /** Everything below `before` is committed, so this replica no longer needs the entries that it lacks there. */
   async trim(before: number): Promise<ReplicaState> {
     this.observeKnownTail(before)
-    await Promise.all(this.stage(before, [], false))
-    while (this.local.tail < before && this.writing > 0) await this.progress()
+    this.stage(before, [], false)
+    const status = await new Promise<StoreStatus | Error>(done => this.whenStored(before, done))
+    if (status instanceof Error) throw status
     await this.loglet.prefixTrim(position(Math.min(before, this.local.tail)))
     await this.files.deleteTrimmed()
     return this.state
@@ -243,57 +255,65 @@ export class Replica {
   }
 
   /** Starts writing the entries that are not staged yet. */
-  private stage(at: number, entries: readonly Entry[], repair: boolean): Promise<void>[] {
-    const writes: Promise<void>[] = []
+  private stage(at: number, entries: readonly Entry[], repair: boolean): void {
     if (at > this.staged) {
       // Allowed by `knownTail`: the entries in between are committed on other servers.
       this.files.onSkip(this.staged, at)
       this.staged = at
-      writes.push(this.trackWrite(this.loglet.skipTo(position(at)), at))
+      this.trackWrite(this.loglet.skipTo(position(at)), at)
     }
-    entries.forEach((entry, i) => {
-      const entryAt = at + i
-      if (entryAt < this.staged) return
+    for (let entryAt = this.staged; entryAt < at + entries.length; entryAt++) {
+      const entry = entries[entryAt - at] as Entry
       this.staged = entryAt + 1
       this.heads?.add(entryAt, entry)
       this.files.onAppend(recordHeaderBytes + entryBytes(entry))
-      writes.push(
-        this.trackWrite(this.loglet.appendAt(entry, { at: entryAt, repair }), entryAt + 1),
-      )
-    })
-    return writes
-  }
-
-  private async trackWrite(write: Promise<unknown>, tail: number): Promise<void> {
-    this.writing++
-    try {
-      await write
-      this.local.merge(tail, false)
-    } catch (error) {
-      this.full = true
-      this.missed = Math.max(this.missed, tail)
-      throw error
-    } finally {
-      this.writing--
-      this.wake()
+      this.trackWrite(this.loglet.appendAt(entry, { at: entryAt, repair }), entryAt + 1)
     }
   }
 
-  /** Resets `staged` and `full` if no write is running; returns false otherwise. */
-  private tryResetAfterFull(): boolean {
-    if (this.writing > 0) return false
-    this.staged = this.local.tail
-    this.full = false
-    return true
+  private trackWrite(write: Promise<unknown>, tail: number): void {
+    this.writing++
+    write.then(
+      () => {
+        this.local.merge(tail, false)
+        this.onWriteSettled()
+      },
+      (error: Error) => {
+        // Later writes only fail because of the first.
+        this.writeError ??= error
+        this.missed = Math.max(this.missed, tail)
+        this.onWriteSettled()
+      },
+    )
   }
 
-  private progress(): Promise<void> {
-    return new Promise(resolve => this.waiters.push(resolve))
-  }
-
-  private wake(): void {
+  private onWriteSettled(): void {
+    this.writing--
     const { waiters } = this
     this.waiters = []
-    for (const wake of waiters) wake()
+    for (const { end, done } of waiters) this.whenStored(end, done)
+  }
+
+  /** Waits for the running writes, which includes those of an earlier request for the same entries. */
+  private whenStored(end: number, done: StoreCallback): void {
+    const error = this.writeError
+    if (this.local.tail >= end) done('stored')
+    else if (this.writing > 0) this.waiters.push({ end, done })
+    else if (error instanceof LogletSealedError) done('sealed')
+    // Another log directory can take the entries. Sealing makes the log continue in a new loglet, which goes there.
+    else if (error instanceof LogletUnavailableError) this.refuseBySeal(done)
+    else done(error === undefined || error instanceof LogletRefusedError ? 'full' : error)
+  }
+
+  private refuseBySeal(done: StoreCallback): void {
+    this.seal().then(() => done('sealed'), done)
+  }
+
+  /** Resets `staged` if no write is running; returns false otherwise. */
+  private tryResetAfterError(): boolean {
+    if (this.writing > 0) return false
+    this.staged = this.local.tail
+    this.writeError = undefined
+    return true
   }
 }

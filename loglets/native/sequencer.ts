@@ -6,7 +6,6 @@
 // sequencer runs once, in one incarnation of one process, and is never restarted (sequencers.ts ensures that). There is
 // no election and no successor.
 
-import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import {
   type Conflict,
   type Entry,
@@ -18,17 +17,15 @@ import {
 } from '../contract.ts'
 import { entryBytes } from '../entry-size.ts'
 import { majority } from '../majority.ts'
-import type { Net } from '../ports/net.ts'
+import type { NodeId } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
+import { runSoon } from '../ports/timers.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
-import { ServerStream, type StreamSource } from './server-stream.ts'
+import { ServerStream, type ServerStreamPorts, type StreamSource } from './server-stream.ts'
 
-export interface SequencerOptions {
+export interface SequencerOptions extends ServerStreamPorts {
   readonly id: string
   readonly placement: NativePlacement
-  readonly net: Net
-  readonly clock: Clock
-  readonly timeouts: AdaptiveTimeouts
   /** Creates the loglet on a server that was unreachable when it was created. */
   readonly create: (server: LogServerId) => Promise<void>
   /** Called when a quorum has stored an entry, with the time since it arrived, ms. Runs on the hot path. */
@@ -64,19 +61,20 @@ export class Sequencer implements StreamSource {
   private retainedBytes = 0
   private ended: Error | undefined
   private isSendScheduled = false
+  private isSendQueued = false
 
   private readonly clock: Clock
   private readonly onReplicated: ((ms: number) => void) | undefined
 
-  constructor({ id, placement, net, clock, timeouts, create, onReplicated }: SequencerOptions) {
+  constructor({ id, placement, create, onReplicated, ...ports }: SequencerOptions) {
     this.id = id
-    this.clock = clock
+    this.clock = ports.clock
     this.onReplicated = onReplicated
     this.incarnation = placement.sequencer.incarnation
     this.quorum = majority(placement.servers.length)
     this.create = create
     this.streams = placement.servers.map(
-      server => new ServerStream(server, this, net, clock, timeouts),
+      server => new ServerStream(server, this, ports),
     )
   }
 
@@ -88,8 +86,10 @@ export class Sequencer implements StreamSource {
     return this.committed
   }
 
-  append(entry: Entry): Promise<Position> {
+  /** See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends. */
+  append(entry: Entry, limit: number | undefined, origin?: NodeId): Promise<Position | Conflict> {
     if (this.ended !== undefined) return Promise.reject(this.ended)
+    if (limit !== undefined && this.next >= limit) return Promise.resolve({ next: position(this.next) })
     const bytes = entryOverheadBytes + entryBytes(entry)
     if (this.waitingBytes + bytes > backlogBytesMax)
       return Promise.reject(
@@ -108,14 +108,16 @@ export class Sequencer implements StreamSource {
     return new Promise((resolve, reject) => {
       this.retained.push({ at: this.clock.now(), entry, bytes, resolve, reject })
       this.waitingBytes += bytes
-      this.scheduleSend()
+      if (origin === undefined) this.sendAfterTick()
+      else this.sendAfterPoll()
     })
   }
 
-  /** See the contract's `appendBelow`. Without a limit it is `append`. */
-  appendBelow(entry: Entry, limit: number | undefined): Promise<Position | Conflict> {
-    const isTaken = limit !== undefined && this.next >= limit && this.ended === undefined
-    return isTaken ? Promise.resolve({ next: position(this.next) }) : this.append(entry)
+  /** Records the tail that a node has learned with the result of an append, which saves its commit notice. */
+  onTailSent(node: NodeId, tail: number): void {
+    const stream = this.streams.find(({ server }) => server.node === node)
+    if (stream !== undefined) stream.sentKnownTail = tail
+    if (stream?.canSend === true) this.sendAfterPoll()
   }
 
   take(at: number, bytesMax: number): readonly Entry[] {
@@ -135,6 +137,7 @@ export class Sequencer implements StreamSource {
     const reached = Math.min(tails[this.quorum - 1] ?? 0, this.next)
     if (reached > this.committed) this.commit(reached)
     this.drop()
+    if (this.streams.some(stream => stream.canSend)) this.sendAfterPoll()
   }
 
   /** One sealed server is enough: the client that sealed it will seal the others too. */
@@ -159,11 +162,21 @@ export class Sequencer implements StreamSource {
     this.base = this.committed
   }
 
-  /** Batches the appends of one tick into one message. */
-  private scheduleSend(): void {
+  /** Batches the appends of one tick into one message. The proposer has already batched an event loop iteration. */
+  private sendAfterTick(): void {
+    if (this.isSendQueued) return
+    this.isSendQueued = true
+    queueMicrotask(() => {
+      this.isSendQueued = false
+      for (const stream of this.streams) stream.pump()
+    })
+  }
+
+  /** Batches the appends and commits of one event loop iteration, which come from several sockets. */
+  private sendAfterPoll(): void {
     if (this.isSendScheduled) return
     this.isSendScheduled = true
-    void Promise.resolve().then(() => {
+    runSoon(this.clock, () => {
       this.isSendScheduled = false
       for (const stream of this.streams) stream.pump()
     })
@@ -180,7 +193,6 @@ export class Sequencer implements StreamSource {
       this.retainedBytes += retained.bytes
       retained.resolve(position(at))
     }
-    this.scheduleSend()
   }
 
   /** Drops entries that every server has, and more if lagging servers would exceed `retainedBytesMax`. */

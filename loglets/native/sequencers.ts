@@ -3,20 +3,23 @@
 //
 //   log.sequence   starts a sequencer whose placement names this node and this incarnation
 //   log.append     an append from another node; duplicate requests are executed once. With `limit` it is conditional
+//                  Also a stream of such appends, which has no duplicates
 
 import { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import {
   type Conflict,
   type Entry,
   LogletClosedError,
+  LogletError,
   LogletRefusedError,
   LogletSealedError,
   LogletUnavailableError,
   type Position,
 } from '../contract.ts'
-import type { Message, MessageValue, Net } from '../ports/net.ts'
+import type { Message, MessageValue, Net, NodeId, Stream, StreamListener } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
 import { RequestDeduplicator } from '../request-deduplicator.ts'
+import type { LocalServer } from './log-server.ts'
 import {
   countField,
   NativeError,
@@ -27,6 +30,14 @@ import {
 } from './messages.ts'
 import { decodePlacement, type LogServerId, type SequencerId } from './placement.ts'
 import { Sequencer } from './sequencer.ts'
+import { type AppendResult, decodeAppend, encodeResults } from './stream-messages.ts'
+
+export interface SequencersOptions {
+  /** The log server in this process. */
+  readonly localServer?: LocalServer | undefined
+  /** See `SequencerOptions`. */
+  readonly onReplicated?: ((ms: number) => void) | undefined
+}
 
 interface Running {
   readonly sequencer: Sequencer
@@ -37,6 +48,7 @@ export class Sequencers {
   readonly self: SequencerId
   /** Shared with this process's loglet handles, which call the same servers. */
   readonly timeouts: AdaptiveTimeouts
+  readonly localServer: LocalServer | undefined
   private readonly net: Net
   private readonly clock: Clock
   private readonly running = new Map<string, Running>()
@@ -46,9 +58,9 @@ export class Sequencers {
 
   private readonly onReplicated: ((ms: number) => void) | undefined
 
-  /** `onReplicated`: see `SequencerOptions`. */
-  constructor(net: Net, clock: Clock, incarnation: string, onReplicated?: (ms: number) => void) {
-    this.onReplicated = onReplicated
+  constructor(net: Net, clock: Clock, incarnation: string, options: SequencersOptions = {}) {
+    this.onReplicated = options.onReplicated
+    this.localServer = options.localServer
     this.net = net
     this.timeouts = new AdaptiveTimeouts(clock)
     this.clock = clock
@@ -62,10 +74,13 @@ export class Sequencers {
         )
         return {}
       }),
-      net.handle(verbs.append, async (_, request) => {
-        const result = await this.serve(request)
+      net.handle(verbs.append, async (from, request) => {
+        const result = await this.serve(from, request)
         return typeof result === 'number' ? { position: result } : { next: result.next }
       }),
+      net.handleStream(verbs.append, (from, request, stream) =>
+        serveAppends(this.runningFor(request).sequencer, from, stream),
+      ),
     ]
   }
 
@@ -89,13 +104,13 @@ export class Sequencers {
           `but this is ${this.self.node}@${this.self.incarnation}`,
       )
     this.started.add(id)
-    const { net, clock, timeouts, onReplicated } = this
+    const { net, clock, timeouts, localServer, onReplicated } = this
     const create = async (server: LogServerId): Promise<void> => {
       const { store } = server
       const request = { id, store, options, placement: placementText }
       await timeouts.call(net, server.node, verbs.create, request, { timeoutMs: createTimeoutMs })
     }
-    const sequencer = new Sequencer({ id, placement, net, clock, timeouts, create, onReplicated })
+    const sequencer = new Sequencer({ id, placement, net, clock, timeouts, localServer, create, onReplicated })
     // Client requests are remembered after the sequencer ends: a duplicate must not be refused when the original may
     // have taken effect.
     this.running.set(id, { sequencer, requests: new RequestDeduplicator() })
@@ -116,7 +131,8 @@ export class Sequencers {
     for (const id of this.running.keys()) this.stop(id)
   }
 
-  private async serve(request: Message): Promise<Position | Conflict> {
+  /** @throws {NativeError} */
+  private runningFor(request: Message): Running {
     const id = stringField(request, 'id')
     const running = this.running.get(id)
     if (running === undefined || request.incarnation !== this.self.incarnation)
@@ -124,6 +140,11 @@ export class Sequencers {
         nativeErrors.noSequencer,
         `${this.self.node} does not run the sequencer of ${id}`,
       )
+    return running
+  }
+
+  private async serve(from: NodeId, request: Message): Promise<Position | Conflict> {
+    const running = this.runningFor(request)
     const number = countField(request, 'request')
     const numbered = {
       client: stringField(request, 'client'),
@@ -131,7 +152,7 @@ export class Sequencers {
       settled: countField(request, 'settled'),
     }
     const limit = request.limit === undefined ? undefined : countField(request, 'limit')
-    const append = (entry: Entry) => running.sequencer.appendBelow(entry, limit)
+    const append = (entry: Entry) => running.sequencer.append(entry, limit, from)
     const done = running.requests.run(numbered, () =>
       appendForPeer({ append }, parseEntry(request.entry)),
     )
@@ -145,6 +166,32 @@ const createTimeoutMs = 3000
 /** Most sequencers that one process may start; after that it must be restarted. */
 const startedMax = 1_000_000
 
+/** The sequencer's end of a `log.append` stream. The results of one commit share a message. */
+function serveAppends(sequencer: Sequencer, from: NodeId, stream: Stream): StreamListener {
+  let results: AppendResult[] = []
+  const flush = (): void => {
+    const { knownTail } = sequencer
+    if (stream.send(encodeResults({ knownTail, results }))) sequencer.onTailSent(from, knownTail)
+    // The client must not get later results without these.
+    else stream.close()
+    results = []
+  }
+  const respond = (result: AppendResult): void => {
+    if (results.push(result) === 1) queueMicrotask(flush)
+  }
+  return {
+    onMessage: bytes => {
+      const { request, limit, entry } = decodeAppend(bytes)
+      sequencer.append(entry, limit, from).then(
+        outcome => respond({ request, outcome }),
+        (error: LogletError) => respond({ request, outcome: encodeAppendError(error) }),
+      )
+    },
+    // The last results may be lost.
+    onEnd: () => sequencer.onTailSent(from, 0),
+  }
+}
+
 /** Appends on behalf of another node, and encodes errors for {@link decodeAppendError}. */
 export async function appendForPeer<T>(
   sequencer: { append(entry: Entry): Promise<T> },
@@ -153,15 +200,15 @@ export async function appendForPeer<T>(
   try {
     return await sequencer.append(entry)
   } catch (error) {
-    if (error instanceof LogletSealedError)
-      throw new NativeError(
-        error.outcome === 'refused' ? sealedBefore : nativeErrors.sealed,
-        error.message,
-      )
-    if (error instanceof LogletRefusedError)
-      throw new NativeError(`${nativeErrors.refused}:${error.reason}`, error.message)
-    throw error
+    throw error instanceof LogletError ? encodeAppendError(error) : error
   }
+}
+
+function encodeAppendError(error: LogletError): NativeError {
+  if (error instanceof LogletSealedError && error.outcome === 'refused')
+    return new NativeError(sealedBefore, error.message)
+  const reason = error instanceof LogletRefusedError ? `:${error.reason}` : ''
+  return new NativeError(error.code + reason, error.message)
 }
 
 /** The seal came before the append, so the append had no effect. */

@@ -1,5 +1,5 @@
 // The sequencer's replication stream to one log server: sends the entries that the server has not stored yet, in order,
-// with several messages in flight, and retries indefinitely.
+// with several messages in flight, and retries indefinitely on a new link (replica-link.ts).
 //
 //   positions   base               acked            sent             next
 //               |--retained, stored--|---in flight----|--to be sent----|
@@ -10,10 +10,13 @@
 import { backoffMs } from '../../wire/async/backoff.ts'
 import type { AdaptiveTimeouts } from '../adaptive-timeouts.ts'
 import type { Entry } from '../contract.ts'
-import type { Message, Net } from '../ports/net.ts'
+import { type Net, NetError } from '../ports/net.ts'
 import type { Clock } from '../ports/ports.ts'
-import { countField, isUnknownLoglet, type StoreStatus, verbs } from './messages.ts'
+import { type CancelTimer, runAfter } from '../ports/timers.ts'
+import type { LocalServer } from './log-server.ts'
+import { isUnknownLoglet, nativeErrors } from './messages.ts'
 import type { LogServerId } from './placement.ts'
+import { type LinkListener, type LinkTarget, openRequestLink, openStreamLink, type ReplicaLink } from './replica-link.ts'
 
 /** What a stream needs from its sequencer. */
 export interface StreamSource {
@@ -25,7 +28,7 @@ export interface StreamSource {
   readonly knownTail: number
   /** Entries from `at`, up to about `bytesMax` bytes, and at least one if there is any. */
   take(at: number, bytesMax: number): readonly Entry[]
-  /** Called when the server has stored entries. */
+  /** Called when the server has stored entries, after which the stream may have more to send. */
   onStored(): void
   /** Creates the loglet on a server that was unreachable when it was created. Rejects if that server cannot have it. */
   create(server: LogServerId): Promise<void>
@@ -37,115 +40,167 @@ const messagesInFlightMax = 4
 const storeTimeoutMs = 5000
 const backoff = { baseMs: 10, maxMs: 500 }
 
-export class ServerStream {
+export interface ServerStreamPorts {
+  readonly net: Net
+  readonly clock: Clock
+  readonly timeouts: AdaptiveTimeouts
+  readonly localServer: LocalServer | undefined
+}
+
+export class ServerStream implements LinkListener {
   /** Everything below is stored there, or was skipped because it is committed. */
   acked = 0
   /** The server's disk is full. */
   full = false
+  /** The tail that the server's node was last told. */
+  sentKnownTail = 0
   readonly server: LogServerId
   private readonly source: StreamSource
-  private readonly net: Net
-  private readonly clock: Clock
-  private readonly timeouts: AdaptiveTimeouts
+  private readonly ports: ServerStreamPorts
+  private readonly target: LinkTarget
   private readonly stopping = new AbortController()
+  private link: ReplicaLink | undefined
+  private isRequestLink = false
   private sent = 0
-  private sentKnownTail = 0
-  private inFlight = 0
-  private failed = false
-  /** The server reported that it has no such loglet. */
-  private missing = false
+  /** The messages with entries that are not acked yet, oldest first. */
+  private inFlight: { readonly end: number; readonly sentAt: number }[] = []
+  private cancelTimeout: CancelTimer | undefined
+  /** It waits for a retry, or has stopped. */
+  private isPaused = false
   private retries = 0
 
-  constructor(
-    server: LogServerId,
-    source: StreamSource,
-    net: Net,
-    clock: Clock,
-    timeouts: AdaptiveTimeouts,
-  ) {
-    this.timeouts = timeouts
+  constructor(server: LogServerId, source: StreamSource, ports: ServerStreamPorts) {
     this.server = server
     this.source = source
-    this.net = net
-    this.clock = clock
+    this.ports = ports
+    const { node, store } = server
+    this.target = { node, store, id: source.id, incarnation: source.incarnation }
   }
 
-  /** Sends waiting entries, as far as the window allows. */
+  /** Sends waiting entries, as far as the window allows, or else a commit notice. */
   pump(): void {
     const { source } = this
-    while (!this.stopping.signal.aborted && !this.failed && this.inFlight < messagesInFlightMax) {
-      if (this.sent < source.base) this.sent = source.base
-      const entries = source.take(this.sent, messageBytesMax)
-      // Without entries the message only carries the tail, so that readers of the last entry need not wait for the next
-      // append.
-      if (entries.length === 0 && (this.inFlight > 0 || this.sentKnownTail >= source.knownTail))
-        return
-      void this.send(this.sent, entries)
-      this.sent += entries.length
+    while (this.canSend) {
+      const link = this.connect()
+      if (link === undefined) return
+      const at = Math.max(this.sent, source.base)
+      const { knownTail } = source
+      const entries = source.take(at, messageBytesMax)
+      this.sent = at + entries.length
+      this.sentKnownTail = knownTail
+      if (entries.length > 0) {
+        this.inFlight.push({ end: this.sent, sentAt: this.ports.clock.now() })
+        this.cancelTimeout ??= this.startTimeout(this.timeoutMs())
+      }
+      link.store({ at, knownTail, entries })
     }
   }
 
   stop(): void {
     this.stopping.abort()
+    this.pause()
   }
 
-  private async send(at: number, entries: readonly Entry[]): Promise<void> {
-    const { id, incarnation, knownTail } = this.source
-    const { node, store } = this.server
-    this.inFlight++
-    this.sentKnownTail = knownTail
-    let outcome: StoreStatus | 'failed' | 'gone'
-    try {
-      const request: Message = { id, store, incarnation, at, entries, knownTail }
-      const sentAt = this.clock.now()
-      const reply = await this.net.call(node, verbs.store, request, {
-        timeoutMs: this.timeouts.forNode(node, storeTimeoutMs),
-        signal: this.stopping.signal,
-      })
-      this.timeouts.observe(node, sentAt)
-      outcome = reply.status as StoreStatus
-      // Durable entries there that are not below the global tail came from this sequencer.
-      if (outcome === 'stored') this.acked = Math.max(this.acked, countField(reply, 'tail'))
-    } catch (error) {
-      outcome = isUnknownLoglet(error) ? 'gone' : 'failed'
+  onStored(tail: number): void {
+    const { inFlight } = this
+    this.acked = Math.max(this.acked, Math.min(tail, this.sent))
+    for (let first = inFlight[0]; first !== undefined && first.end <= tail; first = inFlight[0]) {
+      this.ports.timeouts.observe(this.server.node, first.sentAt)
+      inFlight.shift()
     }
-    this.inFlight--
-    if (this.stopping.signal.aborted) return
-    this.settle(outcome)
+    this.full = false
+    this.retries = 0
+    this.source.onStored()
   }
 
-  private settle(outcome: StoreStatus | 'failed' | 'gone'): void {
-    this.full = outcome === 'full'
-    if (outcome === 'stored') {
-      this.retries = 0
-      this.source.onStored()
-    } else if (outcome === 'sealed') {
-      this.source.onSealed()
-      return
-    } else if (outcome === 'foreign') {
-      this.stop()
-      return
-    } else this.failed = true
-    this.missing ||= outcome === 'gone'
-    if (!this.failed) this.pump()
-    else if (this.inFlight === 0) void this.retry()
+  onFailure(error: Error): void {
+    const { code } = error as { code?: unknown }
+    this.pause()
+    this.full = code === 'full'
+    if (code === 'sealed') this.source.onSealed()
+    else if (code === 'foreign') this.stop()
+    else void this.retry(code === nativeErrors.unknownLoglet)
   }
 
-  /** Restarts after the last message of a failed window, from the last position known to be stored there. */
-  private async retry(): Promise<void> {
+  /** Whether `pump` would send a message. */
+  get canSend(): boolean {
+    const { source, inFlight, sentKnownTail } = this
+    if (this.isPaused || inFlight.length >= messagesInFlightMax) return false
+    if (Math.max(this.sent, source.base) < source.next) return true
+    // A notice spares the readers of the last entry the wait for the next append. Notices are not acked, so a server
+    // gets one only after progress of its own, which bounds their number.
+    return sentKnownTail < source.knownTail && (inFlight.length === 0 || sentKnownTail < this.acked)
+  }
+
+  /** Undefined after a failure. */
+  private connect(): ReplicaLink | undefined {
+    if (this.link !== undefined && !this.isRequestLink) return this.link
+    const { net, localServer } = this.ports
+    let direct: ReplicaLink | undefined
     try {
-      await this.clock.sleep(backoffMs(backoff, this.retries++), this.stopping.signal)
-      if (this.missing) await this.source.create(this.server)
+      direct =
+        this.server.node === net.self
+          ? localServer?.openLink({ ...this.target }, this)
+          : openStreamLink(net, this.target, this)
     } catch (error) {
-      if (this.stopping.signal.aborted) return
+      this.onFailure(error as Error)
+      return undefined
+    }
+    // The new link could overtake the requests in flight, so it repeats them.
+    if (direct !== undefined) this.disconnect()
+    this.isRequestLink = direct === undefined
+    this.link ??= direct ?? openRequestLink(net, this.target, this, () => this.timeoutMs())
+    return this.link
+  }
+
+  /** The next link starts at the last position that is known to be stored there. */
+  private disconnect(): void {
+    this.link?.close()
+    this.link = undefined
+    this.inFlight = []
+    this.sent = this.acked
+    this.sentKnownTail = 0
+  }
+
+  private pause(): void {
+    this.isPaused = true
+    this.disconnect()
+    this.cancelTimeout?.()
+    this.cancelTimeout = undefined
+  }
+
+  private timeoutMs(): number {
+    return this.ports.timeouts.forNode(this.server.node, storeTimeoutMs)
+  }
+
+  /** One timer serves all messages: it checks the oldest one in flight. */
+  private startTimeout(ms: number): CancelTimer {
+    const { clock } = this.ports
+    const check = (): void => {
+      this.cancelTimeout = undefined
+      const [oldest] = this.inFlight
+      if (oldest === undefined) return
+      const leftMs = oldest.sentAt + this.timeoutMs() - clock.now()
+      if (leftMs >= 1) this.cancelTimeout = this.startTimeout(leftMs)
+      else this.onFailure(new NetError('TIMEOUT', `${this.server.node} has not acked entries`))
+    }
+    return runAfter(clock, ms, check, { unref: true })
+  }
+
+  /** `isMissing`: the server reported that it has no such loglet. */
+  private async retry(isMissing: boolean): Promise<void> {
+    const { signal } = this.stopping
+    try {
+      await this.ports.clock.sleep(backoffMs(backoff, this.retries++), signal)
+      if (isMissing) await this.source.create(this.server)
+    } catch (error) {
+      if (signal.aborted) return
       // The server has permanently lost or removed its replica.
       if (isUnknownLoglet(error)) this.stop()
-      else void this.retry()
+      else void this.retry(isMissing)
       return
     }
-    this.missing = false
-    this.failed = false
-    this.sent = this.acked
+    this.isPaused = signal.aborted
     this.sentKnownTail = 0
     this.pump()
   }

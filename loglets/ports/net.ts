@@ -2,7 +2,7 @@
 // simulator drops, delays, duplicates and reorders messages.
 //
 // Unless the caller got the reply, a request may be executed never, once or several times, now or later. Handlers must
-// therefore be idempotent.
+// therefore be idempotent. A stream delivers a prefix of what was sent, in order and once.
 
 /** The operator-assigned name of a cluster node; see {@link nodeIdPattern}. */
 export type NodeId = string
@@ -37,6 +37,28 @@ export interface CallOptions {
  */
 export type Handler = (from: NodeId, request: Message) => Promise<Message>
 
+/** One end of a stream: one-way messages in both directions, until either end closes it or its connection breaks. */
+export interface Stream {
+  /**
+   * Sends the chunks as one message; they MUST NOT change afterwards. Returns false if the message was not sent,
+   * because the stream has ended or the send buffer is full. True does not mean that it will arrive.
+   */
+  send(chunks: readonly Uint8Array[]): boolean
+  /** Idempotent. The other end gets a {@link RemoteError} with the error's code and message, or STREAM_CLOSED. */
+  close(error?: unknown): void
+}
+
+/** Never called from inside a method of its stream, nor after `close`. */
+export interface StreamListener {
+  /** The listener owns the bytes. If it throws, the stream ends on both sides. */
+  onMessage(bytes: Buffer): void
+  /** The last call. The other end may have received any prefix of the messages. */
+  onEnd(error: NetError | RemoteError): void
+}
+
+/** Accepts a stream. An error that it throws closes the stream before any message is delivered. */
+export type StreamHandler = (from: NodeId, request: Message, stream: Stream) => StreamListener
+
 export interface Net {
   /** This node. */
   readonly self: NodeId
@@ -47,6 +69,13 @@ export interface Net {
   call(to: NodeId, verb: string, request: Message, options: CallOptions): Promise<Message>
   /** Registers the one handler for a verb, named `service.verb`. Returns a function that unregisters it. */
   handle(verb: string, handler: Handler): () => void
+  /**
+   * Opens a stream to another node, which can be used immediately. Returns undefined if the node is not connected, or
+   * runs a release without streams; `call` works in both cases.
+   */
+  openStream(to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined
+  /** Like `handle`. Unregistering does not end the open streams. */
+  handleStream(verb: string, handler: StreamHandler): () => void
 }
 
 /**

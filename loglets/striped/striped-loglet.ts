@@ -28,13 +28,14 @@ import {
   position,
   type Slice,
   type SliceResult,
+  type TailListener,
   type TailState,
 } from '../contract.ts'
 import { entryBytes, entrySizeError } from '../entry-size.ts'
 import type { Clock, Random } from '../ports/ports.ts'
 import { readEntries } from '../read-entries.ts'
 import { TailWatch } from '../tail-watch.ts'
-import { dataFrame, fillerFrame, prefixBytes } from './frame.ts'
+import { dataFrame, fillerFrame, frameKind, prefixBytes } from './frame.ts'
 import { endOf, interleave } from './interleave.ts'
 import { PendingAcks } from './pending-acks.ts'
 import { readStripedSlices } from './read-slices.ts'
@@ -202,6 +203,16 @@ export class StripedLoglet implements Loglet {
     return items
   }
 
+  peekHead(at: Position, offset: number): Uint8Array | 'filler' | undefined {
+    const count = this.stripes.length
+    const loglet = this.stripes[stripeOf(at, count)] as Loglet
+    const frame = loglet.peekHead?.(position(localOf(at, count)), offset + prefixBytes)
+    if (frame === undefined || frame === 'filler') return frame
+    const kind = frameKind(frame)
+    if (kind === 'corrupt') return undefined
+    return kind === 'data' ? frame.subarray(prefixBytes) : kind
+  }
+
   readSlices(slices: readonly Slice[], signal?: AbortSignal): Promise<readonly SliceResult[]> {
     return readStripedSlices(this.stripes, slices, signal)
   }
@@ -214,6 +225,12 @@ export class StripedLoglet implements Loglet {
     const waiting = this.watch.wait(beyond, signal)
     if (this.watch.watched) this.watchStripes()
     return waiting
+  }
+
+  followTail(listener: TailListener, signal: AbortSignal): Promise<TailState> {
+    const sealed = this.watch.follow(listener, signal)
+    if (this.watch.watched) this.watchStripes()
+    return sealed
   }
 
   async prefixTrim(before: Position): Promise<Position> {
@@ -437,10 +454,9 @@ export class StripedLoglet implements Loglet {
   private async watchStripe(loglet: Loglet, i: number): Promise<void> {
     try {
       while (this.watch.watched || this.pending.size > 0) {
-        const state = await loglet.waitTail(
-          position(this.tails.committedOn(i)),
-          this.closing.signal,
-        )
+        const { signal } = this.closing
+        const state = await (loglet.followTail?.(tail => this.observeTail(i, tail), signal) ??
+          loglet.waitTail(position(this.tails.committedOn(i)), signal))
         this.observeTail(i, committedTail(state))
         if (!state.sealed) continue
         await this.sealOnce()

@@ -17,6 +17,7 @@ import {
   position,
   type SliceResult,
 } from '../contract.ts'
+import { followTail } from '../follow-tail.ts'
 import { readEntries } from '../read-entries.ts'
 
 /** An entry or a gap, in LSN space. */
@@ -81,6 +82,18 @@ export class SegmentReader {
     const local = position(Math.max(0, beyond - this.segment.start))
     const { tail, sealed } = await loglet.waitTail(local, signal)
     return { tail: this.toLsn(tail), sealed }
+  }
+
+  /** Resolves when the loglet is known to be sealed. */
+  followTail(loglet: Loglet, known: Lsn, listener: (tail: Lsn) => void, signal: AbortSignal): Promise<unknown> {
+    return followTail(loglet, this.toPosition(known), tail => listener(this.toLsn(tail)), signal)
+  }
+
+  /** See the contract's `peekHead`. Only for an open segment, where the chain records no gap. */
+  peekHead(at: Lsn): Uint8Array | 'filler' | undefined {
+    const { loglet, segment } = this
+    if (at < segment.start || segment.end !== undefined || gapAt(segment, at) !== undefined) return undefined
+    return loglet?.peekHead?.(position(at - segment.start), 0)
   }
 
   /**

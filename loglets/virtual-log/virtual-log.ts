@@ -23,6 +23,7 @@ import {
 
 import {
   type Entry,
+  type Loglet,
   LogletClosedError,
   LogletLostError,
   LogletSealedError,
@@ -48,7 +49,7 @@ import { type ModifyOptions, modifySegment } from './modify.ts'
 import { type OpenChainOptions, openChain } from './open-log.ts'
 import type { OwnershipOptions } from './ownership.ts'
 import { type ReconfigureResult, reconfigure } from './reconfigure.ts'
-import type { LsnItem, LsnSlice, LsnTail, SegmentReader } from './segment.ts'
+import type { LsnItem, LsnSlice, SegmentReader } from './segment.ts'
 import { trimPointOf, trimSegments, truncateChain } from './trim.ts'
 
 export type { Chain, Segment } from '../chain.ts'
@@ -90,8 +91,6 @@ export class VirtualLog {
   private readonly tasks = new Set<Promise<unknown>>()
   private trimmed: Lsn = lsn(0)
   private reconfiguring = 0
-  /** From a wait for the tail that needed no abort. A new one for each entry is a measurable part of its cost. */
-  private spareController: AbortController | undefined
   private closed: Promise<void> | undefined
 
   private constructor(options: VirtualLogOptions) {
@@ -219,6 +218,11 @@ export class VirtualLog {
     return this.readItems(from, to, maxBytes, 0, signal)
   }
 
+  /** What {@link readHeads} would return for a readable position, if that is in memory. */
+  peekHead(at: Lsn): Uint8Array | 'filler' | undefined {
+    return at < this.trimPoint ? undefined : this.view.last.peekHead(at)
+  }
+
   private async readItems(
     from: Lsn,
     to: Lsn,
@@ -269,10 +273,27 @@ export class VirtualLog {
       const reader = this.view.last
       const { start, index } = reader.segment
       if (start > beyond) return start
-      const state = await this.waitSegment(reader, beyond, signal)
+      const state = await this.waitSegment(reader, (loglet, own) => reader.waitTail(loglet, beyond, own), signal)
       if (state?.sealed === false && state.tail > beyond) return state.tail
       // "Sealed at X" is provisional: the chain decides where the segment ends and where the log continues.
       if (state === undefined || state.sealed) await this.waitWritable(index, signal)
+    }
+  }
+
+  /**
+   * Like repeated calls of {@link waitTail}: calls `listener` with readable tails, across reconfigurations, until the
+   * signal is aborted or the log fails. A tail may be repeated, and those up to `known` may be left out.
+   */
+  async followTail(known: Lsn, listener: (tail: Lsn) => void, signal: AbortSignal): Promise<never> {
+    for (;;) {
+      const reader = this.view.last
+      const { start, index } = reader.segment
+      const onTail = (tail: Lsn): void => {
+        if (this.view.last === reader) listener(tail)
+      }
+      listener(start)
+      await this.waitSegment(reader, (loglet, own) => reader.followTail(loglet, known, onTail, own), signal)
+      await this.waitWritable(index, signal)
     }
   }
 
@@ -528,31 +549,26 @@ export class VirtualLog {
     }
   }
 
-  /** The loglet's tail, or undefined if the chain changed first. */
-  private async waitSegment(
+  /** Runs a wait on the last segment's loglet. Returns undefined if the chain changed first. */
+  private async waitSegment<T>(
     reader: SegmentReader,
-    beyond: Lsn,
+    wait: (loglet: Loglet, signal: AbortSignal) => Promise<T>,
     signal?: AbortSignal,
-  ): Promise<LsnTail | undefined> {
+  ): Promise<T | undefined> {
     const loglet = this.logletOf(reader)
-    const controller = this.spareController ?? new AbortController()
-    this.spareController = undefined
+    const controller = new AbortController()
     let unsubscribe = (): void => {}
-    const tailOrMove = new Promise<LsnTail | undefined>((resolve, reject) => {
+    const resultOrMove = new Promise<T | undefined>((resolve, reject) => {
       unsubscribe = this.view.onChange(chain => {
         if (lastSegment(chain).index > reader.segment.index) resolve(undefined)
       })
-      const tail = this.queryLast(reader, r => r.waitTail(loglet, beyond, controller.signal))
-      tail.then(resolve, reject)
+      this.queryLast(reader, () => wait(loglet, controller.signal)).then(resolve, reject)
     })
-    let state: LsnTail | undefined
     try {
-      state = await abortable(tailOrMove, signal, this.view.closing.signal)
-      return state
+      return await abortable(resultOrMove, signal, this.view.closing.signal)
     } finally {
       unsubscribe()
-      if (state === undefined) controller.abort()
-      else this.spareController = controller
+      controller.abort()
     }
   }
 

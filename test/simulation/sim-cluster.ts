@@ -333,8 +333,8 @@ export class SimCluster {
       onFatal: fail,
     })
     const server = { net, disk, clock: process, store: storeOf(node), root: 'loglets', files }
-    void new LogServer(server)
-    const sequencers = new Sequencers(net, process, `${node.id}-${node.incarnation}`)
+    const localServer = new LogServer(server)
+    const sequencers = new Sequencers(net, process, `${node.id}-${node.incarnation}`, { localServer })
     const members: Members = () =>
       this.nodes
         .filter(

@@ -1,6 +1,6 @@
 // A network that drops, delays, reorders and duplicates messages, and whose links can be cut in one or both directions.
 // Implements Net for each simulated process. Requests and replies travel independently, so a request may be executed
-// although its caller gets no reply.
+// although its caller gets no reply. A stream keeps its order, and breaks where a message would be lost.
 
 import {
   type CallOptions,
@@ -11,7 +11,10 @@ import {
   NetError,
   type NodeId,
   RemoteError,
+  type StreamHandler,
+  type StreamListener,
 } from '../../loglets/ports/net.ts'
+import { SimStream, type StreamSide } from './sim-stream.ts'
 import type { Process, World } from './world.ts'
 
 export interface NetFaults {
@@ -26,10 +29,16 @@ export interface NetFaults {
 interface Endpoint {
   readonly process: Process
   readonly handlers: Map<string, Handler>
+  readonly streamHandlers: Map<string, StreamHandler>
+  /** False for a process that stands for an older release. */
+  readonly hasStreams: boolean
 }
 
 /** The delay when there are no faults. */
 const calmDelayMs = 0.5
+const olderReleaseChance = 0.2
+/** The longest that a side takes to notice a cut connection. */
+const peerTimeoutMs = 2000
 
 export class SimNet {
   private readonly world: World
@@ -47,8 +56,8 @@ export class SimNet {
   }
 
   /** The Net for one incarnation of the node's process; replaces that of an earlier one. */
-  endpoint(self: NodeId, process: Process): Net {
-    const own: Endpoint = { process, handlers: new Map() }
+  endpoint(self: NodeId, process: Process, hasStreams = !this.world.rng.chance(olderReleaseChance)): Net {
+    const own: Endpoint = { process, handlers: new Map(), streamHandlers: new Map(), hasStreams }
     this.endpoints.set(self, own)
     return {
       self,
@@ -56,6 +65,12 @@ export class SimNet {
       handle: (verb, handler) => {
         own.handlers.set(verb, handler)
         return () => own.handlers.delete(verb)
+      },
+      openStream: (to, verb, request, listener) =>
+        this.openStream(self, own, to, verb, request, listener)?.dialer,
+      handleStream: (verb, handler) => {
+        own.streamHandlers.set(verb, handler)
+        return () => own.streamHandlers.delete(verb)
       },
     }
   }
@@ -138,6 +153,58 @@ export class SimNet {
         ),
       )
     })
+  }
+
+  private openStream(
+    from: NodeId,
+    own: Endpoint,
+    to: NodeId,
+    verb: string,
+    request: Message,
+    listener: StreamListener,
+  ): SimStream | undefined {
+    const { world, faults } = this
+    const { rng } = world
+    const target = this.endpoints.get(to)
+    if (from === to || !own.hasStreams || !target?.hasStreams || !target.process.alive)
+      return undefined
+    // The connection may not be up yet.
+    if (rng.chance(faults.drop)) return undefined
+    let isBroken = false
+    const breakWithin = (ms: number): void => {
+      isBroken = true
+      this.lost++
+      world.at(rng.next() * ms, () => own.process.enter(() => stream.dialer.end()))
+      world.at(rng.next() * ms, () => target.process.enter(() => stream.acceptor.end()))
+    }
+    const sideOf = (node: NodeId, sender: NodeId, { process }: Endpoint): StreamSide => {
+      const queue: (() => void)[] = []
+      const arrived: (() => void)[] = []
+      const arriveNext = (): void => {
+        const arrive = queue.shift() as () => void
+        if (isBroken) return
+        if (this.cuts.has(`${sender}>${node}`)) return breakWithin(peerTimeoutMs)
+        if (!process.alive || rng.chance(faults.drop / 2)) return breakWithin(5 * faults.delayMs)
+        // A paused process resumes its events in any order.
+        arrived.push(arrive)
+        process.enter(() => arrived.shift()?.())
+      }
+      const deliver = (arrive: () => void): void => {
+        this.sent++
+        queue.push(arrive)
+        world.at(-faults.delayMs * Math.log(1 - rng.next()), arriveNext)
+      }
+      return { node, deliver, hasRoom: () => !rng.chance(faults.drop / 10) }
+    }
+    const stream: SimStream = new SimStream({
+      dialer: sideOf(from, to, own),
+      acceptor: sideOf(to, from, target),
+      request: copy(request),
+      listener,
+      findHandler: () => target.streamHandlers.get(verb),
+      onInternalError: error => world.fail(error),
+    })
+    return stream
   }
 
   /** Delivers one message. A node's messages to itself are delayed, but never lost. */

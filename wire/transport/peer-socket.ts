@@ -58,7 +58,7 @@ export function dialPeer(
       if (settled) ws.terminate()
       else {
         settled = true
-        onOpen(new WsStreamSocket(ws, response.socket, response.socket))
+        onOpen(new WsStreamSocket(ws, response.socket, response.socket, true))
       }
     })
   })

@@ -147,8 +147,11 @@ export class WsStreamSocket implements ServerSocket {
   private readonly ws: WebSocket
   private readonly stream: Duplex
   private readonly gate: FrameGate
+  private readonly isClient: boolean
 
-  constructor(ws: WebSocket, stream: Duplex, peer: Peer) {
+  /** A client masks its frames. */
+  constructor(ws: WebSocket, stream: Duplex, peer: Peer, isClient = false) {
+    this.isClient = isClient
     this.ws = ws
     this.stream = stream
     this.remoteAddress = peer.remoteAddress ?? ''
@@ -196,7 +199,7 @@ export class WsStreamSocket implements ServerSocket {
 
   sendChunks(chunks: readonly Uint8Array[]): void {
     if (this.ws.readyState !== this.ws.OPEN) return
-    writeBinary(this.stream, chunks)
+    writeBinary(this.stream, chunks, this.isClient)
   }
 
   sendShared({ framed }: SharedMessage): void {

@@ -49,7 +49,9 @@ export interface Peer {
 /** The `reason` of a PEER_CLUSTER error that means that the two nodes have different metastore ids. */
 export const otherMetaStoreReason = 'birth'
 
-export const protocolRange: ProtocolRange = { min: 1, max: 1 }
+/** The first version with streams. */
+export const streamProtocol = 2
+export const protocolRange: ProtocolRange = { min: 1, max: streamProtocol }
 
 const nonceBytes = 32
 const hexPattern = /^[0-9a-f]{64}$/

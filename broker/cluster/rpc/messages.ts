@@ -1,5 +1,10 @@
 // RPC frames (protocol.md 9.2): `{ id, verb, body }` → `{ id, body }` or `{ id, error: { code, message } }`.
 //
+// Stream frames (9.3): `{ stream, verb, body }` opens one and `{ stream, error }` closes it. Its messages are not
+// msgpack, which never uses their first byte:
+//
+//   0 u8 0xC1   1 u32 stream id   5 payload …
+//
 // The sender applies the receiver's checks and rejects a message that fails them, so that the connection stays up.
 
 import type { Message } from '../../../loglets/ports/net.ts'
@@ -16,6 +21,31 @@ export function packCall(id: number, verb: string, body: Message): Uint8Array {
 /** @throws like {@link packCall} */
 export function packReply(id: number, verb: string, body: Message): Uint8Array {
   return pack({ id, body: withoutUndefined(body) }, `the reply to ${verb}`)
+}
+
+/** @throws like {@link packCall} */
+export function packOpen(stream: number, verb: string, body: Message): Uint8Array {
+  return pack({ stream, verb, body: withoutUndefined(body) }, verb)
+}
+
+export function packClose(stream: number, error: CodedError): Uint8Array {
+  return packFrame({ stream, error: { code: error.code, message: error.message } })
+}
+
+const streamMarker = 0xc1
+export const streamHeaderBytes = 5
+
+export function streamHeader(stream: number): Buffer {
+  const header = Buffer.allocUnsafe(streamHeaderBytes)
+  header[0] = streamMarker
+  header.writeUInt32BE(stream, 1)
+  return header
+}
+
+/** The stream that a message belongs to; undefined for a msgpack frame. */
+export function streamIdOf(bytes: Buffer): number | undefined {
+  const isStream = bytes[0] === streamMarker && bytes.length >= streamHeaderBytes
+  return isStream ? bytes.readUInt32BE(1) : undefined
 }
 
 export function packError(id: number, error: CodedError): Uint8Array {

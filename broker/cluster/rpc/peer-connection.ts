@@ -1,13 +1,14 @@
 // One end of an authenticated connection between two nodes (protocol.md 9.2, 9.3). It does not interpret frames.
 //
-// Frames from one event loop iteration are sent in one write. A peer that sends nothing for `peerTimeoutMs` is
-// disconnected, and the end is reported once and immediately, whatever the cause. Both sides send pings and any byte
-// counts as a heartbeat, so a peer whose requests are held back by backpressure still counts as alive.
+// Frames from one event loop iteration are sent in one write, and stream messages immediately. A peer that sends nothing
+// for `peerTimeoutMs` is disconnected, and the end is reported once and immediately, whatever the cause. Both sides send
+// pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as alive.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'
 import type { ServerSocket } from '../../../wire/transport/server.ts'
-import type { Peer } from './handshake.ts'
+import { type Peer, streamProtocol } from './handshake.ts'
+import { streamHeaderBytes, streamIdOf } from './messages.ts'
 import { corkedBytesMax, peerGuardLimits } from './peer-limits.ts'
 
 /** Time between the close frame and dropping the socket, so that the other side learns the reason. */
@@ -16,6 +17,7 @@ const closeGraceMs = 100
 export class PeerConnection {
   readonly peer: Peer
   onFrame: (frame: Frame, bytes: number) => void = () => {}
+  onStreamMessage: (stream: number, payload: Buffer) => void = () => {}
   /** Called once, when the connection can no longer be used. */
   onEnd: (reason: string) => void = () => {}
   onDrain: () => void = () => {}
@@ -39,13 +41,17 @@ export class PeerConnection {
     })
     socket.onClose = (code, reason) =>
       this.finish(`closed with ${code}${reason === '' ? '' : ` (${reason})`}`)
-    socket.onMessage = bytes => this.receive(bytes)
+    socket.onMessage = bytes => this.receive(bytes as Buffer)
     socket.onText = () => this.end('BAD_FRAME: text message')
     socket.onDrain = () => this.onDrain()
   }
 
   get isOpen(): boolean {
     return !this.ended
+  }
+
+  get hasStreams(): boolean {
+    return this.peer.protocol >= streamProtocol
   }
 
   /** Bytes accepted by `send` that the kernel has not taken yet. */
@@ -68,6 +74,15 @@ export class PeerConnection {
       this.socket.uncork()
       this.socket.cork()
     }
+  }
+
+  /** Sends the chunks as one message without waiting for further ones, since the users of streams batch them. */
+  sendNow(chunks: readonly Uint8Array[]): void {
+    if (this.ended) return
+    this.socket.cork()
+    this.socket.sendChunks(chunks)
+    this.socket.uncork()
+    this.flush()
   }
 
   /** Stops reading, so that TCP applies backpressure. The peer timeout is suspended until `resume`. */
@@ -109,10 +124,12 @@ export class PeerConnection {
     setTimeout(() => this.socket.terminate(), closeGraceMs).unref()
   }
 
-  private receive(bytes: Uint8Array): void {
+  private receive(bytes: Buffer): void {
     if (this.ended) return
     try {
-      this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
+      const stream = this.hasStreams ? streamIdOf(bytes) : undefined
+      if (stream === undefined) this.onFrame(unpackFrame(bytes, peerGuardLimits), bytes.length)
+      else this.onStreamMessage(stream, bytes.subarray(streamHeaderBytes))
     } catch (error) {
       if (!(error instanceof LogloomError)) throw error
       this.end(`BAD_FRAME: ${error.message}`)

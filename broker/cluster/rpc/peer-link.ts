@@ -13,6 +13,8 @@ import {
   type Message,
   NetError,
   RemoteError,
+  type Stream,
+  type StreamListener,
 } from '../../../loglets/ports/net.ts'
 import { backoffMs } from '../../../wire/async/backoff.ts'
 import type { LogloomError } from '../../../wire/errors.ts'
@@ -24,6 +26,7 @@ import { packCall, readError } from './messages.ts'
 import type { PeerConnection } from './peer-connection.ts'
 import { dial, type PeerDialOptions } from './peer-dial.ts'
 import { dialPauseMsMax, dialPauseMsMin, peerOutputBytesMax } from './peer-limits.ts'
+import { type OnInternalError, StreamTable } from './stream-table.ts'
 
 export interface PeerLinkOptions extends Omit<PeerDialOptions, 'onConnection'> {
   /** Uniform in [0, 1). */
@@ -32,12 +35,13 @@ export interface PeerLinkOptions extends Omit<PeerDialOptions, 'onConnection'> {
   readonly admit: (peer: Peer) => LogloomError | undefined
   readonly onUp: (peer: Peer) => void
   readonly onDown: (reason: string) => void
+  readonly onInternalError: OnInternalError
 }
 
 type State =
   | { readonly kind: 'idle' | 'closed' }
   | { readonly kind: 'dialing'; readonly cancel: () => void }
-  | { readonly kind: 'open'; readonly connection: PeerConnection; readonly since: number }
+  | { readonly kind: 'open'; readonly connection: PeerConnection; readonly streams: StreamTable; readonly since: number }
   | { readonly kind: 'backoff'; readonly until: number; readonly why: string }
 
 /** After a connection that lasted at least this long, the link reconnects without backoff. */
@@ -91,6 +95,11 @@ export class PeerLink {
     })
   }
 
+  /** See `Net.openStream`. */
+  openStream(verb: string, request: Message, listener: StreamListener): Stream | undefined {
+    return this.state.kind === 'open' ? this.state.streams.open(verb, request, listener) : undefined
+  }
+
   tick(now: number, stalledMs: number): void {
     const { state } = this
     if (state.kind === 'open') state.connection.tick(now, stalledMs)
@@ -133,9 +142,15 @@ export class PeerLink {
       this.failed(rejection)
       return
     }
-    this.state = { kind: 'open', connection, since: this.options.now() }
-    connection.onFrame = frame => this.receive(frame)
-    connection.onEnd = reason => this.broken(connection, reason)
+    const streams = new StreamTable(connection, this.options.onInternalError)
+    this.state = { kind: 'open', connection, streams, since: this.options.now() }
+    connection.onFrame = frame => {
+      if (!streams.receive(frame)) this.receive(frame)
+    }
+    connection.onEnd = reason => {
+      this.broken(connection, reason)
+      streams.endAll(`the connection to node ${this.options.to} broke: ${reason}`)
+    }
     this.calls.sendUnsent(bytes => connection.send(bytes))
     this.options.onUp(connection.peer)
   }

@@ -15,6 +15,9 @@ import {
   type NodeId,
   nodeIdPattern,
   RemoteError,
+  type Stream,
+  type StreamHandler,
+  type StreamListener,
 } from '../../../loglets/ports/net.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
 import type { Clock, Random } from '../../../loglets/ports/ports.ts'
@@ -134,6 +137,7 @@ export class PeerNet implements Net {
   private readonly listener: PeerListener
   private readonly entries = new Map<NodeId, PeerEntry>()
   private readonly handlers = new Map<string, Handler>()
+  private readonly streamHandlers = new Map<string, StreamHandler>()
   private readonly localCalls = new CallTable()
   private readonly listeners = new Set<(event: PeerEvent) => void>()
   private readonly ending = new Set<PeerSession>()
@@ -209,11 +213,15 @@ export class PeerNet implements Net {
   }
 
   handle(verb: string, handler: Handler): () => void {
-    if (this.handlers.has(verb)) throw new LogloomError('INTERNAL', `${verb} already has a handler`)
-    this.handlers.set(verb, handler)
-    return () => {
-      if (this.handlers.get(verb) === handler) this.handlers.delete(verb)
-    }
+    return register(this.handlers, verb, handler)
+  }
+
+  openStream(to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined {
+    return this.entries.get(to)?.link.openStream(verb, request, listener)
+  }
+
+  handleStream(verb: string, handler: StreamHandler): () => void {
+    return register(this.streamHandlers, verb, handler)
   }
 
   /** Adds a node, or moves it to another URL, which ends the calls to the old one. @throws INVALID_CONFIG */
@@ -238,6 +246,7 @@ export class PeerNet implements Net {
         admit: peer => this.admit(peer),
         onUp: peer => this.checkUp(node, entry, peer),
         onDown: reason => this.checkUp(node, entry, undefined, reason),
+        onInternalError: (verb, error) => this.logInternalError(node, verb, error),
         onFailure: error => {
           entry.foreign =
             error instanceof LogloomError && error.details.reason === otherMetaStoreReason
@@ -382,9 +391,10 @@ export class PeerNet implements Net {
     if (entry === undefined) return
     // The same process dials again only after abandoning its older connection.
     entry.session?.connection.end('replaced by a newer connection', 1001)
-    const session = new PeerSession(connection, this.handlers, this.options.logger)
+    const session = new PeerSession(connection, this.handlers, this.streamHandlers, (verb, error) => this.logInternalError(node, verb, error))
     entry.session = session
     connection.onEnd = reason => {
+      session.streams.endAll(`the connection from node ${node} broke: ${reason}`)
       this.ending.add(session)
       void session.settled().finally(() => this.ending.delete(session))
       if (entry.session === session) entry.session = undefined
@@ -454,6 +464,13 @@ export class PeerNet implements Net {
     return code === 'PEER_UNKNOWN' && this.options.isRegistered !== undefined
   }
 
+  private logInternalError(from: NodeId, verb: string, error: unknown): void {
+    this.options.logger.error(
+      { from, verb, error: error instanceof Error ? (error.stack ?? '') : String(error) },
+      'a request from another node failed',
+    )
+  }
+
   private logRejection(error: LogloomError, address: string): void {
     if (this.isDiscoveryLag(error.code)) return
     // A rejected node keeps retrying, so log a repeated rejection only once.
@@ -476,6 +493,14 @@ export class PeerNet implements Net {
       entry.link.tick(now, stalledMs)
       entry.session?.tick(now, stalledMs)
     }
+  }
+}
+
+function register<T>(handlers: Map<string, T>, verb: string, handler: T): () => void {
+  if (handlers.has(verb)) throw new LogloomError('INTERNAL', `${verb} already has a handler`)
+  handlers.set(verb, handler)
+  return () => {
+    if (handlers.get(verb) === handler) handlers.delete(verb)
   }
 }
 

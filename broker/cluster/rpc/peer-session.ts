@@ -3,11 +3,10 @@
 // Requests in progress and buffered replies are bounded in bytes. Above the limit, the session applies backpressure by
 // pausing the socket; a peer that does not read its replies is disconnected. Replies are sent in completion order.
 
-import type { Handler, Message } from '../../../loglets/ports/net.ts'
+import type { Handler, Message, StreamHandler } from '../../../loglets/ports/net.ts'
 import { LogloomError } from '../../../wire/errors.ts'
 import { map, str, uint } from '../../../wire/frames/fields.ts'
 import type { Frame } from '../../../wire/frames/frame.ts'
-import type { BrokerLogger } from '../../host/logger.ts'
 import { codedError, packError, packReply } from './messages.ts'
 import type { PeerConnection } from './peer-connection.ts'
 import {
@@ -17,11 +16,13 @@ import {
   servedBytesMax,
   servedCallsMax,
 } from './peer-limits.ts'
+import { type OnInternalError, StreamTable } from './stream-table.ts'
 
 export class PeerSession {
   readonly connection: PeerConnection
+  readonly streams: StreamTable
   private readonly handlers: ReadonlyMap<string, Handler>
-  private readonly logger: BrokerLogger
+  private readonly onInternalError: OnInternalError
   private readonly running = new Set<Promise<void>>()
   private servedBytes = 0
   private waitingBytes = 0
@@ -30,12 +31,16 @@ export class PeerSession {
   constructor(
     connection: PeerConnection,
     handlers: ReadonlyMap<string, Handler>,
-    logger: BrokerLogger,
+    streamHandlers: ReadonlyMap<string, StreamHandler>,
+    onInternalError: OnInternalError,
   ) {
     this.connection = connection
     this.handlers = handlers
-    this.logger = logger
-    connection.onFrame = (frame, bytes) => this.receive(frame, bytes)
+    this.onInternalError = onInternalError
+    this.streams = new StreamTable(connection, onInternalError)
+    connection.onFrame = (frame, bytes) => {
+      if (!this.streams.receive(frame, streamHandlers)) this.receive(frame, bytes)
+    }
     connection.onDrain = () => this.applyBackpressure()
   }
 
@@ -46,6 +51,8 @@ export class PeerSession {
 
   tick(now: number, stalledMs: number): void {
     this.connection.tick(now, stalledMs)
+    // Streams add to the output too.
+    this.applyBackpressure()
     const { outputBytes } = this.connection
     if (outputBytes === 0 || outputBytes < this.waitingBytes || this.waitingBytes === 0)
       this.waitingSince = now
@@ -79,11 +86,7 @@ export class PeerSession {
       reply = packReply(id, verb, await handler(from, body))
     } catch (error) {
       const coded = codedError(error)
-      if (coded.code === 'INTERNAL')
-        this.logger.error(
-          { from, verb, error: error instanceof Error ? (error.stack ?? '') : String(error) },
-          'a request from another node failed',
-        )
+      if (coded.code === 'INTERNAL') this.onInternalError(verb, error)
       reply = packError(id, coded)
     }
     if (this.connection.outputBytes + reply.length > peerOutputBytesMax)

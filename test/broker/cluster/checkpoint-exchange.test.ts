@@ -28,6 +28,8 @@ function targetOf(
   const handlers = new Map<string, Handler>()
   const netOf = (self: string): Net => ({
     self,
+    openStream: () => undefined,
+    handleStream: () => () => {},
     call: async (to, verb, request) => {
       await onCall(verb, request)
       return (handlers.get(`${to} ${verb}`) as Handler)(self, request)

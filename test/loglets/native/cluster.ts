@@ -1,7 +1,7 @@
 // Log servers and sequencers of a few nodes in one process, on simulated disks.
 
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
-import { LogServer } from '../../../loglets/native/log-server.ts'
+import { type LocalServer, LogServer } from '../../../loglets/native/log-server.ts'
 import { NativeLogletProvider } from '../../../loglets/native/native-provider.ts'
 import { Sequencers } from '../../../loglets/native/sequencers.ts'
 import type { Net, NodeId } from '../../../loglets/ports/net.ts'
@@ -64,7 +64,11 @@ export class TestCluster {
   private make(node: NodeId): TestNode {
     const net = this.net.endpoint(node)
     const disk = new SimDisk()
-    const sequencers = new Sequencers(net, nodeClock, `${node}-inc`)
+    const localServer: LocalServer = {
+      findReplica: (id, store) => made.server.findReplica(id, store),
+      openLink: (request, listener) => made.server.openLink(request, listener),
+    }
+    const sequencers = new Sequencers(net, nodeClock, `${node}-inc`, { localServer })
     const provider = new NativeLogletProvider({
       net,
       clock: nodeClock,
@@ -74,7 +78,7 @@ export class TestCluster {
         this.nodes.map(n => ({ node: n.node, incarnation: `${n.node}-inc`, store: 'disk' })),
       serversTotal: () => this.nodes.length,
     })
-    return {
+    const made: TestNode = {
       node,
       net,
       disk,
@@ -83,6 +87,7 @@ export class TestCluster {
       provider,
       registry: new LogletRegistry([provider]),
     }
+    return made
   }
 }
 

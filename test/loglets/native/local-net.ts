@@ -8,11 +8,18 @@ import {
   NetError,
   type NodeId,
   RemoteError,
+  type Stream,
+  type StreamHandler,
+  type StreamListener,
 } from '../../../loglets/ports/net.ts'
+import { SimStream, type StreamSide } from '../../simulation/sim-stream.ts'
 
 export class LocalNet {
   /** Awaited before each request is delivered. */
   latency: (() => Promise<void>) | undefined
+  /** False stands for an older release. */
+  hasStreams = true
+  private readonly streamHandlers = new Map<string, StreamHandler>()
   private readonly handlers = new Map<NodeId, Map<string, Handler>>()
   private readonly down = new Set<NodeId>()
   private readonly hung = new Set<NodeId>()
@@ -43,7 +50,45 @@ export class LocalNet {
           if (own.get(verb) === handler) own.delete(verb)
         }
       },
+      openStream: (to, verb, request, listener) => this.openStream(self, to, verb, request, listener),
+      handleStream: (verb, handler) => {
+        const key = `${self} ${verb}`
+        this.streamHandlers.set(key, handler)
+        return () => {
+          if (this.streamHandlers.get(key) === handler) this.streamHandlers.delete(key)
+        }
+      },
     }
+  }
+
+  private openStream(from: NodeId, to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined {
+    const isCut = (): boolean => this.down.has(from) || this.down.has(to)
+    const handler = this.streamHandlers.get(`${to} ${verb}`)
+    if (!this.hasStreams || from === to || isCut() || handler === undefined) return undefined
+    const sideOf = (node: NodeId): StreamSide => {
+      let last: Promise<unknown> = Promise.resolve()
+      const deliver = (arrive: () => void): void => {
+        last = Promise.all([last, node === to ? this.latency?.() : undefined]).then(() => {
+          // A handler that was replaced belongs to a process that has ended.
+          if (isCut() || this.streamHandlers.get(`${to} ${verb}`) !== handler) {
+            stream.dialer.end()
+            stream.acceptor.end()
+          } else if (!this.hung.has(to)) arrive()
+        })
+      }
+      return { node, deliver }
+    }
+    const stream: SimStream = new SimStream({
+      dialer: sideOf(from),
+      acceptor: sideOf(to),
+      request,
+      listener,
+      findHandler: () => handler,
+      onInternalError: error => {
+        throw error
+      },
+    })
+    return stream.dialer
   }
 
   private async call(

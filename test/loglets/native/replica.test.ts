@@ -3,9 +3,12 @@
 import { expect, it } from 'vitest'
 import { position } from '../../../loglets/contract.ts'
 import { FileLogletProvider } from '../../../loglets/file/file-provider.ts'
-import { Replica } from '../../../loglets/native/replica.ts'
+import { Replica, type StoreRequest } from '../../../loglets/native/replica.ts'
 import { nodeClock } from '../../../loglets/ports/node-clock.ts'
 import { SimDisk } from '../../simulation/sim-disk.ts'
+
+const storeIn = (replica: Replica, request: StoreRequest): Promise<unknown> =>
+  new Promise(done => replica.store(request, done))
 
 it('returns the right bytes for each slice while entries are being stored', async () => {
   const disk = new SimDisk()
@@ -14,8 +17,8 @@ it('returns the right bytes for each slice while entries are being stored', asyn
   const loglet = await files.create('000000-abcdef', { kind: 'file', options: {} })
   const replica = await Replica.open(loglet, 'inc')
   const entryOf = (n: number): Uint8Array[] => [Uint8Array.of(n)]
-  const store = (at: number): Promise<string> =>
-    replica.store({ incarnation: 'inc', at, entries: [entryOf(at)], repair: false })
+  const store = (at: number): Promise<unknown> =>
+    storeIn(replica, { incarnation: 'inc', at, entries: [entryOf(at)], repair: false })
   await store(0)
   await store(1)
   // Position 2 arrives during the read, and precedes another slice in the request.
@@ -42,9 +45,9 @@ it('stays sealed through two restarts after a repair', async () => {
   const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock })
   let replica = await Replica.open(await files.create(id, params), 'inc')
   const request = { incarnation: 'inc', entries: [[Uint8Array.of(1)]] }
-  await replica.store({ ...request, at: 0, repair: false })
+  await storeIn(replica, { ...request, at: 0, repair: false })
   await replica.seal()
-  await replica.store({ ...request, at: 1, repair: true })
+  await storeIn(replica, { ...request, at: 1, repair: true })
   // The first recovery moves the repaired entry to a new file, and the second one reads only that file.
   for (let restart = 0; restart < 2; restart++) {
     disk.crash(() => 'none')

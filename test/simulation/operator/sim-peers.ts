@@ -10,8 +10,8 @@ import type { Process, World } from '../world.ts'
 
 interface Link {
   readonly incarnation: string
-  /** Rejects each call in flight. */
-  readonly calls: Set<(error: Error) => void>
+  /** Rejects each call in flight, and ends each stream. */
+  readonly calls: Set<(error: NetError) => void>
 }
 
 interface Host {
@@ -56,6 +56,25 @@ export class SimPeers {
             .then(resolve, reject)
             .then(() => calls.delete(reject))
         })
+      },
+      openStream: (to, verb, request, listener) => {
+        const { calls } = host.links.get(to) ?? {}
+        const onEnd: typeof listener.onEnd = error => {
+          calls?.delete(onBroken)
+          listener.onEnd(error)
+        }
+        const stream = calls && net.openStream(to, verb, request, { ...listener, onEnd })
+        if (stream === undefined) return undefined
+        const close = (error?: unknown): void => {
+          calls?.delete(onBroken)
+          stream.close(error)
+        }
+        const onBroken = (error: NetError): void => {
+          close()
+          listener.onEnd(error)
+        }
+        calls?.add(onBroken)
+        return { send: chunks => stream.send(chunks), close }
       },
       addPeer: (node, url) => {
         urls.set(node, url)
@@ -116,10 +135,10 @@ export class SimPeers {
       const up = process.alive && urls.has(node) && theirs.has(self) && !isCut
       const old = links.get(node)
       if (old?.incarnation === (up ? incarnation : undefined)) continue
-      for (const reject of old?.calls ?? [])
-        reject(new NetError('BROKEN', `${node} has disconnected`))
       if (up) links.set(node, { incarnation, calls: new Set() })
       else links.delete(node)
+      for (const reject of old?.calls ?? [])
+        reject(new NetError('BROKEN', `${node} has disconnected`))
       for (const listener of listeners) listener({ node, up, incarnation })
     }
   }

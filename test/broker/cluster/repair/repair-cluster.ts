@@ -176,7 +176,7 @@ export class RepairCluster {
     const { disk } = dirs.data
     const replicaDirs = await ReplicaDirs.open(new LogDirsProvider({ dirs, clock }))
     const files = replicaDirs.dataFiles
-    void new LogServer({
+    const localServer = new LogServer({
       net,
       disk,
       clock,
@@ -191,7 +191,7 @@ export class RepairCluster {
       net,
       clock,
       random,
-      sequencers: new Sequencers(net, clock, incarnation),
+      sequencers: new Sequencers(net, clock, incarnation, { localServer }),
       members: () => members().filter(member => !this.draining.includes(member.node)),
       serversTotal: () =>
         [...this.nodes.keys()].filter(each => !this.draining.includes(each)).length,

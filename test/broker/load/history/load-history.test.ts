@@ -79,6 +79,8 @@ class Cluster {
   private netOf(self: string): Net {
     return {
       self,
+      openStream: () => undefined,
+      handleStream: () => () => {},
       call: async (to, verb, request) => {
         if (this.unreachable.has(to)) throw new NetError('UNREACHABLE', `${to} is not connected`)
         const handler = this.handlers.get(to)

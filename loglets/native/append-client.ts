@@ -1,0 +1,176 @@
+// Sends one client's appends to the sequencer: directly if it runs in this process, otherwise on a stream, or as
+// `log.append` requests if there is no stream.
+//
+// Every append settles. It is refused only if it was not sent, or if the sequencer says so. After a broken stream or a
+// timeout, the outcome of all appends in flight is unknown.
+
+import { InFlightMap } from '../../wire/async/in-flight-map.ts'
+import {
+  type Conflict,
+  type Entry,
+  LogletRefusedError,
+  LogletSealedError,
+  LogletUnavailableError,
+  type Position,
+  position,
+} from '../contract.ts'
+import { NetError, RemoteError, type Stream } from '../ports/net.ts'
+import { type CancelTimer, runAfter } from '../ports/timers.ts'
+import { countField, NativeError, verbs } from './messages.ts'
+import type { LogletContext } from './quorum.ts'
+import type { Sequencer } from './sequencer.ts'
+import { decodeAppendError } from './sequencers.ts'
+import { type AppendMessage, decodeResults, encodeAppend } from './stream-messages.ts'
+
+export interface AppendClientOptions {
+  readonly context: LogletContext
+  /** The sequencer, when it runs in this process. */
+  readonly sequencer: Sequencer | undefined
+  /** Identifies this client to the sequencer; unique per process and loglet. */
+  readonly client: string
+  /** Called before the append resolves. */
+  readonly onAppended: (at: Position, entry: Entry) => void
+  /** Called with the tail that came with results, after those. */
+  readonly onTail: (tail: number) => void
+}
+
+interface InFlight {
+  readonly entry: Entry
+  readonly sentAt: number
+  readonly resolve: (result: Position | Conflict) => void
+  readonly reject: (error: Error) => void
+}
+
+/** Least timeout for an append whose sequencer does not respond or cannot reach a quorum. */
+const appendTimeoutMs = 2000
+const stallCheckMs = 250
+
+export class AppendClient {
+  /** The sequencer has rejected an append because it knows of a seal. */
+  isSequencerSealed = false
+  private readonly options: AppendClientOptions
+  private readonly inFlight = new InFlightMap<InFlight>()
+  private nextRequest = 0
+  private stream: Stream | undefined
+  /** When the last result arrived on the stream, or the local sequencer's tail was last seen to move. */
+  private progressAt = 0
+  private seenTail = 0
+  private cancelStallCheck: CancelTimer | undefined
+
+  constructor(options: AppendClientOptions) {
+    this.options = options
+  }
+
+  append(entry: Entry, limit: Position | undefined): Promise<Position | Conflict> {
+    return new Promise((resolve, reject) => {
+      const { context, sequencer } = this.options
+      const request = this.nextRequest++
+      const sentAt = context.clock.now()
+      if (this.inFlight.size === 0) {
+        this.progressAt = sentAt
+        // Only now, because the stream could overtake requests in flight.
+        if (sequencer === undefined) this.stream ??= this.openStream()
+      }
+      this.inFlight.set(request, { entry, sentAt, resolve, reject })
+      const message = { request, limit, entry }
+      if (this.stream === undefined) {
+        const settle = (outcome: Position | Conflict | Error): void => this.settle(request, outcome)
+        ;(sequencer?.append(entry, limit) ?? this.sendRequest(message)).then(settle, settle)
+      } else if (!this.stream.send(encodeAppend(message))) {
+        const { node } = context.placement.sequencer
+        const text = `the send buffer for ${node}, the sequencer of loglet ${context.id}, is full`
+        this.settle(request, new LogletRefusedError('backlog', text))
+      }
+      if (sequencer !== undefined || this.stream !== undefined) this.watchForStall()
+    })
+  }
+
+  /** Rejects the appends in flight, whose outcome is unknown. A later append opens a new stream. */
+  reset(error: Error): void {
+    this.stream?.close()
+    this.stream = undefined
+    this.cancelStallCheck?.()
+    this.cancelStallCheck = undefined
+    const appends = this.inFlight.values()
+    this.inFlight.clear()
+    for (const { reject } of appends) reject(error)
+  }
+
+  private settle(request: number, outcome: Position | Conflict | Error): void {
+    const append = this.inFlight.get(request)
+    if (outcome instanceof LogletSealedError) this.isSequencerSealed = true
+    if (append === undefined) return
+    this.inFlight.delete(request)
+    if (outcome instanceof Error) return append.reject(outcome)
+    const { context, sequencer, onAppended } = this.options
+    if (sequencer === undefined)
+      context.timeouts.observe(context.placement.sequencer.node, append.sentAt)
+    if (typeof outcome === 'number') onAppended(outcome, append.entry)
+    append.resolve(outcome)
+  }
+
+  private openStream(): Stream | undefined {
+    const { id, net, placement, clock } = this.options.context
+    const { incarnation, node } = placement.sequencer
+    const onMessage = (bytes: Buffer): void => {
+      const { knownTail, results } = decodeResults(bytes)
+      this.progressAt = clock.now()
+      for (const { request, outcome } of results) {
+        const isError = outcome instanceof NativeError
+        this.settle(request, isError ? decodeAppendError(outcome.code, outcome.message) : outcome)
+      }
+      this.options.onTail(knownTail)
+    }
+    const onEnd = (error: Error): void => this.reset(this.unavailableError(error))
+    return net.openStream(node, verbs.append, { id, incarnation }, { onMessage, onEnd })
+  }
+
+  private async sendRequest(message: AppendMessage): Promise<Position | Conflict> {
+    const { context, client } = this.options
+    const { id, net, placement, closing } = context
+    const [settled] = this.inFlight.keys()
+    const { incarnation, node } = placement.sequencer
+    const fields = { id, incarnation, client, settled, ...message }
+    try {
+      const options = { timeoutMs: this.timeoutMs, signal: closing }
+      const reply = await net.call(node, verbs.append, fields, options)
+      if (reply.next !== undefined) return { next: position(countField(reply, 'next')) }
+      return position(countField(reply, 'position'))
+    } catch (error) {
+      if (error instanceof RemoteError) throw decodeAppendError(error.code, error.message)
+      throw error instanceof NetError ? this.unavailableError(error) : error
+    }
+  }
+
+  private get timeoutMs(): number {
+    const { placement, timeouts } = this.options.context
+    const quorumMs = timeouts.forQuorum(placement.servers, appendTimeoutMs)
+    return timeouts.forNode(placement.sequencer.node, quorumMs)
+  }
+
+  /**
+   * A sequencer never abandons an append, even if it never reaches a quorum again, so the client needs a timeout. An
+   * append that is only slow because it is queued after others does not time out.
+   */
+  private watchForStall(): void {
+    const { context, sequencer } = this.options
+    const { clock, id } = context
+    if (this.cancelStallCheck !== undefined) return
+    this.seenTail = sequencer?.knownTail ?? 0
+    this.cancelStallCheck = runAfter(clock, stallCheckMs, () => {
+      this.cancelStallCheck = undefined
+      if (this.inFlight.size === 0) return
+      if ((sequencer?.knownTail ?? 0) !== this.seenTail) this.progressAt = clock.now()
+      const { timeoutMs } = this
+      if (clock.now() - this.progressAt < timeoutMs) return this.watchForStall()
+      const fault = sequencer === undefined ? 'has not responded' : 'has had no quorum'
+      const message = `the sequencer of loglet ${id} ${fault} for ${timeoutMs} ms`
+      this.reset(new LogletUnavailableError(message))
+    })
+  }
+
+  private unavailableError(cause: Error): LogletUnavailableError {
+    const { id } = this.options.context
+    return new LogletUnavailableError(`the sequencer of loglet ${id}: ${cause.message}`, cause)
+  }
+}

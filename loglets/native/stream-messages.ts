@@ -1,0 +1,172 @@
+// The messages of the native loglet's two streams (protocol.md 9.3). All numbers are big-endian.
+//
+// `log.store`, opened by a sequencer with { id, store, incarnation }:
+//
+//   store    u48 position   u48 knownTail   u32 count   count × u32 length   the entries …
+//   ack      u48 tail: everything that was sent below it is durable
+//
+// `log.append`, opened by a client with { id, incarnation }:
+//
+//   append   u48 request   u48 limit + 1, or 0 without a limit   the entry …
+//   results  u48 knownTail, then for each result: u48 request   u8 kind   and by kind
+//              0 committed: u48 position    1 conflict: u48 next    2 error: u16 length, `CODE message` in UTF-8
+//
+// A store without entries is a commit notice. Entries are encoded without a copy, and decoded as views.
+
+import { type Conflict, type Entry, type Position, position } from '../contract.ts'
+import { entryBytes } from '../entry-size.ts'
+import { NativeError } from './messages.ts'
+
+export interface StoreMessage {
+  /** Position of the first entry. */
+  readonly at: number
+  readonly knownTail: number
+  readonly entries: readonly Entry[]
+}
+
+export interface AppendMessage {
+  readonly request: number
+  readonly limit: number | undefined
+  readonly entry: Entry
+}
+
+export interface AppendResult {
+  readonly request: number
+  readonly outcome: Position | Conflict | NativeError
+}
+
+export interface ResultsMessage {
+  readonly knownTail: number
+  readonly results: readonly AppendResult[]
+}
+
+/** The sequencer's limit on the bytes of a message allows fewer. */
+const storeEntriesMax = 8192
+const errorCharsMax = 1000
+const u48 = 6
+const storeHeaderBytes = 2 * u48 + 4
+const resultKinds = { committed: 0, conflict: 1, error: 2 } as const
+
+export function encodeStore({ at, knownTail, entries }: StoreMessage): readonly Uint8Array[] {
+  const header = Buffer.allocUnsafe(storeHeaderBytes + 4 * entries.length)
+  header.writeUIntBE(at, 0, u48)
+  header.writeUIntBE(knownTail, u48, u48)
+  let offset = header.writeUInt32BE(entries.length, 2 * u48)
+  const chunks: Uint8Array[] = [header]
+  for (const entry of entries) {
+    offset = header.writeUInt32BE(entryBytes(entry), offset)
+    for (const buffer of entry) chunks.push(buffer)
+  }
+  return chunks
+}
+
+/** @throws {NativeError} */
+export function decodeStore(bytes: Buffer): StoreMessage {
+  const count = readUint(bytes, 2 * u48, 4)
+  if (count > storeEntriesMax) throw malformed(`${count} entries exceed ${storeEntriesMax}`)
+  const entries: Entry[] = []
+  let offset = storeHeaderBytes + 4 * count
+  for (let i = 0; i < count; i++) {
+    const length = readUint(bytes, storeHeaderBytes + 4 * i, 4)
+    if (length === 0) throw malformed('an entry is empty')
+    entries.push([bytes.subarray(offset, offset + length)])
+    offset += length
+  }
+  requireEnd(bytes, offset)
+  return { at: readUint(bytes, 0, u48), knownTail: readUint(bytes, u48, u48), entries }
+}
+
+export function encodeAck(tail: number): readonly Uint8Array[] {
+  const bytes = Buffer.allocUnsafe(u48)
+  bytes.writeUIntBE(tail, 0, u48)
+  return [bytes]
+}
+
+/** @throws {NativeError} */
+export function decodeAck(bytes: Buffer): number {
+  requireEnd(bytes, u48)
+  return readUint(bytes, 0, u48)
+}
+
+export function encodeAppend({ request, limit, entry }: AppendMessage): readonly Uint8Array[] {
+  const header = Buffer.allocUnsafe(2 * u48)
+  header.writeUIntBE(request, 0, u48)
+  header.writeUIntBE(limit === undefined ? 0 : limit + 1, u48, u48)
+  return [header, ...entry]
+}
+
+/** @throws {NativeError} */
+export function decodeAppend(bytes: Buffer): AppendMessage {
+  if (bytes.length <= 2 * u48) throw malformed('an entry is empty')
+  const limit = readUint(bytes, u48, u48)
+  return {
+    request: readUint(bytes, 0, u48),
+    limit: limit === 0 ? undefined : limit - 1,
+    entry: [bytes.subarray(2 * u48)],
+  }
+}
+
+export function encodeResults({ knownTail, results }: ResultsMessage): readonly Uint8Array[] {
+  const header = Buffer.allocUnsafe(u48)
+  header.writeUIntBE(knownTail, 0, u48)
+  return [header, ...results.map(encodeResult)]
+}
+
+function encodeResult({ request, outcome }: AppendResult): Buffer {
+  const text =
+    outcome instanceof NativeError
+      ? Buffer.from(`${outcome.code} ${outcome.message.slice(0, errorCharsMax)}`)
+      : undefined
+  const bytes = Buffer.allocUnsafe(u48 + 1 + (text === undefined ? u48 : 2 + text.length))
+  bytes.writeUIntBE(request, 0, u48)
+  if (text !== undefined) {
+    bytes[u48] = resultKinds.error
+    text.copy(bytes, bytes.writeUInt16BE(text.length, u48 + 1))
+  } else if (typeof outcome === 'number') {
+    bytes[u48] = resultKinds.committed
+    bytes.writeUIntBE(outcome, u48 + 1, u48)
+  } else {
+    bytes[u48] = resultKinds.conflict
+    bytes.writeUIntBE((outcome as Conflict).next, u48 + 1, u48)
+  }
+  return bytes
+}
+
+/** @throws {NativeError} */
+export function decodeResults(bytes: Buffer): ResultsMessage {
+  const knownTail = readUint(bytes, 0, u48)
+  const results: AppendResult[] = []
+  let offset = u48
+  while (offset < bytes.length) {
+    const request = readUint(bytes, offset, u48)
+    const kind = readUint(bytes, offset + u48, 1)
+    offset += u48 + 1
+    if (kind === resultKinds.error) {
+      const end = offset + 2 + readUint(bytes, offset, 2)
+      const [code = '', ...words] = bytes.toString('utf8', offset + 2, end).split(' ')
+      results.push({ request, outcome: new NativeError(code, words.join(' ')) })
+      offset = end
+      continue
+    }
+    const at = position(readUint(bytes, offset, u48))
+    if (kind === resultKinds.conflict) results.push({ request, outcome: { next: at } })
+    else if (kind === resultKinds.committed && at < knownTail) results.push({ request, outcome: at })
+    else throw malformed(`result ${kind} at position ${at} is invalid at the tail ${knownTail}`)
+    offset += u48
+  }
+  requireEnd(bytes, offset)
+  return { knownTail, results }
+}
+
+function readUint(bytes: Buffer, offset: number, length: number): number {
+  if (offset + length > bytes.length) throw malformed(`${bytes.length} bytes are too few`)
+  return bytes.readUIntBE(offset, length)
+}
+
+function requireEnd(bytes: Buffer, end: number): void {
+  if (end !== bytes.length) throw malformed(`it has ${bytes.length} bytes instead of ${end}`)
+}
+
+function malformed(reason: string): NativeError {
+  return new NativeError('INVALID_REQUEST', `malformed stream message: ${reason}`)
+}
