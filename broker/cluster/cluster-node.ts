@@ -1,6 +1,7 @@
 // One cluster node without its broker: the peer connections, the log server, the sequencers, the metastore and the
 // membership view. start-broker.ts adds a VirtualLog and a broker, unless the node has only the `logserver` role.
 
+import { type Chain, decodeChain, encodeChain } from '../../loglets/chain.ts'
 import { backendOf, leafSpecOf } from '../../loglets/durability.ts'
 import { majority } from '../../loglets/majority.ts'
 import { BackendMetaStore } from '../../loglets/metastore/backend-metastore.ts'
@@ -279,10 +280,12 @@ export class ClusterNode {
     this.removed = this.removal.removed.then(() =>
       logger.info({}, 'this node was removed from the cluster, and stops'),
     )
-    net.handle(chainVerb, async (_, { version: changed }) => {
+    net.handle(chainVerb, async (_, { version: changed, chain }) => {
       const { log } = this
-      if (log !== undefined && typeof changed === 'number' && changed > log.chain.version)
-        await log.refresh()
+      if (log === undefined || typeof changed !== 'number' || changed <= log.chain.version) return {}
+      // Appends wait for the new segment, and a read of the metastore would wait for this node's disk.
+      if (chain instanceof Uint8Array) await log.adopt(decodeChain(chain))
+      await log.refresh()
       return {}
     })
   }
@@ -688,9 +691,11 @@ export class ClusterNode {
   }
 
   /** Notifies the other nodes of a chain change, so that they need not learn of it from a refused append. */
-  onLogEvent(event: VirtualLogEvent, version: number): void {
+  onLogEvent(event: VirtualLogEvent, chain: Chain): void {
+    const { version } = chain
+    if (event.type === 'reconfigured' && event.outcome === 'installed')
+      void this.notifyChain(version, notifyTimeoutMs, encodeChain(chain))
     const moved =
-      (event.type === 'reconfigured' && event.outcome === 'installed') ||
       event.type === 'modified' ||
       event.type === 'checkpoints' ||
       event.type === 'truncated'
@@ -698,10 +703,10 @@ export class ClusterNode {
   }
 
   /** Resolves once the other nodes have read the chain, or have failed to. */
-  async notifyChain(version: number, timeoutMs = notifyTimeoutMs): Promise<void> {
+  async notifyChain(version: number, timeoutMs = notifyTimeoutMs, chain?: Uint8Array): Promise<void> {
     const others = this.members().filter(({ node }) => node !== this.self)
     await Promise.allSettled(
-      others.map(({ node }) => this.net.call(node, chainVerb, { version }, { timeoutMs })),
+      others.map(({ node }) => this.net.call(node, chainVerb, { version, chain }, { timeoutMs })),
     )
   }
 
@@ -713,6 +718,8 @@ export class ClusterNode {
       await this.discovery?.close()
       await this.roster.close()
       this.checkpoints.close()
+      // This waits for a decision that is still being written to the disk.
+      await Promise.allSettled([this.metaStore.known()])
       this.metaStore.close()
       this.sequencers.close()
       await this.logServer?.close()

@@ -193,7 +193,7 @@ async function openClusterLog(options: OpenLogOptions, cluster: ClusterNode): Pr
       scope: 'cluster',
       onEvent: event => {
         reportEvent(event, observer, logger)
-        if (opened !== undefined) cluster.onLogEvent(event, opened.chain.version)
+        if (opened !== undefined) cluster.onLogEvent(event, opened.chain)
       },
     },
     check,

@@ -11,7 +11,8 @@
 // The first group after `watermarkEnd` is synced before it is acked. The file itself therefore shows whether a power
 // failure may have destroyed acked entries: only if entries follow its last watermark record.
 //
-// Writing overlaps with syncing. A sync covers, and acks, exactly the groups that were written when it began. When the
+// A small group is written and synced in one call, which saves a round trip to the thread pool. For larger ones, writing
+// overlaps with syncing. A sync covers, and acks, exactly the groups that were written when it began. When the
 // disk is full, the group is refused and rolled back. Any other write error and every sync error is fatal: unsynced
 // data can no longer be trusted, so this process never acks anything again.
 
@@ -42,6 +43,8 @@ import { isSyncDue, unsyncedBytesMax, unsyncedPositionsMax } from './sync-interv
 /** Larger groups lose more to slower syncs than they save in system calls. */
 const groupBytesMax = 4 << 20
 const groupEntriesMax = 512
+/** Copying this much to the page cache is fast compared with a sync, so overlapping the two would gain little. */
+const durableWriteBytesMax = 256 << 10
 const idleMs = 200
 /** Memory overhead of a queued entry, so that a backlog of tiny entries stays within the limit too. */
 const entryOverheadBytes = 256
@@ -234,12 +237,14 @@ export class Appender {
   }
 
   private startWriting(): Promise<void> {
-    return Promise.resolve().then(() => this.writeAll())
+    return this.writeAll()
   }
 
   /** Writes the queue, group by group, even while a sync runs. */
   private async writeAll(): Promise<void> {
     try {
+      // The appends of this tick form one group.
+      await undefined
       while (this.queue.length > 0 && this.failure === undefined) {
         // Do not roll after a seal: recovery expects the seal in the newest file.
         const { segmentBytes, fileBytesMax } = this.options
@@ -248,8 +253,11 @@ export class Appender {
           if (this.failure !== undefined) break
           await this.roll()
         }
-        const items = this.refuseOutOfOrder(this.takeGroup())
-        if (items.length > 0) await this.write(items)
+        const isSmall = this.queueBytes <= durableWriteBytesMax
+        if (isSmall && this.options.syncIntervalMs === undefined && this.file?.writeDurably) {
+          if (this.syncing === undefined) await this.writeDurably(this.file, this.takeGroup())
+          else await this.syncing
+        } else await this.write(this.takeGroup())
       }
     } catch (error) {
       this.fail(error)
@@ -257,7 +265,7 @@ export class Appender {
     this.writing = undefined
   }
 
-  private takeGroup(): QueuedRecord[] {
+  private takeGroup(): readonly QueuedRecord[] {
     const bytesMax = Math.min(groupBytesMax, this.options.fileBytesMax)
     let bytes = 0
     let count = 0
@@ -267,7 +275,7 @@ export class Appender {
       count++
     }
     this.queueBytes -= bytes + count * entryOverheadBytes
-    return this.queue.splice(0, count)
+    return this.refuseOutOfOrder(this.queue.splice(0, count))
   }
 
   /** Refuses the items that are out of order because an earlier one was refused, and returns the rest. */
@@ -290,6 +298,7 @@ export class Appender {
   }
 
   private async write(items: readonly QueuedRecord[]): Promise<void> {
+    if (items.length === 0) return
     this.groupCount++
     const group = layOut(items, this.written, this.durable.end, this.segment.salt)
     let file: DiskFile
@@ -297,9 +306,7 @@ export class Appender {
       file = this.file ??= await this.segment.file()
       await file.write(group.buffers, this.written.end)
     } catch (error) {
-      if (!isNoSpace(error)) throw this.failGroup(items, error)
-      await this.rollBack(items, error)
-      return
+      return this.rollBack(items, error)
     }
     this.written = group.after
     this.unsynced = plus(this.unsynced, { bytes: group.bytes, entries: items.length })
@@ -311,6 +318,25 @@ export class Appender {
       this.syncTimer ??= this.syncAfterInterval()
       this.idleLoop ??= this.watchIdle()
     } else void this.startSync()
+  }
+
+  /** Only while everything that was written is synced. */
+  private writeDurably(file: DiskFile, items: readonly QueuedRecord[]): Promise<void> | undefined {
+    if (items.length === 0) return undefined
+    const { clock, onSync } = this.options
+    this.groupCount++
+    const group = layOut(items, this.written, this.durable.end, this.segment.salt)
+    const start = clock.now()
+    const onDurable = (): void => {
+      if (this.failure !== undefined) throw this.failGroup(items, this.failure)
+      onSync?.({ kind: 'sync', ms: clock.now() - start, bytes: group.bytes, entries: items.length })
+      this.written = group.after
+      this.durable = group.after
+      this.settle([group])
+      this.idleLoop ??= this.watchIdle()
+    }
+    const writing = file.writeDurably?.(group.buffers, this.written.end)
+    return writing?.then(onDurable, error => this.rollBack(items, error))
   }
 
   /** Whether entries are acked before they are synced. Never the case for a seal or for the repairs that follow it. */
@@ -409,10 +435,11 @@ export class Appender {
   }
 
   /**
-   * Handles a full disk: truncates the partial write and refuses the group. The truncation is synced, because complete
+   * Handles a failed write. On a full disk, it truncates the partial write and refuses the group. The truncation is synced, because complete
    * records of the group may already be on disk, and a power failure must not bring a refused entry back.
    */
   private async rollBack(items: readonly QueuedRecord[], cause: unknown): Promise<void> {
+    if (!isNoSpace(cause)) throw this.failGroup(items, cause)
     await this.syncing
     if (this.failure !== undefined) throw this.failGroup(items, this.failure)
     try {

@@ -87,7 +87,7 @@ export class IoMonitor {
   }
 
   /** Settles like `work`. An I/O error gets the file's path, which Node omits for calls on a descriptor. */
-  async track<T>(
+  track<T>(
     operation: string,
     file: string,
     work: Promise<T>,
@@ -95,18 +95,16 @@ export class IoMonitor {
   ): Promise<T> {
     const call = { operation, file, at: this.clock.now(), ranges }
     this.pending.add(call)
-    try {
-      return await work
-    } catch (error) {
+    // The caller's handlers are added after these, so they run after them.
+    work.then(() => this.pending.delete(call), (error: unknown) => {
+      this.pending.delete(call)
       if (isIoError(error)) {
         this.errors++
         this.record({ ...call, at: this.clock.now(), code: error.code })
         if (!error.message.includes(this.path)) error.message += ` '${this.path}/${file}'`
       }
-      throw error
-    } finally {
-      this.pending.delete(call)
-    }
+    })
+    return work
   }
 
   /** Clears the errors that are due. Call it periodically. */
@@ -150,7 +148,11 @@ export class IoMonitor {
 
   private trackFile(name: string, file: DiskFile): DiskFile {
     const readRanges = file.readRanges?.bind(file)
+    const writeDurably = file.writeDurably?.bind(file)
     return {
+      ...(writeDurably && {
+        writeDurably: (buffers, at) => this.track('write', name, writeDurably(buffers, at)),
+      }),
       write: (buffers, at) => this.track('write', name, file.write(buffers, at)),
       read: (at, length) => this.track('read', name, file.read(at, length), [{ at, length }]),
       ...(readRanges && {

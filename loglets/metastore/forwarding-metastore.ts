@@ -78,6 +78,10 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
     return this.forward(store => store.write(value, expectedVersion, version))
   }
 
+  async prepareWrite(): Promise<void> {
+    await this.current.prepareWrite?.()
+  }
+
   changeMembers(
     expected: readonly MetaStoreMember[],
     members: readonly MetaStoreMember[],

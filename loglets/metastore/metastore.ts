@@ -5,6 +5,8 @@
 export interface MetaStore {
   /** How long a rate limit of the store would delay a write that starts now. Default 0. */
   readonly writeDelayMs?: number
+  /** Whether reads and writes are rounds of a consensus protocol, so that a read can delay a write. Default false. */
+  readonly isVoted?: boolean
   /** The current value. Version 0 and no value before the first write. Linearizable. */
   read(): Promise<{ readonly value: Uint8Array | undefined; readonly version: number }>
   /**
@@ -12,6 +14,11 @@ export interface MetaStore {
    * returns the current version. If the promise rejects, the outcome is unknown: read again.
    */
   write(value: Uint8Array, expectedVersion: number): Promise<WriteResult>
+  /**
+   * Does the part of the next `write` that does not depend on its value, which makes that faster. It changes no value.
+   * @throws {MetaStoreUnavailableError}
+   */
+  prepareWrite?(): Promise<void>
   /**
    * Records the loglets that this node has created but not yet added to the chain. Without it, a crash may leave
    * orphaned stores.

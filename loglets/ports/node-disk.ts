@@ -1,4 +1,4 @@
-// The Disk port on node:fs. Uses raw descriptors and callbacks, since the append path waits for two calls per group.
+// The Disk port on node:fs. Uses raw descriptors and callbacks, since each group of appends waits for it.
 //
 // Node reports a short write without an error (seen on a full disk). Every short write is continued, so that a full
 // disk surfaces as ENOSPC.
@@ -26,6 +26,9 @@ import { ReadWorker } from './read-worker.ts'
 const buffersPerWriteMax = 1024
 /** Fewer ranges are not worth a message to the worker. */
 const workerRangesMin = 8
+
+/** On Linux, `O_DSYNC` guarantees what `fdatasync` does. On macOS it does not flush the drive's cache. */
+const hasDsync = process.platform === 'linux'
 
 /** Shared by all disks of the process. */
 const readWorker = new ReadWorker()
@@ -78,16 +81,26 @@ async function syncDirectory(path: string): Promise<void> {
 
 class NodeFile implements DiskFile {
   private readonly fd: number
+  /** Opened with `O_DSYNC`, and kept until the next plain write, which a file gets when it is idle or complete. */
+  private dsyncFd: number | undefined
+  /** Why it could not be opened. Durable writes then take two calls. */
+  private dsyncError: Error | undefined
   private closed = false
 
   constructor(fd: number) {
     this.fd = fd
   }
 
-  async write(buffers: readonly Uint8Array[], position: number): Promise<void> {
-    let at = position
-    for (let first = 0; first < buffers.length; first += buffersPerWriteMax)
-      at = await this.writeSome(buffers.slice(first, first + buffersPerWriteMax), at)
+  write(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    if (this.dsyncFd === undefined) return writeAll(this.fd, buffers, position)
+    return this.closeDsync().then(() => writeAll(this.fd, buffers, position))
+  }
+
+  writeDurably(buffers: readonly Uint8Array[], position: number): Promise<void> {
+    if (this.dsyncFd !== undefined) return writeAll(this.dsyncFd, buffers, position)
+    if (hasDsync && this.dsyncError === undefined)
+      return this.openDsync().then(() => this.writeDurably(buffers, position))
+    return this.write(buffers, position).then(() => this.datasync())
   }
 
   read(at: number, length: number): Promise<Uint8Array> {
@@ -129,33 +142,24 @@ class NodeFile implements DiskFile {
   async close(): Promise<void> {
     if (this.closed) return
     this.closed = true
+    if (this.dsyncFd !== undefined) await this.closeDsync()
     await call(done => close(this.fd, done))
   }
 
-  private async writeSome(buffers: readonly Uint8Array[], position: number): Promise<number> {
-    const bytes = buffers.reduce((sum, b) => sum + b.length, 0)
-    let written = await this.writeOnce(buffers, position)
-    while (written < bytes) {
-      const more = await this.writeOnce(skipBytes(buffers, written), position + written)
-      // A write that accepts no bytes and reports no error would loop forever.
-      if (more === 0)
-        throw Object.assign(new Error('no space left on the disk'), { code: 'ENOSPC' })
-      written += more
+  /** Reopens the descriptor rather than the path, which may name another file by now. */
+  private async openDsync(): Promise<void> {
+    try {
+      this.dsyncFd = await openFd(`/proc/self/fd/${this.fd}`, constants.O_WRONLY | constants.O_DSYNC)
+    } catch (error) {
+      // Without /proc, or at the limit of open files.
+      this.dsyncError = error as Error
     }
-    return position + bytes
   }
 
-  private writeOnce(buffers: readonly Uint8Array[], position: number): Promise<number> {
-    return new Promise((resolve, reject) => {
-      const done = (error: Error | null, written: number): void => {
-        if (error === null) resolve(written)
-        else reject(error)
-      }
-      const [only] = buffers
-      if (buffers.length === 1 && only !== undefined)
-        write(this.fd, only, 0, only.length, position, done)
-      else writev(this.fd, buffers as Uint8Array[], position, done)
-    })
+  private closeDsync(): Promise<void> {
+    const fd = this.dsyncFd as number
+    this.dsyncFd = undefined
+    return call(done => close(fd, done))
   }
 
   private async fill(buffer: Buffer, position: number, filled: number): Promise<Uint8Array> {
@@ -171,6 +175,25 @@ class NodeFile implements DiskFile {
     }
     return at === buffer.length ? buffer : buffer.subarray(0, at)
   }
+}
+
+function writeAll(fd: number, all: readonly Uint8Array[], position: number): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const writeFrom = (buffers: readonly Uint8Array[], at: number): void => {
+      const done = (error: Error | null, written: number): void => {
+        if (error !== null) return reject(error)
+        const rest = skipBytes(buffers, written)
+        if (rest.length === 0) resolve()
+        else if (written > 0 || rest.length < buffers.length) writeFrom(rest, at + written)
+        // A write that accepts no bytes and reports no error would loop forever.
+        else reject(Object.assign(new Error('no space left on the disk'), { code: 'ENOSPC' }))
+      }
+      const [only] = buffers
+      if (buffers.length === 1 && only !== undefined) write(fd, only, 0, only.length, at, done)
+      else writev(fd, buffers.slice(0, buffersPerWriteMax), at, done)
+    }
+    writeFrom(all, position)
+  })
 }
 
 /** The rest of the buffers after `skip` bytes. */

@@ -54,6 +54,11 @@ export interface DiskFile {
    * have been written, and the caller must truncate. One write at a time per file.
    */
   write(buffers: readonly Uint8Array[], at: number): Promise<void>
+  /**
+   * `write` and `datasync` in one step, which is cheaper. Everything that was written before MUST be synced already.
+   * Optional.
+   */
+  writeDurably?(buffers: readonly Uint8Array[], at: number): Promise<void>
   /** Reads up to `length` bytes at `at`; shorter only at the end of the file. */
   read(at: number, length: number): Promise<Uint8Array>
   /**

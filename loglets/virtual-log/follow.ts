@@ -2,7 +2,7 @@
 // same spec and a new id, if none appears (architecture.md 4.2; "roll forward" in the Delos paper).
 //
 // There is one follower per sealed segment, shared by all waiters. It polls the MetaStore, since another process may
-// have changed the chain, and is woken by changes that this process made or saw.
+// have changed the chain, and is woken by changes that this process made or was told of.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { type Chain, lastSegment } from '../chain.ts'
@@ -17,6 +17,8 @@ export interface FollowOptions {
   readonly takeOver: (index: number) => Promise<unknown>
 }
 
+/** A read of a voted metastore would compete with the write that it waits for, whose result is also pushed. */
+const firstPollMs = 100
 const pollBackoff = { baseMs: 5, maxMs: 250 }
 
 export class Follower {
@@ -53,6 +55,7 @@ export class Follower {
     const timeoutMs = takeoverMs * (1 + random.next() / 2)
     let since = clock.now()
     let reported = false
+    if (view.options.metaStore.isVoted === true) await this.pause(beyondIndex, firstPollMs)
     for (let attempt = 0; ; attempt++) {
       const last = lastSegment(view.chain)
       if (last.index > beyondIndex) return view.chain

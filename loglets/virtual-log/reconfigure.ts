@@ -68,7 +68,9 @@ export async function reconfigure(
   // `create` checks ownership for the new spec.
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
   const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
-  // Appends continue during this wait, but not after the seal.
+  // Appends continue during these waits, but not after the seal.
+  // If preparing fails, the write does all of its work, and reports the error.
+  await Promise.allSettled([view.options.metaStore.prepareWrite?.()])
   const { writeDelayMs = 0 } = view.options.metaStore
   if (writeDelayMs > 0) await sleepUnless(clock, writeDelayMs, view.closing.signal)
   const sealingAt = clock.now()
@@ -78,7 +80,6 @@ export async function reconfigure(
   const totalMs = clock.now() - startedAt
   const { chain } = changed ?? view
   if (end !== undefined && changed?.installed) {
-    await lifecycle.confirm(created.source.id)
     const from = segmentByIndex(chain, expectedIndex) ?? { ...last, end: end.end }
     const to = segmentByIndex(chain, expectedIndex + 1) as Segment
     onEvent({
@@ -90,6 +91,8 @@ export async function reconfigure(
       totalMs,
       outcome: 'installed',
     })
+    // After the event, which other processes wait for.
+    await lifecycle.confirm(created.source.id)
     // Otherwise nothing in the old store would show that an older chain is outdated (completeness.ts).
     if (
       !request.isAlone &&

@@ -302,6 +302,11 @@ export class VirtualLog {
     return this.track(this.view.refresh())
   }
 
+  /** Adopts a chain that another process has installed in the MetaStore, unless it is older. */
+  adopt(chain: Chain): Promise<void> {
+    return this.track(this.view.adopt(chain))
+  }
+
   /** Resolves with the first chain, current or future, whose version is greater. */
   waitChain(beyondVersion: number, signal?: AbortSignal): Promise<Chain> {
     return this.view.waitFor(chain => chain.version > beyondVersion, signal)

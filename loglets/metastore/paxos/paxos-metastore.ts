@@ -59,6 +59,14 @@ interface Reply {
   readonly accepted: { readonly ballot: Ballot; readonly record: PaxosRecord } | undefined
 }
 
+/** The first phase of an instance. */
+interface Prepared {
+  /** The instance before it. */
+  readonly instance: number
+  readonly ballot: Ballot
+  readonly promises: readonly Reply[]
+}
+
 /** The result of one attempt. */
 type Outcome =
   | { readonly kind: 'decided'; readonly record: PaxosRecord }
@@ -76,6 +84,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
   private readonly timeouts: AdaptiveTimeouts
   private round = 0
   private proposals = 0
+  /** From `prepareWrite`. A ballot must never be used for two values, so one attempt takes it. */
+  private prepared: Prepared | undefined
 
   constructor(options: PaxosMetaStoreOptions) {
     this.options = options
@@ -126,6 +136,12 @@ export class PaxosMetaStore implements ClusterMetaStore {
     )
     if (written.id === id) return { ok: true, version: written.version }
     return { ok: false, version: written.version, value: written.value }
+  }
+
+  async prepareWrite(): Promise<void> {
+    const known = await this.options.acceptor.decided()
+    const prepared = await this.prepare(known)
+    if (rejectionOf(prepared.promises, known, 'promised') === undefined) this.prepared = prepared
   }
 
   /** Replaces the voters with `members` if they still equal `expected`. */
@@ -214,12 +230,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
       if (replies.every(reply => reply.accepted === undefined))
         return { kind: 'decided', record: known }
     }
-    const ballot = this.nextBallot()
-    const before = recordMessage(known)
-    const promises = await this.callQuorum(known, paxosVerbs.prepare, {
-      before,
-      ballot: ballotMessage(ballot),
-    })
+    // A read must not rely on promises from before it began.
+    const early = proposal === undefined ? undefined : this.prepared
+    if (early !== undefined) this.prepared = undefined
+    const { ballot, promises } = early?.instance === known.instance ? early : await this.prepare(known)
     const rejection = rejectionOf(promises, known, 'promised')
     if (rejection !== undefined) return rejection
     let accepted: Reply['accepted']
@@ -233,11 +247,18 @@ export class PaxosMetaStore implements ClusterMetaStore {
     const record = accepted?.record ?? proposal
     if (record === undefined) return { kind: 'decided', record: known }
     const acceptances = await this.callQuorum(known, paxosVerbs.accept, {
-      before,
+      before: recordMessage(known),
       ballot: ballotMessage(ballot),
       record: recordMessage(record),
     })
     return rejectionOf(acceptances, known, 'accepted') ?? { kind: 'decided', record }
+  }
+
+  private async prepare(known: PaxosRecord): Promise<Prepared> {
+    const ballot = this.nextBallot()
+    const request = { before: recordMessage(known), ballot: ballotMessage(ballot) }
+    const promises = await this.callQuorum(known, paxosVerbs.prepare, request)
+    return { instance: known.instance, ballot, promises }
   }
 
   /** Sends a request to all members and resolves with the replies of a quorum. */
@@ -286,7 +307,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
   private async announce(before: PaxosRecord, record: PaxosRecord): Promise<void> {
     const { net, acceptor } = this.options
     // If the disk fails here, this node does not store the record, but the decision stands.
-    await acceptor.hear(record).catch(() => {})
+    const stored = acceptor.hear(record).catch(() => {})
+    // Later calls wait in the acceptor's queue. Only its getters could be stale.
+    const isSameGroup = record.birth === acceptor.birth && record.members.join() === acceptor.members.join()
+    if (!isSameGroup) await stored
     const request = { record: recordMessage(record) }
     const nodes = new Set([...before.members, ...record.members].map(nodeOf))
     nodes.delete(net.self)

@@ -64,7 +64,7 @@ it('follows with one request per entry, and with none for its own', async () => 
   for (let at = 1; at < 4; at++) expect(await log.follow(at)).toEqual([headBytes])
   await log.reader.append([entryOf(4)])
   expect(await log.lengths(4, 5)).toEqual([headBytes])
-  expect(log.requests).toEqual([...Array(3).fill(`${verbs.wait} n2`), `${verbs.append} n1`])
+  expect(log.requests).toEqual(Array(3).fill(`${verbs.wait} n2`))
 })
 
 it('gets no head with a wait before its entry is committed', async () => {

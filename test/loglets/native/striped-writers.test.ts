@@ -61,6 +61,7 @@ describe('writers on the same stripes', () => {
 
   it('still get their acks from sequencers that ignore the condition', async () => {
     const cluster = await TestCluster.of(nodes)
+    cluster.net.hasStreams = false
     for (const { net } of cluster.nodes) {
       const call = net.call.bind(net)
       net.call = (to, verb, request, options) =>

@@ -65,9 +65,9 @@ describe('a node is rejected, with the reason,', () => {
   })
 
   it('when they have no protocol in common', async () => {
-    const b = await node('b', { protocols: { min: 2, max: 3 }, version: '9.1' })
+    const b = await node('b', { protocols: { min: 3, max: 4 }, version: '9.1' })
     expect(await rejectionMessage(await node('a'), b)).toContain(
-      'node b (logloom 9.1) supports peer protocols 2 to 3, the connecting node 1 to 1',
+      'node b (logloom 9.1) supports peer protocols 3 to 4, the connecting node 1 to 2',
     )
   })
 
