@@ -98,6 +98,10 @@ export interface Loglet {
   readonly blockBytes?: number
   /** Number of stores that take appends in rotation; a writer must keep all of them busy. Default 1. */
   readonly stripeCount?: number
+  /** With `appendBelow`: the positions below are taken. Defined only while this process sees each append early. */
+  readonly assignedTail?: number | undefined
+  /** With `appendBelow`: this process orders the appends, so that its own need no request. Default false. */
+  readonly isSequencer?: boolean
 
   /**
    * Orders and stores one entry. Resolves with its position once the entry **and every earlier position** meet the

@@ -718,8 +718,7 @@ export class ClusterNode {
       await this.discovery?.close()
       await this.roster.close()
       this.checkpoints.close()
-      // This waits for a decision that is still being written to the disk.
-      await Promise.allSettled([this.metaStore.known()])
+      await this.metaStore.flush?.()
       this.metaStore.close()
       this.sequencers.close()
       await this.logServer?.close()

@@ -2,9 +2,9 @@
 //
 // Stripes take entries in rotation, and an ack waits for all earlier positions. So the stripes are equally busy only if
 // each has several entries in flight and the entries are of similar size: the window grows with the number of stripes,
-// and the backlog is divided evenly over it. Small entries are limited by their number rather than by bandwidth, so
-// they get no larger window, and are batched as on a single stripe. On fast stripes the limit is CPU time per entry,
-// so the backlog is divided into fewer entries.
+// and the backlog is divided evenly over it. On fast stripes the limit is CPU time per entry, so the backlog is divided
+// into fewer entries. Consecutive entries cannot share a message or a sync there, as they do on a single stripe, so a
+// partial entry waits for the ack of the previous one, or is paced.
 //
 // A loglet with `copyBytes` has a high latency, and combines entries into larger writes. An entry that waited here for
 // an ack would miss the next write, so the window is extended up to that many bytes. The extra entries are paced, which
@@ -34,9 +34,11 @@ export interface AppendLoad {
 
 /** Below this size, the fixed cost of an entry outweighs the gain of spreading its bytes over stripes. */
 const stripeUnitBytes = 32 << 10
-/** Each stripe gets two entries. Beyond that, splitting the backlog may raise the rate to one entry in this time. */
+/** Each stripe gets two entries, if they are at least this large. */
+const fastStripeUnitBytes = 128 << 10
+/** Beyond that, splitting the backlog may raise the rate to one entry in this time. */
 const entryIntervalMs = 8
-/** Time between the partial entries of an extended window. */
+/** Time between partial entries on stripes, and in an extended window. */
 export const pacingMs = 5
 /** Appends in an extended window: enough for the longest flush interval. */
 const extendedAppendsMax = 512
@@ -49,18 +51,24 @@ export function nextEntryBytes(limits: AppendLimits, load: AppendLoad): number |
 }
 
 /** Whether a waiting queue may be sent after {@link pacingMs}, without an ack. */
-export function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {
+export function isPaced(limits: AppendLimits, load: AppendLoad): boolean {
+  return load.appending < limits.appendsInFlightMax || canExtend(load)
+}
+
+function canExtend({ appending, queueBytes, backlogBytes, copyBytes }: AppendLoad): boolean {
   return backlogBytes - queueBytes < copyBytes && appending < extendedAppendsMax
 }
 
 function withinWindow(
   { appendsInFlightMax, entryBytesMax }: AppendLimits,
-  { stripes, appending, queueBytes, backlogBytes, appendMs }: AppendLoad,
+  { stripes, appending, queueBytes, backlogBytes, appendMs, sinceSentMs }: AppendLoad,
 ): number | undefined {
   const window = appendsInFlightMax * stripes
   if (appending >= window) return undefined
   if (stripes === 1) return entryBytesMax
-  const entries = Math.min(window, Math.max(2 * stripes, appendMs / entryIntervalMs))
+  const spreadEntries = Math.min(2 * stripes, backlogBytes / fastStripeUnitBytes)
+  const entries = Math.min(window, Math.max(1, spreadEntries, appendMs / entryIntervalMs))
   const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / entries))
-  return appending < appendsInFlightMax || queueBytes >= bytes ? bytes : undefined
+  const isDue = appending === 0 || (appending < appendsInFlightMax && sinceSentMs >= pacingMs)
+  return isDue || queueBytes >= bytes ? bytes : undefined
 }

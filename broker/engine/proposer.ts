@@ -23,7 +23,7 @@ import {
 } from '../state/entry/entry.ts'
 import { featureLevel } from '../state/feature-level.ts'
 import type { AppliedEntry } from '../state/state-machine.ts'
-import { type AppendLimits, canExtend, nextEntryBytes, pacingMs } from './append-window.ts'
+import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
 import { ResultQueue } from './result-queue.ts'
 
@@ -319,7 +319,7 @@ export class Proposer {
       }
       const targetBytes = nextEntryBytes(options, load)
       if (targetBytes === undefined) {
-        if (!this.isPacing && canExtend(load)) void this.flushLater()
+        if (!this.isPacing && isPaced(options, load)) void this.flushLater()
         return
       }
       this.sendEntry(this.takeProposals(targetBytes))

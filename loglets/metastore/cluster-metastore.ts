@@ -40,6 +40,8 @@ export interface ClusterMetaStore extends MetaStore {
     expected: readonly MetaStoreMember[],
     members: readonly MetaStoreMember[],
   ): Promise<readonly MetaStoreMember[]>
+  /** Before a shutdown: writes what this node knows only in memory to its disk, now and from now on. */
+  flush?(): Promise<void>
   close(): void
 }
 

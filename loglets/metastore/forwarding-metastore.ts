@@ -89,6 +89,10 @@ export class ForwardingMetaStore<T extends ClusterMetaStore> implements ClusterM
     return this.origin.changeMembers(expected, members)
   }
 
+  async flush(): Promise<void> {
+    await this.origin.flush?.()
+  }
+
   close(): void {
     for (const store of [this.origin, ...this.opened.values()]) store.close()
   }

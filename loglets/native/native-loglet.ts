@@ -28,12 +28,13 @@ import { AppendClient } from './append-client.ts'
 import { findTail } from './find-tail.ts'
 import { HeadCache } from './head-cache.ts'
 import type { LocalServer } from './log-server.ts'
-import { listField, parseItems, parseState, verbs } from './messages.ts'
+import { listField, parseItems, parseState, type ReplicaState, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
-import { callQuorum, callServer, type LogletContext } from './quorum.ts'
+import { callQuorum, callServer, type LogletContext, type ServerResponse } from './quorum.ts'
 import { type ReadRequest, readItems, readSlices } from './read.ts'
 import type { Replica } from './replica.ts'
 import { seal } from './seal.ts'
+import { sealedEnd } from './sealed-end.ts'
 import type { Sequencer } from './sequencer.ts'
 
 export interface NativeLogletOptions
@@ -69,6 +70,8 @@ export class NativeLoglet implements Loglet {
   private followed: Replica | undefined
   /** Heads that came with a wait, or from this client's appends. Set by `readHeads` while the loglet is open. */
   private heads: HeadCache | undefined
+  /** From `seal`. They save the `checkTail` that follows it a round trip. */
+  private sealResponses: readonly ServerResponse<ReplicaState>[] | undefined
   private trimmed = 0
   /** A quorum has reported its trim point. */
   private trimKnown = false
@@ -97,6 +100,14 @@ export class NativeLoglet implements Loglet {
     })
   }
 
+  get assignedTail(): number | undefined {
+    return this.options.sequencer?.next ?? this.followed?.next
+  }
+
+  get isSequencer(): boolean {
+    return this.options.sequencer !== undefined
+  }
+
   append(entry: Entry): Promise<Position> {
     return this.appendBelow(entry, undefined) as Promise<Position>
   }
@@ -113,7 +124,13 @@ export class NativeLoglet implements Loglet {
   async checkTail(signal?: AbortSignal): Promise<TailState> {
     signal?.throwIfAborted()
     if (this.closed !== undefined) throw this.closedError('unknown')
-    const state = await this.rethrowClosed(findTail(this.context, signal, this.appends.isSequencerSealed))
+    const { context, sealResponses } = this
+    this.sealResponses = undefined
+    const state = await this.rethrowClosed(
+      sealResponses === undefined
+        ? findTail(context, signal, this.appends.isSequencerSealed)
+        : sealedEnd(context, sealResponses, signal),
+    )
     if (state.sealed) {
       // Pending appends become unknown: no caller may see "sealed at T" while an ack can still arrive.
       this.appends.reset(new LogletSealedError(`loglet ${this.context.id} was sealed`, 'unknown'))
@@ -208,7 +225,7 @@ export class NativeLoglet implements Loglet {
 
   async seal(): Promise<void> {
     if (this.closed !== undefined) throw this.closedError('unknown')
-    await this.rethrowClosed(seal(this.context))
+    this.sealResponses = await this.rethrowClosed(seal(this.context))
     this.options.sequencer?.onSealed()
   }
 

@@ -3,7 +3,14 @@
 //   one stripe   0           ackable         committed          assigned            next
 //                |--acks may pass--|--own appends may be here--|--others' appends--|--own, in flight--|
 
-import { firstOpenStripe, localBelow, openTail } from './stripe-map.ts'
+import type { Loglet } from '../contract.ts'
+import { firstOpenStripe, globalOf, localBelow, openTail, stripeOf } from './stripe-map.ts'
+
+export type StripeHint = Pick<Loglet, 'assignedTail' | 'isSequencer'>
+
+const contentionWeight = 1 / 8
+/** The share of the other stripes that other writers must fill during an append, for its holes to close in time. */
+const ownStripeContention = 0.7
 
 export class StripeTails {
   /** Committed tail of each stripe, including appends of other writers. */
@@ -16,7 +23,9 @@ export class StripeTails {
   private readonly next: number[]
   private readonly inFlight: number[]
   private inFlightTotal = 0
-  /** By how many appends the other writers have recently outpaced this handle; at most two per stripe. */
+  /** Other writers' appends that overlapped this handle's, since its last one began. */
+  private concurrent = 0
+  /** The moving average of `concurrent`. */
   private contention = 0
   private lastChosen = 0
 
@@ -51,14 +60,31 @@ export class StripeTails {
   }
 
   /**
-   * The stripe for a new append: the one whose next position is lowest, which leaves no holes. Among many busy writers
-   * that knowledge is stale, and they would all pick the stripe that is slowest to commit, so each goes round-robin.
+   * The stripe for a new append. The one whose next position is lowest leaves no holes, but concurrent writers would
+   * all pick it. So while about one writer per stripe is busy, each uses the stripe that it sequences itself, unless
+   * that is a whole row ahead. Without such a stripe and without current knowledge, busy writers go round-robin.
    */
-  choose(): number {
-    const count = this.next.length
-    const isContended = !this.isIdle && this.contention > count
-    this.contention = Math.max(0, this.contention - 1)
-    this.lastChosen = isContended ? (this.lastChosen + 1) % count : firstOpenStripe(this.next)
+  choose(hints: readonly StripeHint[]): number {
+    const { next } = this
+    const count = next.length
+    let own: number | undefined
+    /** The lowest position among the stripes whose assigned tail is current. */
+    let lowest = Number.POSITIVE_INFINITY
+    let isCurrent = true
+    this.observeHints(hints)
+    hints.forEach(({ assignedTail, isSequencer }, stripe) => {
+      if (assignedTail === undefined) isCurrent = false
+      else lowest = Math.min(lowest, this.nextGlobal(stripe))
+      if (isSequencer === true && (own === undefined || this.nextOn(stripe) < this.nextOn(own))) own = stripe
+      if (this.isIdle) this.concurrent += (this.assigned[stripe] as number) - this.committedOn(stripe)
+    })
+    this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * contentionWeight
+    this.concurrent = 0
+    if (own !== undefined && this.contention >= ownStripeContention * (count - 1))
+      this.lastChosen = this.nextGlobal(own) < lowest + count ? own : stripeOf(lowest, count)
+    else if (!isCurrent && !this.isIdle && this.contention > 1)
+      this.lastChosen = (this.lastChosen + 1) % count
+    else this.lastChosen = firstOpenStripe(next)
     return this.lastChosen
   }
 
@@ -99,6 +125,10 @@ export class StripeTails {
     if (--(this.inFlight[stripe] as number) === 0) this.ackable[stripe] = this.committedOn(stripe)
   }
 
+  observeHints(hints: readonly StripeHint[]): void {
+    hints.forEach(({ assignedTail = 0 }, stripe) => this.observeAssigned(stripe, assignedTail))
+  }
+
   observeAssigned(stripe: number, tail: number): void {
     this.assigned[stripe] = Math.max(this.assigned[stripe] as number, tail)
     if (tail > this.nextOn(stripe)) this.setNext(stripe, tail)
@@ -111,9 +141,12 @@ export class StripeTails {
     if (this.inFlight[stripe] === 0) this.ackable[stripe] = tail
   }
 
+  private nextGlobal(stripe: number): number {
+    return globalOf(stripe, this.nextOn(stripe), this.next.length)
+  }
+
   private setNext(stripe: number, next: number): void {
-    const foreign = Math.max(0, next - this.nextOn(stripe))
-    this.contention = Math.min(2 * this.next.length, this.contention + foreign)
+    if (!this.isIdle) this.concurrent += Math.max(0, next - this.nextOn(stripe))
     this.next[stripe] = next
   }
 }

@@ -142,8 +142,8 @@ export class StripedLoglet implements Loglet {
     // The frame would make an empty entry acceptable to the stripe.
     const error = this.refusal() ?? entrySizeError(bytes)
     if (error !== undefined) return Promise.reject(error)
+    const stripe = this.tails.choose(this.stripes)
     const isLone = this.tails.isIdle && bytes <= conditionalBytesMax
-    const stripe = this.tails.choose()
     return new Promise((resolve, reject) => {
       const append = { frame: dataFrame(entry), caller: { resolve, reject } }
       this.send(stripe, isLone ? { ...append, limit: this.tails.nextOn(stripe) + 1 } : append)
@@ -303,6 +303,7 @@ export class StripedLoglet implements Loglet {
     const at = globalOf(stripe, local, this.stripes.length)
     if (caller !== undefined) this.pending.add(at, caller.resolve, caller.reject)
     this.tails.onAppended(stripe, local)
+    this.tails.observeHints(this.stripes)
     this.observeTail(stripe, local + 1)
   }
 

@@ -67,10 +67,11 @@ export async function reconfigure(
   if (request.isAlone) await assertNoForeignSeal(view, request.expectedIndex)
   // `create` checks ownership for the new spec.
   if (expected.segment.spec !== spec) await view.ownership.require(expected.segment.spec)
+  // If this fails, the write does all of its work, and reports the error.
+  const prepared = Promise.allSettled([view.options.metaStore.prepareWrite?.()])
   const created = await lifecycle.create(expectedIndex + 1, spec, { expectedIndex })
   // Appends continue during these waits, but not after the seal.
-  // If preparing fails, the write does all of its work, and reports the error.
-  await Promise.allSettled([view.options.metaStore.prepareWrite?.()])
+  await prepared
   const { writeDelayMs = 0 } = view.options.metaStore
   if (writeDelayMs > 0) await sleepUnless(clock, writeDelayMs, view.closing.signal)
   const sealingAt = clock.now()

@@ -136,6 +136,7 @@ class MetaStoreRun {
     node.incarnation++
     const net = this.net.endpoint(node.id, process)
     const acceptor = new Acceptor({
+      clock: process,
       net,
       disk: process.disk(node.disk, () => 2),
       dir: 'register',

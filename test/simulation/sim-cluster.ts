@@ -384,6 +384,7 @@ export class SimCluster {
     const { rng } = this.options.world
     const initialMembers = this.nodes.map(other => `${other.id}@${other.id}-disk0`)
     const acceptor = new Acceptor({
+      clock: process,
       net,
       disk,
       dir: 'metastore',

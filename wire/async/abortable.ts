@@ -50,13 +50,14 @@ export function linkSignals(...signals: Signals): {
 /** Sleeps for `ms`, or until one of the signals aborts. Never rejects: the caller checks the signals. */
 export async function sleepUnless(clock: Sleeper, ms: number, ...signals: Signals): Promise<void> {
   if (signals.some(signal => signal?.aborted)) return
-  const { signal, release } = linkSignals(...signals)
+  // A new signal costs more than the timer.
+  const linked = signals.length > 1 ? linkSignals(...signals) : undefined
   try {
-    await clock.sleep(ms, signal)
+    await clock.sleep(ms, linked?.signal ?? signals[0])
   } catch {
     // Aborted.
   } finally {
-    release()
+    linked?.release()
   }
 }
 

@@ -6,12 +6,16 @@
 // Older instances are not kept: a request for one gets the latest decided record. Each request carries the record that
 // was decided before its instance, so an acceptor that was down catches up from the request itself.
 //
+// A decision is stored a little later, so that it does not delay the appends that wait for it. That is safe: after a
+// crash, the node still has its votes for that instance, like one that never learned the decision.
+//
 // Response statuses: `promised`, `accepted`, `outbid` (a higher ballot was promised), `decided` (the instance is over),
 // `stranger` (this node is not a voter), `open` (response to a read or learn).
 
 import { SerialQueue } from '../../../wire/async/serial-queue.ts'
 import type { Message, Net } from '../../ports/net.ts'
-import type { Disk } from '../../ports/ports.ts'
+import type { Clock, Disk } from '../../ports/ports.ts'
+import { type CancelTimer, runAfter } from '../../ports/timers.ts'
 import { makeDir, readFile, replaceFile } from '../atomic-file.ts'
 import {
   ForeignMetaStoreError,
@@ -41,6 +45,7 @@ export const paxosVerbs = {
 export interface AcceptorOptions {
   readonly net: Net
   readonly disk: Disk
+  readonly clock: Clock
   /** Created if it does not exist. */
   readonly dir: string
   /** The id of the data directory; see {@link PaxosRecord}. */
@@ -57,6 +62,7 @@ interface State {
 
 const format = 1
 const fileName = 'acceptor'
+const decisionDelayMs = 100
 
 /** What a data directory's acceptor file, if any, says about the metastore. */
 export async function readAcceptorState(disk: Disk, dir: string): Promise<StoredMetaStoreState> {
@@ -80,6 +86,9 @@ export class Acceptor {
   private knownBirth: string | undefined
   private knownMembers: readonly MetaStoreMember[] = []
   private readonly queue = new SerialQueue()
+  /** Set while `state` has a decision that is not stored. */
+  private cancelDelay: CancelTimer | undefined
+  private delaysDecisions = true
 
   constructor(options: AcceptorOptions) {
     this.options = options
@@ -118,14 +127,21 @@ export class Acceptor {
     return this.knownMembers
   }
 
-  /** Stores a record that another node reports as decided. @throws {ForeignMetaStoreError} */
+  /** Learns a record that another node reports as decided. @throws {ForeignMetaStoreError} */
   hear(record: PaxosRecord): Promise<void> {
     return this.queue.run(async () => {
       await this.catchUp(await this.load(), record)
     })
   }
 
+  /** Stores a delayed decision, and later ones without a delay. */
+  flush(): Promise<void> {
+    this.delaysDecisions = false
+    return this.storeDecision()
+  }
+
   close(): void {
+    this.cancelDelay?.()
     for (const stop of this.unregisters) stop()
   }
 
@@ -162,7 +178,23 @@ export class Acceptor {
         `this node's metastore has id ${state.decided.birth}, but the record is from one with id ${record.birth}`,
       )
     if (record.instance <= state.decided.instance) return state
-    return this.store({ decided: record, promised: noBallot, accepted: undefined })
+    const learned = { decided: record, promised: noBallot, accepted: undefined }
+    const { birth, members } = state.decided
+    // A start reads the metastore's id and members from the file.
+    if (!this.delaysDecisions || record.birth !== birth || record.members.join() !== members.join())
+      return this.store(learned)
+    const store = (): void => void this.storeDecision()
+    this.cancelDelay ??= runAfter(this.options.clock, decisionDelayMs, store, { unref: true })
+    this.state = learned
+    return learned
+  }
+
+  /** Never rejects: the next vote needs the disk too, and reports its failure. */
+  private async storeDecision(): Promise<void> {
+    const store = async (): Promise<void> => {
+      if (this.cancelDelay !== undefined) await this.store(await this.load())
+    }
+    await Promise.allSettled([this.queue.run(store)])
   }
 
   private respond({ decided, promised, accepted }: State, status: string): Message {
@@ -214,6 +246,8 @@ export class Acceptor {
           ? null
           : { ballot: accepted.ballot, record: toPlain(accepted.record) },
     })
+    this.cancelDelay?.()
+    this.cancelDelay = undefined
     this.state = undefined
     this.knownBirth = decided.birth
     await replaceFile(disk, dir, fileName, [new TextEncoder().encode(text)])

@@ -162,6 +162,10 @@ export class PaxosMetaStore implements ClusterMetaStore {
     this.closing.abort(new MetaStoreUnavailableError('the metastore is closed'))
   }
 
+  flush(): Promise<void> {
+    return this.options.acceptor.flush()
+  }
+
   /** The latest record that was decided before this call began, or a newer one. */
   private readLatest(): Promise<PaxosRecord> {
     return this.change(this.newId(), () => undefined)
@@ -307,10 +311,7 @@ export class PaxosMetaStore implements ClusterMetaStore {
   private async announce(before: PaxosRecord, record: PaxosRecord): Promise<void> {
     const { net, acceptor } = this.options
     // If the disk fails here, this node does not store the record, but the decision stands.
-    const stored = acceptor.hear(record).catch(() => {})
-    // Later calls wait in the acceptor's queue. Only its getters could be stale.
-    const isSameGroup = record.birth === acceptor.birth && record.members.join() === acceptor.members.join()
-    if (!isSameGroup) await stored
+    await acceptor.hear(record).catch(() => {})
     const request = { record: recordMessage(record) }
     const nodes = new Set([...before.members, ...record.members].map(nodeOf))
     nodes.delete(net.self)

@@ -1,6 +1,7 @@
 // How the proposer's window and entry sizes follow the number of stripes.
 
 import { describe, expect, it } from 'vitest'
+import { nextEntryBytes, pacingMs } from '../../../broker/engine/append-window.ts'
 import { defaultBrokerSettings } from '../../../broker/engine/broker-options.ts'
 import { Proposer } from '../../../broker/engine/proposer.ts'
 import type { Entry } from '../../../loglets/contract.ts'
@@ -84,14 +85,21 @@ describe("the proposer's window", () => {
     expect(acks.length).toBeLessThanOrEqual(8 * stripes)
   })
 
-  it('batches small proposals as on a single stripe', async () => {
+  it('batches small proposals for stripes until the previous entry is acked', async () => {
     const { sizes, acks, produce } = proposerOn(9)
     for (let i = 0; i < 100; i++) void produce(100)
-    expect(sizes).toHaveLength(8)
+    expect(sizes).toHaveLength(1)
     acks[0]?.()
     await turn()
-    expect(sizes).toHaveLength(9)
-    expect(sizes[8]).toBeGreaterThan(92 * 100)
+    expect(sizes).toHaveLength(2)
+    expect(sizes[1]).toBeGreaterThan(99 * 100)
+  })
+
+  it('paces small entries for slow stripes, up to the window of a single stripe', () => {
+    const load = { stripes: 9, queueBytes: 100, backlogBytes: 900, appendMs: 100, copyBytes: 0 }
+    const isSent = (appending: number, sinceSentMs: number): boolean =>
+      nextEntryBytes(defaultBrokerSettings, { ...load, appending, sinceSentMs }) !== undefined
+    expect([isSent(1, pacingMs - 1), isSent(7, pacingMs), isSent(8, 50)]).toEqual([false, true, false])
   })
 
   it('sends fewer, larger entries to fast stripes', async () => {

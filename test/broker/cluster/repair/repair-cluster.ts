@@ -198,6 +198,7 @@ export class RepairCluster {
     })
     const registry = new LogletRegistry([provider])
     const acceptor = new Acceptor({
+      clock,
       net,
       disk,
       dir: 'metastore',
