@@ -5,11 +5,13 @@
 //
 // As on a real disk, a write only fills the page cache, and the fdatasync waits for the device: it takes the file's
 // dirty bytes from its directory's token bucket. The bucket saves no tokens, so the time that a disk is idle is lost.
-// The real fdatasync runs during that wait. Reads are not limited. These are not product settings.
+// The real fdatasync runs during that wait. A write with `O_DSYNC` does both. Reads are not limited. These are not
+// product settings.
 
 import fs from 'node:fs'
 import { syncBuiltinESMExports } from 'node:module'
 import { sep } from 'node:path'
+import { entryBytes } from '../../loglets/entry-size.ts'
 
 interface EmulatedDisk {
   readonly directory: string
@@ -19,6 +21,7 @@ interface EmulatedDisk {
 
 interface OpenFile {
   readonly disk: EmulatedDisk
+  readonly isDsync: boolean
   dirtyBytes: number
 }
 
@@ -32,30 +35,44 @@ if (BENCH_DISKS !== undefined) emulate(BENCH_DISKS.split(','), Number(BENCH_DISK
 
 function emulate(directories: readonly string[], bytesPerMs: number): void {
   const disks = directories.map(directory => ({ directory: directory + sep, idleAt: 0 }))
-  intercept('open', ([path], done) => (error, fd) => {
-    const disk = disks.find(({ directory }) => String(path).startsWith(directory))
+  /** Takes the bytes from the bucket, and delays the callback until they are written. */
+  const afterWriting = (disk: EmulatedDisk, bytes: number, done: Callback): Callback => {
+    const endsAt = Math.max(disk.idleAt, performance.now()) + bytes / bytesPerMs
+    disk.idleAt = endsAt
+    return (error, result) => {
+      const waitMs = endsAt - performance.now()
+      if (waitMs < 1) done(error, result)
+      else setTimeout(done, waitMs, error, result)
+    }
+  }
+  intercept('open', ([path, flags], done) => (error, fd) => {
+    const [, reopened] = /^\/proc\/self\/fd\/(\d+)$/.exec(String(path)) ?? []
+    const disk =
+      files.get(Number(reopened))?.disk ??
+      disks.find(({ directory }) => String(path).startsWith(directory))
+    const isDsync = (Number(flags) & fs.constants.O_DSYNC) !== 0
     // Descriptors are reused.
     if (disk === undefined) files.delete(fd)
-    else files.set(fd, { disk, dirtyBytes: 0 })
+    else files.set(fd, { disk, isDsync, dirtyBytes: 0 })
     done(error, fd)
   })
   for (const name of ['write', 'writev'])
-    intercept(name, ([fd], done) => (error, bytes = 0) => {
+    intercept(name, ([fd, buffers], done) => {
       const file = files.get(fd)
-      if (file !== undefined) file.dirtyBytes += bytes
-      done(error, bytes)
+      if (file === undefined) return done
+      const bytes = entryBytes([buffers].flat() as Uint8Array[])
+      if (file.isDsync) return afterWriting(file.disk, bytes, done)
+      return (error, written = 0) => {
+        file.dirtyBytes += written
+        done(error, written)
+      }
     })
   intercept('fdatasync', ([fd], done) => {
     const file = files.get(fd)
     if (file === undefined) return done
-    const endsAt = Math.max(file.disk.idleAt, performance.now()) + file.dirtyBytes / bytesPerMs
-    file.disk.idleAt = endsAt
+    const { dirtyBytes } = file
     file.dirtyBytes = 0
-    return error => {
-      const waitMs = endsAt - performance.now()
-      if (waitMs < 1) done(error)
-      else setTimeout(done, waitMs, error)
-    }
+    return afterWriting(file.disk, dirtyBytes, done)
   })
   syncBuiltinESMExports()
 }

@@ -158,7 +158,10 @@ export class ClusterNode {
     this.logger = options.logger
     const servesLog = config.roles.has('logserver')
     this.logServer = servesLog ? createLogServer({ ...options, net, dirs, incarnation }) : undefined
-    this.sequencers = new Sequencers(net, clock, incarnation, { localServer: this.logServer, onReplicated: options.onReplicated })
+    this.sequencers = new Sequencers(net, clock, incarnation, {
+      localServer: this.logServer,
+      onReplicated: options.onReplicated,
+    })
     const origin = options.metaStoreKind.open({
       net,
       disk,
@@ -282,7 +285,8 @@ export class ClusterNode {
     )
     net.handle(chainVerb, async (_, { version: changed, chain }) => {
       const { log } = this
-      if (log === undefined || typeof changed !== 'number' || changed <= log.chain.version) return {}
+      if (log === undefined || typeof changed !== 'number' || changed <= log.chain.version)
+        return {}
       // Appends wait for the new segment, and a read of the metastore would wait for this node's disk.
       if (chain instanceof Uint8Array) await log.adopt(decodeChain(chain))
       await log.refresh()
@@ -696,14 +700,16 @@ export class ClusterNode {
     if (event.type === 'reconfigured' && event.outcome === 'installed')
       void this.notifyChain(version, notifyTimeoutMs, encodeChain(chain))
     const moved =
-      event.type === 'modified' ||
-      event.type === 'checkpoints' ||
-      event.type === 'truncated'
+      event.type === 'modified' || event.type === 'checkpoints' || event.type === 'truncated'
     if (moved) void this.notifyChain(version)
   }
 
   /** Resolves once the other nodes have read the chain, or have failed to. */
-  async notifyChain(version: number, timeoutMs = notifyTimeoutMs, chain?: Uint8Array): Promise<void> {
+  async notifyChain(
+    version: number,
+    timeoutMs = notifyTimeoutMs,
+    chain?: Uint8Array,
+  ): Promise<void> {
     const others = this.members().filter(({ node }) => node !== this.self)
     await Promise.allSettled(
       others.map(({ node }) => this.net.call(node, chainVerb, { version, chain }, { timeoutMs })),

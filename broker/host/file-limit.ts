@@ -18,7 +18,8 @@ export function openSegmentFiles(): OpenFiles {
   return new OpenFiles(Math.min(openFilesMax, Math.floor(fileLimit() / 4)))
 }
 
-function fileLimit(): number {
+/** Infinite if it is unknown. */
+export function fileLimit(): number {
   try {
     const [, limit] =
       /^Max open files\s+(\d+)/m.exec(readFileSync('/proc/self/limits', 'utf8')) ?? []

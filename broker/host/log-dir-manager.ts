@@ -32,6 +32,7 @@ import { LogThrottle } from './log-throttle.ts'
 import type { BrokerLogger } from './logger.ts'
 import { checkLostDirs, type FindLosses } from './lost-log-dirs.ts'
 import { makeDirectory, unwritable } from './make-directory.ts'
+import { withPacedRemoval } from './paced-removal.ts'
 
 export type LogDirSettings = Pick<Settings, 'logDirs' | 'lostLogDirs'>
 
@@ -298,7 +299,8 @@ export class LogDirManager {
 }
 
 function dirAt({ id, path, cordoned }: LogDirRecord, problem?: string): LogDir {
-  const dir = new LogDir({ id, path, disk: nodeDisk(path), clock: nodeClock, problem })
+  const disk = withPacedRemoval(nodeDisk(path), path, nodeClock)
+  const dir = new LogDir({ id, path, disk, clock: nodeClock, problem })
   dir.isCordoned = cordoned === true
   return dir
 }

@@ -1,8 +1,9 @@
-// Rules for `readHeads`. A loglet without that method passes them with whole entries.
+// Rules for `readHeads`, `peekHead` and `followTail`. A loglet without them passes with whole entries and `waitTail`.
 
 import assert from 'node:assert/strict'
 import { type Entry, type Loglet, position } from '../contract.ts'
 import { headPrefixBytes, writeHeadPrefix } from '../entry-head.ts'
+import { followTail } from '../follow-tail.ts'
 import { readEntries } from '../read-entries.ts'
 import { bytesOf, plain, type Rules, range } from './suite.ts'
 
@@ -35,6 +36,33 @@ export const headRules: Rules = rule => {
     await appends
     await loglet.seal()
     await expectHeads(loglet, 0, samples, 0)
+  })
+
+  rule('pushes committed tails until the seal, and peeks at the right heads', async loglet => {
+    const samples = range(0, 30).map(n => sampleOf(n, 0))
+    const peeked = new Map<number, ReturnType<NonNullable<Loglet['peekHead']>>>()
+    let reachEnd = (): void => {}
+    const reachedEnd = new Promise<void>(resolve => {
+      reachEnd = resolve
+    })
+    const onTail = (tail: number): void => {
+      for (let at = peeked.size; at < tail; at++) peeked.set(at, loglet.peekHead?.(position(at), 0))
+      if (tail >= samples.length) reachEnd()
+    }
+    const following = followTail(loglet, position(0), onTail, new AbortController().signal)
+    for (let n = 0; n < samples.length; n += 3)
+      await Promise.all(samples.slice(n, n + 3).map(sample => loglet.append(split(sample))))
+    await reachedEnd
+    await loglet.seal()
+    assert.equal((await following).sealed, true)
+    assert.equal(peeked.size, samples.length)
+    for (const [at, head] of peeked) {
+      const { bytes, cutBytes } = samples[at] as Sample
+      assert.ok(head !== 'filler', `position ${at} is no filler`)
+      if (head === undefined || head.length === bytes.length)
+        assert.deepEqual(plain(head ?? bytes), bytes)
+      else assert.deepEqual(plain(head), bytes.slice(0, cutBytes))
+    }
   })
 
   rule('returns heads that the reader may modify, and none below the trim point', async loglet => {

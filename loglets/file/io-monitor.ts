@@ -96,14 +96,17 @@ export class IoMonitor {
     const call = { operation, file, at: this.clock.now(), ranges }
     this.pending.add(call)
     // The caller's handlers are added after these, so they run after them.
-    work.then(() => this.pending.delete(call), (error: unknown) => {
-      this.pending.delete(call)
-      if (isIoError(error)) {
-        this.errors++
-        this.record({ ...call, at: this.clock.now(), code: error.code })
-        if (!error.message.includes(this.path)) error.message += ` '${this.path}/${file}'`
-      }
-    })
+    work.then(
+      () => this.pending.delete(call),
+      (error: unknown) => {
+        this.pending.delete(call)
+        if (isIoError(error)) {
+          this.errors++
+          this.record({ ...call, at: this.clock.now(), code: error.code })
+          if (!error.message.includes(this.path)) error.message += ` '${this.path}/${file}'`
+        }
+      },
+    )
     return work
   }
 

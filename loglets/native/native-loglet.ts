@@ -312,7 +312,10 @@ export class NativeLoglet implements Loglet {
   private async followReplica(replica: Replica): Promise<void> {
     this.followed = replica
     try {
-      const { tail } = await replica.followKnownTail(known => this.commit(known), this.closer.signal)
+      const { tail } = await replica.followKnownTail(
+        known => this.commit(known),
+        this.closer.signal,
+      )
       this.commit(tail)
       this.learnSeal(tail)
     } finally {

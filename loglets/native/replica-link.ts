@@ -6,7 +6,13 @@
 import { type Net, NetError, type Stream, type StreamListener } from '../ports/net.ts'
 import { NativeError, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
-import { decodeAck, decodeStore, encodeAck, encodeStore, type StoreMessage } from './stream-messages.ts'
+import {
+  decodeAck,
+  decodeStore,
+  encodeAck,
+  encodeStore,
+  type StoreMessage,
+} from './stream-messages.ts'
 
 export interface ReplicaLink {
   store(message: StoreMessage): void

@@ -73,9 +73,7 @@ export class Sequencer implements StreamSource {
     this.incarnation = placement.sequencer.incarnation
     this.quorum = majority(placement.servers.length)
     this.create = create
-    this.streams = placement.servers.map(
-      server => new ServerStream(server, this, ports),
-    )
+    this.streams = placement.servers.map(server => new ServerStream(server, this, ports))
   }
 
   get next(): number {
@@ -89,7 +87,8 @@ export class Sequencer implements StreamSource {
   /** See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends. */
   append(entry: Entry, limit: number | undefined, origin?: NodeId): Promise<Position | Conflict> {
     if (this.ended !== undefined) return Promise.reject(this.ended)
-    if (limit !== undefined && this.next >= limit) return Promise.resolve({ next: position(this.next) })
+    if (limit !== undefined && this.next >= limit)
+      return Promise.resolve({ next: position(this.next) })
     const bytes = entryOverheadBytes + entryBytes(entry)
     if (this.waitingBytes + bytes > backlogBytesMax)
       return Promise.reject(

@@ -110,7 +110,16 @@ export class Sequencers {
       const request = { id, store, options, placement: placementText }
       await timeouts.call(net, server.node, verbs.create, request, { timeoutMs: createTimeoutMs })
     }
-    const sequencer = new Sequencer({ id, placement, net, clock, timeouts, localServer, create, onReplicated })
+    const sequencer = new Sequencer({
+      id,
+      placement,
+      net,
+      clock,
+      timeouts,
+      localServer,
+      create,
+      onReplicated,
+    })
     // Client requests are remembered after the sequencer ends: a duplicate must not be refused when the original may
     // have taken effect.
     this.running.set(id, { sequencer, requests: new RequestDeduplicator() })

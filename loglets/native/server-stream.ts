@@ -16,7 +16,13 @@ import { type CancelTimer, runAfter } from '../ports/timers.ts'
 import type { LocalServer } from './log-server.ts'
 import { isUnknownLoglet, nativeErrors } from './messages.ts'
 import type { LogServerId } from './placement.ts'
-import { type LinkListener, type LinkTarget, openRequestLink, openStreamLink, type ReplicaLink } from './replica-link.ts'
+import {
+  type LinkListener,
+  type LinkTarget,
+  openRequestLink,
+  openStreamLink,
+  type ReplicaLink,
+} from './replica-link.ts'
 
 /** What a stream needs from its sequencer. */
 export interface StreamSource {

@@ -150,7 +150,8 @@ export function decodeResults(bytes: Buffer): ResultsMessage {
     }
     const at = position(readUint(bytes, offset, u48))
     if (kind === resultKinds.conflict) results.push({ request, outcome: { next: at } })
-    else if (kind === resultKinds.committed && at < knownTail) results.push({ request, outcome: at })
+    else if (kind === resultKinds.committed && at < knownTail)
+      results.push({ request, outcome: at })
     else throw malformed(`result ${kind} at position ${at} is invalid at the tail ${knownTail}`)
     offset += u48
   }

@@ -73,7 +73,12 @@ export interface Net {
    * Opens a stream to another node, which can be used immediately. Returns undefined if the node is not connected, or
    * runs a release without streams; `call` works in both cases.
    */
-  openStream(to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined
+  openStream(
+    to: NodeId,
+    verb: string,
+    request: Message,
+    listener: StreamListener,
+  ): Stream | undefined
   /** Like `handle`. Unregistering does not end the open streams. */
   handleStream(verb: string, handler: StreamHandler): () => void
 }

@@ -149,7 +149,10 @@ class NodeFile implements DiskFile {
   /** Reopens the descriptor rather than the path, which may name another file by now. */
   private async openDsync(): Promise<void> {
     try {
-      this.dsyncFd = await openFd(`/proc/self/fd/${this.fd}`, constants.O_WRONLY | constants.O_DSYNC)
+      this.dsyncFd = await openFd(
+        `/proc/self/fd/${this.fd}`,
+        constants.O_WRONLY | constants.O_DSYNC,
+      )
     } catch (error) {
       // Without /proc, or at the limit of open files.
       this.dsyncError = error as Error

@@ -75,8 +75,10 @@ export class StripeTails {
     hints.forEach(({ assignedTail, isSequencer }, stripe) => {
       if (assignedTail === undefined) isCurrent = false
       else lowest = Math.min(lowest, this.nextGlobal(stripe))
-      if (isSequencer === true && (own === undefined || this.nextOn(stripe) < this.nextOn(own))) own = stripe
-      if (this.isIdle) this.concurrent += (this.assigned[stripe] as number) - this.committedOn(stripe)
+      if (isSequencer === true && (own === undefined || this.nextOn(stripe) < this.nextOn(own)))
+        own = stripe
+      if (this.isIdle)
+        this.concurrent += (this.assigned[stripe] as number) - this.committedOn(stripe)
     })
     this.contention += (Math.min(this.concurrent, 2 * count) - this.contention) * contentionWeight
     this.concurrent = 0

@@ -85,14 +85,20 @@ export class SegmentReader {
   }
 
   /** Resolves when the loglet is known to be sealed. */
-  followTail(loglet: Loglet, known: Lsn, listener: (tail: Lsn) => void, signal: AbortSignal): Promise<unknown> {
+  followTail(
+    loglet: Loglet,
+    known: Lsn,
+    listener: (tail: Lsn) => void,
+    signal: AbortSignal,
+  ): Promise<unknown> {
     return followTail(loglet, this.toPosition(known), tail => listener(this.toLsn(tail)), signal)
   }
 
   /** See the contract's `peekHead`. Only for an open segment, where the chain records no gap. */
   peekHead(at: Lsn): Uint8Array | 'filler' | undefined {
     const { loglet, segment } = this
-    if (at < segment.start || segment.end !== undefined || gapAt(segment, at) !== undefined) return undefined
+    if (at < segment.start || segment.end !== undefined || gapAt(segment, at) !== undefined)
+      return undefined
     return loglet?.peekHead?.(position(at - segment.start), 0)
   }
 

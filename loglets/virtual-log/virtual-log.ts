@@ -273,7 +273,11 @@ export class VirtualLog {
       const reader = this.view.last
       const { start, index } = reader.segment
       if (start > beyond) return start
-      const state = await this.waitSegment(reader, (loglet, own) => reader.waitTail(loglet, beyond, own), signal)
+      const state = await this.waitSegment(
+        reader,
+        (loglet, own) => reader.waitTail(loglet, beyond, own),
+        signal,
+      )
       if (state?.sealed === false && state.tail > beyond) return state.tail
       // "Sealed at X" is provisional: the chain decides where the segment ends and where the log continues.
       if (state === undefined || state.sealed) await this.waitWritable(index, signal)
@@ -292,7 +296,11 @@ export class VirtualLog {
         if (this.view.last === reader) listener(tail)
       }
       listener(start)
-      await this.waitSegment(reader, (loglet, own) => reader.followTail(loglet, known, onTail, own), signal)
+      await this.waitSegment(
+        reader,
+        (loglet, own) => reader.followTail(loglet, known, onTail, own),
+        signal,
+      )
       await this.waitWritable(index, signal)
     }
   }

@@ -128,7 +128,7 @@ describe('kill -9', () => {
 
 describe.skipIf(!straceWorks)('fsync before ack (needs strace)', () => {
   it.each(['file', 'striped:2:file'])(
-    'on %s no reply leaves before its fdatasync returned',
+    'on %s no reply leaves before its sync returned',
     async loglet => {
       const report = await fsyncOrder(50, loglet)
       expect(report.violations).toEqual([])

@@ -8,6 +8,7 @@ import { join } from 'node:path'
 import { freePorts } from '../../bench/free-port.ts'
 import { type Client, connect } from '../../client/index.ts'
 import { pauseProcess } from '../pause-process.ts'
+import { syncCalls } from '../reliability/slow-disk.ts'
 import { type BrokerProcess, cliPath, startBrokerProcess, withDirectory } from './broker-process.ts'
 
 export interface ClusterProcessOptions {
@@ -154,8 +155,8 @@ export class ClusterOfProcesses {
    */
   async failSync(i: number): Promise<number | string | undefined> {
     const broker = this.processes[i] as BrokerProcess
-    const inject = 'inject=fdatasync:error=EIO'
-    const args = ['-f', '-qq', '-o', '/dev/null', '-e', 'trace=fdatasync', '-e', inject]
+    const inject = `inject=${syncCalls}:error=EIO`
+    const args = ['-f', '-qq', '-o', '/dev/null', '-e', `trace=${syncCalls}`, '-e', inject]
     const strace = spawn('strace', [...args, '-p', String(broker.pid)], { stdio: 'ignore' })
     const timeout = new Promise<undefined>(resolve => setTimeout(() => resolve(undefined), 5000))
     const code = await Promise.race([broker.exited, timeout])

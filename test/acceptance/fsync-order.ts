@@ -1,14 +1,15 @@
-// Uses strace to check what kill -9 cannot: no ack is sent before its fdatasync returns. After an injected EIO the
+// Uses strace to check what kill -9 cannot: no ack is sent before its sync returns. After an injected EIO the
 // broker sends no ack and exits with code 1, and everything acked earlier is readable.
 
 import { readFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import { connect } from '../../client/index.ts'
+import { syncCalls } from '../reliability/slow-disk.ts'
 import { startBrokerProcess, withDirectory } from './broker-process.ts'
 
 export interface FsyncOrderReport {
   readonly requests: number
-  /** Replies for which write → fdatasync → reply was seen in this order. */
+  /** Replies for which write → sync → reply was seen in this order. */
   readonly covered: number
   readonly violations: readonly string[]
 }
@@ -28,7 +29,7 @@ export function fsyncOrder(requests: number, loglet: string): Promise<FsyncOrder
         '-s',
         '4096',
         '-e',
-        'trace=write,writev,pwrite64,pwritev,fdatasync',
+        'trace=write,writev,pwrite64,pwritev,fdatasync,openat',
         '-o',
         trace,
       ],
@@ -44,8 +45,8 @@ export function fsyncOrder(requests: number, loglet: string): Promise<FsyncOrder
 }
 
 /**
- * For each marker, expects its first write to a `.log` file, then a complete fdatasync of that file, then the reply. A
- * socket write between the marker's write and the end of the sync is a violation.
+ * For each marker, expects its first write to a `.log` file, then a complete fdatasync of that file unless the write
+ * had `O_DSYNC`, then the reply. A socket write between the marker's write and the end of the sync is a violation.
  */
 function checkTrace(text: string, requests: number): FsyncOrderReport {
   const calls = parseTrace(text)
@@ -58,21 +59,23 @@ function checkTrace(text: string, requests: number): FsyncOrderReport {
       continue
     }
     const file = calls[written]?.path
-    const synced = calls.findIndex(
-      (c, at) =>
-        at > written &&
-        c.name === 'fdatasync' &&
-        c.path === file &&
-        c.startedAfter > (calls[written]?.endedAt ?? 0) &&
-        c.ok,
-    )
+    const synced =
+      calls[written]?.isDsync === true
+        ? written
+        : calls.findIndex(
+            (c, at) =>
+              at > written &&
+              c.name === 'fdatasync' &&
+              c.path === file &&
+              c.startedAfter > (calls[written]?.endedAt ?? 0) &&
+              c.ok,
+          )
     if (synced < 0) {
       violations.push(`marker ${i}: no fdatasync of ${file} after its write`)
       continue
     }
-    const early = calls
-      .slice(written + 1, synced)
-      .find(c => c.isSocketWrite && c.startedAfter < (calls[synced]?.endedAt ?? 0))
+    const [from, to] = [calls[written]?.startedAfter ?? 0, calls[synced]?.endedAt ?? 0]
+    const early = calls.find(c => c.isSocketWrite && c.startedAfter > from && c.startedAfter < to)
     const reply = calls.slice(synced + 1).find(c => c.isSocketWrite)
     if (early !== undefined)
       violations.push(
@@ -92,6 +95,8 @@ interface Call {
   /** Line numbers of the trace at which the call began and ended. */
   readonly startedAfter: number
   readonly endedAt: number
+  /** A successful call on a descriptor that was opened with `O_DSYNC`. */
+  readonly isDsync: boolean
   readonly isLogWrite: boolean
   readonly isSocketWrite: boolean
 }
@@ -100,6 +105,7 @@ interface Call {
 function parseTrace(text: string): Call[] {
   const open = new Map<string, { head: string; line: number }>()
   const calls: Call[] = []
+  const dsyncFds = new Set<string>()
   text.split('\n').forEach((raw, line) => {
     const match = /^(\d+)\s+(.*)$/.exec(raw)
     if (match === null) return
@@ -111,15 +117,19 @@ function parseTrace(text: string): Call[] {
     const resumed = /^<\.\.\. \w+ resumed>(.*)$/.exec(rest)
     const begun = resumed === null ? undefined : open.get(pid)
     const whole = begun === undefined ? rest : begun.head + (resumed?.[1] ?? '')
-    const call = /^(\w+)\(\d+<([^>]*)>/.exec(whole)
+    const [, opened] = /^openat\(.* = (\d+)</.exec(whole) ?? []
+    if (opened !== undefined) dsyncFds[whole.includes('O_DSYNC') ? 'add' : 'delete'](opened)
+    const call = /^(\w+)\((\d+)<([^>]*)>/.exec(whole)
     if (call === null) return
-    const [, name = '', path = ''] = call
+    const [, name = '', fd = '', path = ''] = call
+    const ok = !/ = -1 /.test(whole)
     const isWrite = name !== 'fdatasync'
     calls.push({
       name,
       path,
       text: whole,
-      ok: !/ = -1 /.test(whole),
+      ok,
+      isDsync: ok && dsyncFds.has(fd),
       startedAfter: begun?.line ?? line,
       endedAt: line,
       isLogWrite: isWrite && path.endsWith('.log'),
@@ -140,12 +150,13 @@ export interface SyncErrorReport {
 }
 
 /**
- * Fails the n-th fdatasync (overall, or of one file) with EIO while records are sent one at a time, then restarts the
+ * Fails the n-th sync (overall, or of one file) with EIO while records are sent one at a time, then restarts the
  * broker and reads them back.
  */
 export function syncError(nth: number, file?: string): Promise<SyncErrorReport> {
   return withDirectory(async directory => {
     const data = join(directory, 'data')
+    const calls = file === undefined ? syncCalls : 'fdatasync'
     // One pool thread, since strace counts calls per thread.
     const broker = await startBrokerProcess({
       data,
@@ -160,9 +171,9 @@ export function syncError(nth: number, file?: string): Promise<SyncErrorReport> 
         '-f',
         '-qq',
         '-e',
-        'trace=fdatasync',
+        `trace=${calls}`,
         '-e',
-        `inject=fdatasync:error=EIO:when=${nth}`,
+        `inject=${calls}:error=EIO:when=${nth}`,
         ...(file === undefined ? [] : ['-P', join(data, file)]),
         '-o',
         '/dev/null',

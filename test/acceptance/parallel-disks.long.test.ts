@@ -1,6 +1,6 @@
 // Slow disks must not wait for each other, which takes a thread for each blocked fsync.
 
-import { spawn, spawnSync } from 'node:child_process'
+import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, readdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
@@ -8,9 +8,8 @@ import { expect, it, onTestFinished } from 'vitest'
 import { nodeEnv } from '../../broker/cli/start/node-flags.ts'
 import { connect } from '../../client/index.ts'
 import { launcherPath, temporaryDirectory } from '../broker/cli/cli-process.ts'
+import { hasStrace, syncCalls } from '../reliability/slow-disk.ts'
 import { startBrokerProcess } from './broker-process.ts'
-
-const hasStrace = spawnSync('strace', ['-V']).status === 0
 
 it.skipIf(!hasStrace)('syncs 16 directories at once, 12 of them added while it runs', async () => {
   const root = temporaryDirectory()
@@ -18,7 +17,7 @@ it.skipIf(!hasStrace)('syncs 16 directories at once, 12 of them added while it r
   const logDirs = Array.from({ length: 16 }, (_, i) => join(root, `disk-${i}`))
   writeFileSync(config, JSON.stringify({ logDirs: logDirs.slice(0, 4) }))
   const strace = ['strace', '-f', '-qq', '-y', '--seccomp-bpf', '-o', trace]
-  const slowSyncs = ['-e', 'trace=fdatasync', '-e', 'inject=fdatasync:delay_enter=100ms']
+  const slowSyncs = ['-e', `trace=${syncCalls}`, '-e', `inject=${syncCalls}:delay_enter=100ms`]
   const broker = await startBrokerProcess({
     data: join(root, 'data'),
     wrapper: ['env', '-C', root, ...strace, ...slowSyncs],
@@ -64,7 +63,7 @@ it.skipIf(!existsSync('/proc/self/task'))(
   },
 )
 
-/** The most directories that were in an fdatasync at once. strace marks a call that overlaps others as unfinished. */
+/** The most directories that were in a sync at once. strace marks a call that overlaps others as unfinished. */
 function disksSyncingMax(trace: string): number {
   const diskByThread = new Map<string, string>()
   let max = 0

@@ -25,7 +25,14 @@ export function paxosNodes(nodes: number, outsiders = 0): readonly PaxosNode[] {
   return names.map((node): PaxosNode => {
     const make = (disk: SimDisk, store: string): Pick<PaxosNode, 'acceptor' | 'store'> => {
       const endpoint = net.endpoint(node)
-      const acceptor = new Acceptor({ net: endpoint, disk, clock: nodeClock, dir: 'register', store, initialMembers })
+      const acceptor = new Acceptor({
+        net: endpoint,
+        disk,
+        clock: nodeClock,
+        dir: 'register',
+        store,
+        initialMembers,
+      })
       const metaStore = new PaxosMetaStore({
         net: endpoint,
         clock: nodeClock,

@@ -346,7 +346,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     file: 'loglets/native/replica.ts',
     find: `      if (this.sealing) return 'sealed'
 `,
-    replace: `      if (this.sealing && at + entries.length > this.local.tail) return 'sealed'
+    replace: `      if (this.sealing && at >= this.local.tail) return 'sealed'
 `,
     scenario: 'cluster',
   },
@@ -374,11 +374,46 @@ export const plantedBugs: readonly PlantedBug[] = [
   {
     name: 'native: a log server acks before its sync',
     file: 'loglets/native/replica.ts',
-    find: `      await write
-      this.local.merge(tail, false)`,
-    replace: `      void write.catch(() => {})
-      this.local.merge(tail, false)`,
+    find: `if (this.local.tail >= end) done('stored')`,
+    replace: `if (this.staged >= end) done('stored')`,
     scenario: 'cluster',
+  },
+  {
+    name: 'native: a stream reports its appends in flight as refused when it breaks',
+    file: 'loglets/native/append-client.ts',
+    find: `this.reset(this.unavailableError(error))`,
+    replace: `this.reset(new LogletRefusedError('backlog', error.message))`,
+    scenario: 'cluster',
+  },
+  {
+    name: 'native: a new link continues after the messages that the old one lost',
+    file: 'loglets/native/server-stream.ts',
+    find: `    this.sent = this.acked
+`,
+    replace: `    this.acked = this.sent
+`,
+    scenario: 'cluster',
+  },
+  {
+    name: 'native: a replica pushes the tail that it has received, not the committed one',
+    file: 'loglets/native/store-session.ts',
+    find: `replica.observeKnownTail(knownTail)`,
+    replace: `replica.observeKnownTail(Math.max(knownTail, at + entries.length))`,
+    scenario: 'cluster',
+  },
+  {
+    name: 'file: a small group is written without a sync',
+    file: 'loglets/file/appender.ts',
+    find: `file.writeDurably?.(group.buffers, this.written.end)`,
+    replace: `file.write(group.buffers, this.written.end) as Promise<void> | undefined`,
+    scenario: 'log',
+  },
+  {
+    name: 'paxos: a prepared ballot is used for a later instance',
+    file: 'loglets/metastore/paxos/paxos-metastore.ts',
+    find: `early?.instance === known.instance ?`,
+    replace: `early !== undefined ?`,
+    scenario: 'register',
   },
   {
     name: 'native: appends continue after the seal',

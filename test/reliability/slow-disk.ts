@@ -4,11 +4,14 @@ import { spawnSync } from 'node:child_process'
 
 const syncDelayMicroseconds = 20_000
 
+/** The system calls that sync the log. A small group is one `pwritev` on a descriptor with `O_DSYNC`. */
+export const syncCalls = 'fdatasync,pwritev'
+
 export const hasStrace = spawnSync('strace', ['-V']).status === 0
 
 /** A prefix for the broker's command. */
 export const slowDisk = hasStrace
-  ? `strace -f -qq --seccomp-bpf -o /dev/null -e trace=fdatasync -e inject=fdatasync:delay_exit=${syncDelayMicroseconds}`.split(
+  ? `strace -f -qq --seccomp-bpf -o /dev/null -e trace=${syncCalls} -e inject=${syncCalls}:delay_exit=${syncDelayMicroseconds}`.split(
       ' ',
     )
   : []

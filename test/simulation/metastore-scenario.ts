@@ -163,6 +163,8 @@ class MetaStoreRun {
       if (what < 0.3) await this.strict.call('read', noQuorum, () => this.read(node))
       else if (what < 0.35)
         await this.strict.call('changeMembers', noQuorum, () => this.changeMembers(node))
+      else if (what < 0.5)
+        await this.strict.call('prepareWrite', noQuorum, async () => node.store?.prepareWrite())
       else await this.write(node)
     }
   }

@@ -334,7 +334,9 @@ export class SimCluster {
     })
     const server = { net, disk, clock: process, store: storeOf(node), root: 'loglets', files }
     const localServer = new LogServer(server)
-    const sequencers = new Sequencers(net, process, `${node.id}-${node.incarnation}`, { localServer })
+    const sequencers = new Sequencers(net, process, `${node.id}-${node.incarnation}`, {
+      localServer,
+    })
     const members: Members = () =>
       this.nodes
         .filter(

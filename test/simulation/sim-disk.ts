@@ -67,6 +67,8 @@ export class SimDisk implements Disk {
   operations = 0
   /** Called before each of them; may throw to stop there. */
   onOperation: (name: string, path: string) => void = () => {}
+  /** Whether files that are opened from now on have `writeDurably`. */
+  hasDurableWrites = false
   private names = new Map<string, Inode>()
   private durableNames = new Map<string, Inode>()
   private pendingNames: NameOp[] = []
@@ -92,6 +94,7 @@ export class SimDisk implements Disk {
   /** A deep copy. */
   fork(): SimDisk {
     const copy = new SimDisk(this.capacity)
+    copy.hasDurableWrites = this.hasDurableWrites
     const inodes = new Map<Inode, Inode>()
     const of = (inode: Inode): Inode => {
       let twin = inodes.get(inode)
@@ -261,7 +264,7 @@ export class SimDisk implements Disk {
       if (generation !== this.generation)
         throw new DiskError('EBADF', `${path} was open before the crash`)
     }
-    return {
+    const file: DiskFile = {
       write: async (buffers, at) => {
         alive()
         this.operation('write', path)
@@ -306,6 +309,17 @@ export class SimDisk implements Disk {
       },
       close: async () => {},
     }
+    // Like O_DSYNC, it does not cover earlier writes, which then stay unsynced.
+    const writeDurably: DiskFile['write'] = async (buffers, at) => {
+      const earlier = [...inode.pending]
+      const { durable } = inode
+      await file.write(buffers, at)
+      await file.datasync()
+      if (earlier.length === 0) return
+      inode.durable = overwritten(durable, at, joinBytes(buffers))
+      inode.pending = [...earlier, { type: 'write', at, bytes: joinBytes(buffers) }]
+    }
+    return this.hasDurableWrites ? { ...file, writeDurably } : file
   }
 }
 

@@ -56,7 +56,11 @@ export class SimNet {
   }
 
   /** The Net for one incarnation of the node's process; replaces that of an earlier one. */
-  endpoint(self: NodeId, process: Process, hasStreams = !this.world.rng.chance(olderReleaseChance)): Net {
+  endpoint(
+    self: NodeId,
+    process: Process,
+    hasStreams = !this.world.rng.chance(olderReleaseChance),
+  ): Net {
     const own: Endpoint = { process, handlers: new Map(), streamHandlers: new Map(), hasStreams }
     this.endpoints.set(self, own)
     return {

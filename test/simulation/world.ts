@@ -259,7 +259,16 @@ export class Process implements Clock {
       await this.latency(latencyMs() / 4)
       return result
     }
+    const hasDurableWrites = this.world.rng.chance(0.5)
+    const writeDurably = async (
+      file: DiskFile,
+      ...write: Parameters<DiskFile['write']>
+    ): Promise<void> => {
+      await through(() => file.write(...write))
+      await through(() => file.datasync())
+    }
     const wrap = (file: DiskFile): DiskFile => ({
+      ...(hasDurableWrites && { writeDurably: (buffers, at) => writeDurably(file, buffers, at) }),
       write: (buffers, at) => through(() => file.write(buffers, at)),
       read: (at, length) => through(() => file.read(at, length)),
       datasync: () => through(() => file.datasync()),

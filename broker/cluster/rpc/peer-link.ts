@@ -41,7 +41,12 @@ export interface PeerLinkOptions extends Omit<PeerDialOptions, 'onConnection'> {
 type State =
   | { readonly kind: 'idle' | 'closed' }
   | { readonly kind: 'dialing'; readonly cancel: () => void }
-  | { readonly kind: 'open'; readonly connection: PeerConnection; readonly streams: StreamTable; readonly since: number }
+  | {
+      readonly kind: 'open'
+      readonly connection: PeerConnection
+      readonly streams: StreamTable
+      readonly since: number
+    }
   | { readonly kind: 'backoff'; readonly until: number; readonly why: string }
 
 /** After a connection that lasted at least this long, the link reconnects without backoff. */

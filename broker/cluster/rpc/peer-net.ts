@@ -216,7 +216,12 @@ export class PeerNet implements Net {
     return register(this.handlers, verb, handler)
   }
 
-  openStream(to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined {
+  openStream(
+    to: NodeId,
+    verb: string,
+    request: Message,
+    listener: StreamListener,
+  ): Stream | undefined {
     return this.entries.get(to)?.link.openStream(verb, request, listener)
   }
 
@@ -391,7 +396,9 @@ export class PeerNet implements Net {
     if (entry === undefined) return
     // The same process dials again only after abandoning its older connection.
     entry.session?.connection.end('replaced by a newer connection', 1001)
-    const session = new PeerSession(connection, this.handlers, this.streamHandlers, (verb, error) => this.logInternalError(node, verb, error))
+    const session = new PeerSession(connection, this.handlers, this.streamHandlers, (verb, error) =>
+      this.logInternalError(node, verb, error),
+    )
     entry.session = session
     connection.onEnd = reason => {
       session.streams.endAll(`the connection from node ${node} broke: ${reason}`)

@@ -237,7 +237,8 @@ export class PaxosMetaStore implements ClusterMetaStore {
     // A read must not rely on promises from before it began.
     const early = proposal === undefined ? undefined : this.prepared
     if (early !== undefined) this.prepared = undefined
-    const { ballot, promises } = early?.instance === known.instance ? early : await this.prepare(known)
+    const { ballot, promises } =
+      early?.instance === known.instance ? early : await this.prepare(known)
     const rejection = rejectionOf(promises, known, 'promised')
     if (rejection !== undefined) return rejection
     let accepted: Reply['accepted']

@@ -99,7 +99,11 @@ describe("the proposer's window", () => {
     const load = { stripes: 9, queueBytes: 100, backlogBytes: 900, appendMs: 100, copyBytes: 0 }
     const isSent = (appending: number, sinceSentMs: number): boolean =>
       nextEntryBytes(defaultBrokerSettings, { ...load, appending, sinceSentMs }) !== undefined
-    expect([isSent(1, pacingMs - 1), isSent(7, pacingMs), isSent(8, 50)]).toEqual([false, true, false])
+    expect([isSent(1, pacingMs - 1), isSent(7, pacingMs), isSent(8, 50)]).toEqual([
+      false,
+      true,
+      false,
+    ])
   })
 
   it('sends fewer, larger entries to fast stripes', async () => {

@@ -9,6 +9,7 @@ import { frames } from './frames.ts'
 import { httpRecords } from './http-records.ts'
 import { kafkaRequests } from './kafka-requests.ts'
 import { logFiles } from './log-files.ts'
+import { peerStreams } from './peer-streams.ts'
 import { requests } from './requests.ts'
 import { snapshots } from './snapshots.ts'
 import { tableCommands } from './table-commands.ts'
@@ -32,6 +33,7 @@ export const targets: readonly Target[] = [
   chains,
   metastore,
   peers,
+  peerStreams,
   settings,
   specs,
   arguments_,

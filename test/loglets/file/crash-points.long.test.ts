@@ -121,8 +121,11 @@ const scripts: Readonly<Record<string, readonly Step[]>> = {
 }
 
 /** Runs the script once and keeps a copy of the disk before each of its operations, and one after the last. */
-async function crashPoints(steps: readonly Step[]): Promise<CrashPoint[]> {
-  const disk = new SimDisk()
+async function crashPoints(
+  steps: readonly Step[],
+  hasDurableWrites: boolean,
+): Promise<CrashPoint[]> {
+  const disk = Object.assign(new SimDisk(), { hasDurableWrites })
   await disk.mkdir('loglets')
   const known: Observed = {
     created: false,
@@ -237,11 +240,11 @@ async function recoveryPoints(disk: SimDisk): Promise<SimDisk[]> {
   return points
 }
 
-describe('a file loglet recovers to a legal state', () => {
+describe.each([false, true])('a file loglet recovers to a legal state (O_DSYNC: %s)', isDsync => {
   for (const [name, steps] of Object.entries(scripts))
     it(`at every crash point of ${name}`, async () => {
       const rng = new Rng(7)
-      const points = await crashPoints(steps)
+      const points = await crashPoints(steps, isDsync)
       let states = 0
       let recoveries = 0
       for (const { disk, known } of points)
@@ -269,7 +272,7 @@ describe('a file loglet recovers to a legal state', () => {
     it(`when the process dies at every point of ${name}, restarts, and then loses power`, async () => {
       const rng = new Rng(8)
       let states = 0
-      for (const { disk, known } of await crashPoints(steps)) {
+      for (const { disk, known } of await crashPoints(steps, isDsync)) {
         // Only the process died: the new one sees everything that was written, synced or not.
         const survivor = disk.fork()
         let loglet: Loglet

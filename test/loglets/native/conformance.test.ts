@@ -9,9 +9,10 @@ import { ports } from '../fixture.ts'
 import { TestCluster } from './cluster.ts'
 
 /** Loglets of `spec`, created by node 0 and used through node `user`. */
-function fixtureOf(spec: string, nodes: number, user: number): LogletFixture {
+function fixtureOf(spec: string, nodes: number, user: number, hasStreams: boolean): LogletFixture {
   return async () => {
     const cluster = await TestCluster.of(nodes)
+    cluster.net.hasStreams = hasStreams
     const sources = new Map<Loglet, { id: string; placement: Placement }>()
     const opened: Loglet[] = []
     const open = async (
@@ -58,6 +59,7 @@ const cases = [
   { name: 'native on one node', spec: 'native,replicas=1', nodes: 1, user: 0 },
   { name: 'native, beside its sequencer', spec: 'native', nodes: 3, user: 0 },
   { name: 'native, through another node', spec: 'native', nodes: 3, user: 1 },
+  { name: 'native without streams', spec: 'native', nodes: 3, user: 1, hasStreams: false },
   { name: 'native that syncs at an interval', spec: 'native,sync=1000ms', nodes: 3, user: 1 },
   { name: 'native on five servers', spec: 'native,replicas=5', nodes: 5, user: 4 },
   { name: 'stripes on shared servers', spec: 'striped:3,servers=shared:native', nodes: 3, user: 0 },
@@ -70,5 +72,5 @@ const cases = [
   { name: 'stripes on rotating servers', spec: 'striped:auto:native', nodes: 4, user: 2 },
 ]
 
-for (const { name, spec, nodes, user } of cases)
-  runLogletConformance(name, fixtureOf(spec, nodes, user), { describe, it })
+for (const { name, spec, nodes, user, hasStreams = true } of cases)
+  runLogletConformance(name, fixtureOf(spec, nodes, user, hasStreams), { describe, it })

@@ -50,7 +50,8 @@ export class LocalNet {
           if (own.get(verb) === handler) own.delete(verb)
         }
       },
-      openStream: (to, verb, request, listener) => this.openStream(self, to, verb, request, listener),
+      openStream: (to, verb, request, listener) =>
+        this.openStream(self, to, verb, request, listener),
       handleStream: (verb, handler) => {
         const key = `${self} ${verb}`
         this.streamHandlers.set(key, handler)
@@ -61,7 +62,13 @@ export class LocalNet {
     }
   }
 
-  private openStream(from: NodeId, to: NodeId, verb: string, request: Message, listener: StreamListener): Stream | undefined {
+  private openStream(
+    from: NodeId,
+    to: NodeId,
+    verb: string,
+    request: Message,
+    listener: StreamListener,
+  ): Stream | undefined {
     const isCut = (): boolean => this.down.has(from) || this.down.has(to)
     const handler = this.streamHandlers.get(`${to} ${verb}`)
     if (!this.hasStreams || from === to || isCut() || handler === undefined) return undefined
