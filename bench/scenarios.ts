@@ -19,6 +19,7 @@ import { reconfiguration } from './paper/reconfiguration.ts'
 import { striping } from './paper/striping.ts'
 import { virtualization } from './paper/virtualization.ts'
 import { peers } from './peers/scenario.ts'
+import { replicated } from './replicated/scenario.ts'
 import { compaction } from './scale/compaction.ts'
 import { consumers } from './scale/consumers.ts'
 import { groupMembers } from './scale/group-members.ts'
@@ -46,6 +47,7 @@ export const scenarios: readonly Scenario[] = [
   sdk,
   workloads,
   producerSettings,
+  replicated,
   switchScenario,
   saturatedScenario,
   switchDisks,

@@ -43,6 +43,8 @@ export interface ThroughputRow {
   /** Before the switch. */
   readonly native: number
   readonly striped: number
+  /** With the replicas of `native`, from five nodes on. */
+  readonly stripedFive?: number
   /** Cores in use by all nodes, on the striped log. */
   readonly cores: number
   readonly withConsumer: Rates
@@ -84,11 +86,16 @@ export interface Result {
 }
 
 export const stripedSpec = 'striped:auto:native'
+export const fiveReplicasSpec = `${stripedSpec},replicas=5`
 
 /**
  * MB/s that the links allow. The one sequencer of `native` sends each byte to the other replicas. With a stripe per
- * node, each byte reaches a broker, a sequencer unless that is on the same node, and two more replicas.
+ * node, each byte reaches a broker, which uses its own stripe if all brokers are equally busy, and the other replicas.
  */
-export function linkLimits(nodes: number, link: number): { native: number; striped: number } {
-  return { native: link / (nodes < 5 ? 2 : 4), striped: (link * nodes) / (4 - 1 / nodes) }
+export function linkLimits(
+  nodes: number,
+  link: number,
+): Record<'native' | 'striped' | 'stripedFive', number> {
+  const native = link / (nodes < 5 ? 2 : 4)
+  return { native, striped: (link * nodes) / 3, stripedFive: (link * nodes) / 5 }
 }

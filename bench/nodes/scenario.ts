@@ -8,6 +8,7 @@ import { Load, type LoadStats, type Producers, shapes } from './load.ts'
 import { type MeteredCluster, type NodeUsage, withCluster } from './metered-cluster.ts'
 import {
   type FollowerRow,
+  fiveReplicasSpec,
   type LatencyRow,
   linkLimits,
   type Params,
@@ -52,7 +53,7 @@ export const nodeScaling = scenario<Params, Result>({
     full: { ...short, seconds: 30, warmSeconds: 5 },
   },
   seconds: p =>
-    80 + (12 + 4 * p.nodes.length + 2 * p.lightRates.length) * (p.seconds + p.warmSeconds),
+    80 + (12 + 6 * p.nodes.length + 3 * p.lightRates.length) * (p.seconds + p.warmSeconds),
   run: (p, context) => new Run(p, context).all(),
   section,
 })
@@ -124,6 +125,7 @@ class Run {
   private throughput(nodes: number): Promise<ThroughputRow> {
     const { link, inFlightMs, warmSeconds } = this.p
     const limits = linkLimits(nodes, link)
+    const hasFive = nodes >= 5
     const saturating = (limit: number): Omit<Producers, 'urls'> => {
       const inFlight = Math.ceil((limit * 1000 * inFlightMs) / nodes / largeBytes)
       return { ...wide, shape: shapes.large, pace: { inFlight } }
@@ -134,10 +136,19 @@ class Run {
       const segmentsBefore = await segments()
       const native = await this.withLoad(cluster, saturating(limits.native), async load => {
         const before = await this.measure(cluster, load)
-        await admin.switchLog(stripedSpec)
+        await admin.switchLog(hasFive ? fiveReplicasSpec : stripedSpec)
         await load.run(2 * warmSeconds)
         return before
       })
+      const measureFive = async (load: Load): Promise<number> => {
+        await load.run(warmSeconds)
+        const { produced } = ratesOf(await this.measure(cluster, load, 2 * this.p.seconds))
+        await admin.switchLog(stripedSpec)
+        return produced
+      }
+      const five = hasFive && {
+        stripedFive: await this.withLoad(cluster, saturating(limits.stripedFive), measureFive),
+      }
       return this.withLoad(cluster, saturating(limits.striped), async load => {
         await load.run(warmSeconds)
         const striped = await this.measure(cluster, load, 2 * this.p.seconds)
@@ -149,10 +160,11 @@ class Run {
           nodes,
           native: ratesOf(native).produced,
           striped: ratesOf(striped).produced,
+          ...five,
           cores: sum(striped.nodes.map(usage => usage.cpuMs)) / 1000 / striped.seconds,
           withConsumer,
           withGroup,
-          failovers: (await segments()) - segmentsBefore - 1,
+          failovers: (await segments()) - segmentsBefore - (hasFive ? 2 : 1),
         }
       })
     })
@@ -166,7 +178,7 @@ class Run {
       for (const rate of this.p.lightRates) {
         const options = { ...wide, shape: shapes.single, pace: { perSecond: rate } }
         await this.withLoad(cluster, options, async load => {
-          for (const spec of ['native', stripedSpec]) {
+          for (const spec of ['native', stripedSpec, fiveReplicasSpec]) {
             await admin.switchLog(spec)
             await load.run(this.p.warmSeconds)
             const { tail } = await admin.describeLog()

@@ -53,12 +53,13 @@ function throughputText({ throughput }: Result, p: Params): string {
   return blocks(
     `**Throughput** in MB/s produced (and consumed), on emulated links of ${p.link} MB/s in each direction. The log is
     switched under load. The producers keep ${p.inFlightMs} ms of the link limit in flight, in large batches. Each of N
-    striped nodes receives (4 − 1/N) / N of the bytes, which sets that limit. Other reconfigurations: ${failovers}.`,
+    striped nodes with three replicas receives 3/N of the bytes, which sets that limit. Other reconfigurations: ${failovers}.`,
     table(
       [
         'nodes',
         '`native`',
-        `\`${stripedSpec}\``,
+        'stripes, 5 replicas',
+        'stripes, 3 replicas',
         'link limit',
         'cores used',
         'with a group',
@@ -67,6 +68,7 @@ function throughputText({ throughput }: Result, p: Params): string {
       throughput.map(row => [
         row.nodes,
         number(row.native),
+        number(row.stripedFive ?? Number.NaN),
         number(row.striped),
         number(linkLimits(row.nodes, p.link).striped),
         number(row.cores),

@@ -6,6 +6,7 @@ import com.fasterxml.jackson.databind.JsonNode;
 import com.fasterxml.jackson.databind.ObjectMapper;
 import java.io.BufferedReader;
 import java.io.InputStreamReader;
+import java.nio.ByteBuffer;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Arrays;
@@ -14,6 +15,7 @@ import java.util.List;
 import java.util.Map;
 import java.util.Optional;
 import java.util.Random;
+import java.util.concurrent.CompletableFuture;
 import java.util.concurrent.Future;
 import java.util.concurrent.locks.LockSupport;
 import org.apache.kafka.clients.admin.Admin;
@@ -73,7 +75,13 @@ public class WorkloadClient {
     int records = integer("records");
     switch (command.get("do").asText()) {
       case "create" -> create(topic);
-      case "mark" -> mark(topic);
+      case "mark" -> {
+        mark(topic);
+        return Map.of("records", marks.get(topic).values().stream().mapToLong(end -> end).sum());
+      }
+      case "load" -> {
+        return load(topic);
+      }
       case "write" -> write(topic, records);
       case "writeEach" -> writeEach(topic, records);
       case "interleave" -> interleave(topic, records);
@@ -193,6 +201,54 @@ public class WorkloadClient {
           "p50", latencies.get(latencies.size() / 2),
           "p99", latencies.get((int) (latencies.size() * 0.99)));
     }
+  }
+
+  /** Each value starts with the time at which its record was due. */
+  private Map<String, Number> load(String topic) throws Exception {
+    var producer = producer(0);
+    int rate = integer("rate");
+    int bytes = integer("bytes");
+    boolean keyed = command.path("keyed").asBoolean();
+    boolean waits = command.has("step");
+    boolean consumes = command.path("consume").asBoolean();
+    double seconds = command.get("seconds").asDouble();
+    long recordsMax = rate > 0 ? (long) Math.ceil(rate * seconds) : Long.MAX_VALUE;
+    // Only the producer's I/O thread, or the consumer's, adds to it.
+    var latencies = new ArrayList<Double>();
+    var consumed = CompletableFuture.<Void>completedFuture(null);
+    if (consumes) {
+      var consumer = consumers.isEmpty() ? openConsumer(topic) : consumers.get(0);
+      consumed = CompletableFuture.runAsync(() -> {
+        while (latencies.size() < recordsMax)
+          for (var record : consumer.poll(POLL_TIMEOUT))
+            latencies.add((System.nanoTime() - ByteBuffer.wrap(record.value()).getLong()) / 1e6);
+      });
+    }
+    long records = 0;
+    long start = System.nanoTime();
+    for (; records < recordsMax; records++) {
+      long due = rate > 0 ? start + records * 1_000_000_000L / rate : System.nanoTime();
+      if (rate == 0 && records > 0 && due - start >= seconds * 1e9) break;
+      // Shorter sleeps would take a core from the brokers.
+      while (rate > 0 && System.nanoTime() < due) LockSupport.parkNanos(Math.max(due - System.nanoTime(), 200_000));
+      Callback sample = (metadata, error) -> {
+        EXIT_ON_ERROR.onCompletion(metadata, error);
+        latencies.add((System.nanoTime() - due) / 1e6);
+      };
+      var record = record(topic, keyed, bytes);
+      ByteBuffer.wrap(record.value()).putLong(due);
+      var ack = producer.send(record, !consumes && (waits || records % SAMPLE_INTERVAL == 0) ? sample : EXIT_ON_ERROR);
+      if (waits) ack.get();
+    }
+    producer.flush();
+    consumed.get();
+    double elapsed = (System.nanoTime() - start) / 1e9;
+    latencies.sort(null);
+    return Map.of(
+        "records", records,
+        "recordsPerSecond", records / elapsed,
+        "p50", latencies.get(latencies.size() / 2),
+        "p99", latencies.get((int) (latencies.size() * 0.99)));
   }
 
   private void close() {

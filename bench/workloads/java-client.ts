@@ -42,6 +42,15 @@ export interface JavaCommands {
     /** Other producer settings, by their Kafka names. */
     readonly settings?: Readonly<Record<string, number>>
   }
+  /** Sends at `rate` records per second, or as fast as possible. Unlike `saturate`, it keeps its clients open. */
+  readonly load: Omit<JavaCommands['saturate'], 'step'> & {
+    readonly keyed: boolean
+    readonly rate?: number
+    /** Waits for each ack. */
+    readonly step?: 1
+    /** A record's latency ends when a consumer has it, rather than at its ack. Needs a `rate`. */
+    readonly consume?: boolean
+  }
   readonly traffic: object
   readonly close: object
 }
@@ -65,7 +74,16 @@ export interface Saturation {
   readonly p99: number
 }
 
-type ResponseTo<C> = C extends 'traffic' ? Traffic : C extends 'saturate' ? Saturation : unknown
+interface Responses {
+  readonly traffic: Traffic
+  readonly saturate: Saturation
+  /** At a fixed rate, latency counts from when a record was due. */
+  readonly load: Pick<Saturation, 'records' | 'recordsPerSecond' | 'p50' | 'p99'>
+  /** The sum of the end offsets. */
+  readonly mark: { readonly records: number }
+}
+
+type ResponseTo<C> = C extends keyof Responses ? Responses[C] : unknown
 
 /** Executes a command against one broker. Calls must not overlap, even for different brokers. */
 export type JavaCall = <C extends keyof JavaCommands>(

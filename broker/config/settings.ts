@@ -1,6 +1,7 @@
 // Resolves and validates the broker settings listed in settings-table.ts. Precedence: flag, LOGLOOM_* variable,
 // ./logloom.json, default (docs/configuration.md).
 
+import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import { invalidConfig, parseSettingValue } from './setting-value.ts'
 import { type Setting, type SettingName, settingsTable } from './settings-table.ts'
 import { applyStorageDefaults } from './storage-defaults.ts'
@@ -104,7 +105,9 @@ function applyClusterDefaults(resolved: Record<string, unknown>, sources: Settin
   // Without a log server, the only place for the log is the metastore's storage backend.
   const hasNoLogServer = !(resolved.roles as readonly string[]).includes('logserver')
   const isOnBackend = String(resolved.metastore).includes('://')
-  resolved.loglet = hasNoLogServer && isOnBackend ? resolved.metastore : 'native'
+  const isLarge = (resolved.peers as readonly string[]).length >= largeClusterNodes
+  if (hasNoLogServer && isOnBackend) resolved.loglet = resolved.metastore
+  else resolved.loglet = isLarge ? largeClusterSpec : 'native'
 }
 
 function isExplicit(name: SettingName, { flags, env, file }: SettingSources): boolean {

@@ -3,9 +3,9 @@
 //   0            applied                known tail
 //   |--applied--|---- readable, to apply ----|---- appends in flight --->
 //
-// Entries that this broker appended are applied from memory as soon as the append is acked, and so are recent ones whose
-// heads the log has in memory. Everything else is read from the log, without the records if possible. Applying a single
-// entry is synchronous.
+// Entries that this broker appended are applied from memory as soon as the append is acked, and so are recent ones
+// whose heads the log has in memory. Everything else is read from the log, without the records if possible. Applying a
+// single entry is synchronous.
 
 import { lostEndOf, resumePosition, type Segment } from '../../loglets/chain.ts'
 import type { Lsn } from '../../loglets/contract.ts'

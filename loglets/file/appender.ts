@@ -11,8 +11,8 @@
 // The first group after `watermarkEnd` is synced before it is acked. The file itself therefore shows whether a power
 // failure may have destroyed acked entries: only if entries follow its last watermark record.
 //
-// A small group is written and synced in one call, which saves a round trip to the thread pool. For larger ones, writing
-// overlaps with syncing. A sync covers, and acks, exactly the groups that were written when it began. When the
+// A small group is written and synced in one call, which saves a round trip to the thread pool. For larger ones,
+// writing overlaps with syncing. A sync covers, and acks, exactly the groups that were written when it began. When the
 // disk is full, the group is refused and rolled back. Any other write error and every sync error is fatal: unsynced
 // data can no longer be trusted, so this process never acks anything again.
 
@@ -435,8 +435,9 @@ export class Appender {
   }
 
   /**
-   * Handles a failed write. On a full disk, it truncates the partial write and refuses the group. The truncation is synced, because complete
-   * records of the group may already be on disk, and a power failure must not bring a refused entry back.
+   * Handles a failed write. On a full disk, it truncates the partial write and refuses the group. The truncation is
+   * synced, because complete records of the group may already be on disk, and a power failure must not bring a refused
+   * entry back.
    */
   private async rollBack(items: readonly QueuedRecord[], cause: unknown): Promise<void> {
     if (!isNoSpace(cause)) throw this.failGroup(items, cause)

@@ -84,7 +84,9 @@ export class Sequencer implements StreamSource {
     return this.committed
   }
 
-  /** See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends. */
+  /**
+   * See the contract's `appendBelow`; without a limit it is `append`. `origin` is absent for this process's appends.
+   */
   append(entry: Entry, limit: number | undefined, origin?: NodeId): Promise<Position | Conflict> {
     if (this.ended !== undefined) return Promise.reject(this.ended)
     if (limit !== undefined && this.next >= limit)

@@ -231,6 +231,7 @@ describe('scenarios', () => {
       'sdk',
       'workloads',
       'workloads-settings',
+      'replicated',
       'jobs-bullmq',
       'kafka',
       'kafka-loglet',

@@ -53,7 +53,7 @@ describe('npm run bench', () => {
   afterAll(() => rmSync(root, { recursive: true, force: true }))
 
   // `node dist/test/kafka/run.js TOOLS speed` covers the comparisons with Kafka.
-  const needKafka = ['workloads', 'workloads-settings', 'kafka']
+  const needKafka = ['workloads', 'workloads-settings', 'replicated', 'kafka']
   const isMissing = (name: string): boolean =>
     (['paper-move', 'zookeeper'].includes(name) && 'skip' in zookeeper) ||
     (name === 'kafka-loglet' && 'skip' in kafka) ||

@@ -364,10 +364,10 @@ const speed: Program = async ({ tools }) => {
   try {
     const program = fileURLToPath(new URL('../../bench/main.js', import.meta.url))
     const where = ['--results', join(folder, 'results'), '--docs', join(folder, 'docs')]
-    const names = ['workloads', 'workloads-settings', 'kafka']
+    const names = ['workloads', 'workloads-settings', 'replicated', 'kafka']
     const command = [process.execPath, program, '--tiny', '--only', names.join(), ...where]
     const env = { KAFKA_HOME: join(tools, 'server'), BENCH_DIR: folder }
-    const ended = await run(command, { env, timeoutMs: 240_000 })
+    const ended = await run(command, { env, timeoutMs: 480_000 })
     const isDone = names.every(name => ended.err.includes(`${name}: done`))
     must(ended.code === 0 && isDone, 'nothing was measured', ended)
     const page = readFileSync(join(folder, 'docs/benchmarks.md'), 'utf8')

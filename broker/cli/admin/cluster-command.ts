@@ -5,8 +5,10 @@ import { type Command, Option } from 'commander'
 import type { DrainStatus } from '../../../client/index.ts'
 import { describeLoss } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
+import { adviseStriping } from '../../../wire/text/striping-advice.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
+import { warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
@@ -56,11 +58,22 @@ ${examples('logloom cluster remove n4', 'logloom cluster remove n4 --cancel')}`,
 
 function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Promise<void> {
   return withBroker(url, async client => {
-    await client.admin().addNode(node, peerUrl)
+    const admin = client.admin()
+    await admin.addNode(node, peerUrl)
     if (format === 'json') await writeJson({ node, peerUrl })
     else
       await writeText(
         `${node} can now join: start it with --join and the same secret and cluster id\n`,
+      )
+    const [{ nodes }, { segments }] = await Promise.all([
+      admin.describeCluster(),
+      admin.describeLog(),
+    ])
+    const advice = adviseStriping(segments.at(-1)?.spec, nodes)
+    if (advice !== undefined)
+      warn(
+        `${advice.reason}: once ${node} is up, run \`logloom log switch ${advice.spec}\``,
+        format,
       )
   })
 }

@@ -24,7 +24,10 @@ export function addDevCommand(program: Command): void {
       'ZooKeeper port of the first node; the others follow it',
       integer(1, portMax),
     )
-    .option('--loglet <spec>', 'loglet spec for a new log', 'native')
+    .option(
+      '--loglet <spec>',
+      'loglet spec for a new log (default: native, striped from five nodes on)',
+    )
     .addHelpText(
       'after',
       `

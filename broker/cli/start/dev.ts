@@ -24,7 +24,7 @@ export interface DevOptions {
   readonly data: string
   readonly port: number
   readonly zookeeperPort?: number
-  readonly loglet: string
+  readonly loglet?: string
 }
 
 /** Offset from a client port to its peer port, as in docs/cluster.md. */
@@ -66,7 +66,7 @@ export async function dev(flags: DevOptions, command: Command): Promise<void> {
         data: join(data, node),
         port: String(port === 0 ? 0 : port + i),
         ...(zookeeperPort !== undefined && { 'zookeeper-port': String(zookeeperPort + i) }),
-        loglet,
+        ...(loglet !== undefined && { loglet }),
       },
       format,
       () => stopping,

@@ -1,8 +1,9 @@
 // One end of an authenticated connection between two nodes (protocol.md 9.2, 9.3). It does not interpret frames.
 //
-// Frames from one event loop iteration are sent in one write, and stream messages immediately. A peer that sends nothing
-// for `peerTimeoutMs` is disconnected, and the end is reported once and immediately, whatever the cause. Both sides send
-// pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as alive.
+// Frames from one event loop iteration are sent in one write, and stream messages immediately. A peer that sends
+// nothing for `peerTimeoutMs` is disconnected, and the end is reported once and immediately, whatever the cause. Both
+// sides send pings and any byte counts as a heartbeat, so a peer whose requests are held back by backpressure counts as
+// alive.
 
 import { LogloomError } from '../../../wire/errors.ts'
 import { type Frame, unpackFrame } from '../../../wire/frames/frame.ts'

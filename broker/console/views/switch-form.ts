@@ -1,6 +1,11 @@
 // The form that switches the log. The broker checks the spec first, so that the confirmation can state its durability.
 
 import type { Admin, LogSegment } from '../../../client/index.ts'
+import {
+  adviseStriping,
+  largeClusterNodes,
+  largeClusterSpec,
+} from '../../../wire/text/striping-advice.ts'
 import { confirm, field, fill, form, h, refill } from '../dom.ts'
 import { count, milliseconds } from '../format.ts'
 import { writeButton } from '../forms.ts'
@@ -8,7 +13,6 @@ import { ifSupported } from '../stats.ts'
 import { showError, type ViewContext } from '../view.ts'
 
 const standaloneSpecs = ['file', 'striped:auto:file', 'file,sync=1000ms', 'memory']
-const clusterSpecs = ['native', 'striped:auto:native', 'native,sync=1000ms']
 const hint =
   'striped:auto uses one stripe per log directory, or per log server. ' +
   'sync= and memory trade durability for speed.'
@@ -27,12 +31,22 @@ export function switchForm(context: ViewContext): HTMLElement {
     }
     return h('button', { type: 'button', onclick }, value)
   }
+  const advice = h('div')
+  let shownIndex: number | undefined
   // The user may gain the permission to describe the cluster, or the broker may return, while the view is open.
   stats.watch(() => {
-    if (stats.log === undefined || presets.childElementCount > 0) return
+    const open = stats.log?.segments.at(-1)
+    if (open === undefined || open.index === shownIndex) return
     admin.describeCluster().then(
-      ({ nodes }) =>
-        refill(presets, ...(nodes.length > 0 ? clusterSpecs : standaloneSpecs).map(preset)),
+      ({ nodes }) => {
+        shownIndex = open.index
+        refill(presets, ...specsFor(nodes.length).map(preset))
+        const found = adviseStriping(open.spec, nodes)
+        fill(
+          advice,
+          found && h('p', {}, `On ${open.spec}, ${found.reason}. Switch to `, preset(found.spec)),
+        )
+      },
       (error: unknown) => showError(outcome, error),
     )
   }, signal)
@@ -62,7 +76,13 @@ export function switchForm(context: ViewContext): HTMLElement {
     }
   }
   const controls = form(submit, field('Switch to', spec), button, presets)
-  return h('div', {}, controls, h('p', { class: 'dim note' }, hint), outcome)
+  return h('div', {}, controls, h('p', { class: 'dim note' }, hint), advice, outcome)
+}
+
+function specsFor(nodes: number): readonly string[] {
+  if (nodes === 0) return standaloneSpecs
+  const striped = nodes < largeClusterNodes ? 'striped:auto:native' : largeClusterSpec
+  return ['native', striped, 'native,sync=1000ms']
 }
 
 /** @throws INVALID_SPEC, AUTHORIZATION_FAILED */

@@ -16,6 +16,7 @@ function applierOf(errors: readonly Error[], clock = nodeClock) {
   const reads: number[] = []
   const log = {
     chain: { segments: [{ start: 0, index: 0 }] },
+    peekHead: () => undefined,
     readHeads: async (from: number, to: number) => {
       const error = left.shift()
       if (error !== undefined) throw error

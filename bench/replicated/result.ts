@@ -1,0 +1,72 @@
+// The workloads, parameters and results of `replicated`.
+
+import type { JavaCommands } from '../workloads/java-client.ts'
+
+export const sides = {
+  kafka: 'Kafka',
+  'kafka-synced': 'Kafka, synced',
+  synced: 'Logloom',
+  unsynced: 'Logloom, unsynced',
+  striped: 'Logloom, striped',
+} as const
+export type SideName = keyof typeof sides
+
+export const loglets = {
+  synced: 'native',
+  unsynced: 'native,sync=1000ms',
+  striped: 'striped:auto:native',
+} as const
+
+export const partitions = 12
+
+export interface Workload {
+  readonly description: string
+  readonly load: Omit<JavaCommands['load'], 'topic' | 'seconds'>
+}
+
+const small = { bytes: 200, keyed: true }
+const noLinger = { settings: { 'linger.ms': 0 } }
+
+/** The peaks come last, so that their writeback does not disturb the latencies. */
+export const workloads = {
+  single: { description: 'one record at a time', load: { ...small, ...noLinger, step: 1 } },
+  'rate-20k': { description: '20,000 records/s', load: { ...small, rate: 20_000 } },
+  'end-to-end': {
+    description: '500 records/s, timed until a consumer has them',
+    load: { ...small, ...noLinger, rate: 500, consume: true },
+  },
+  'peak-keyed': { description: 'as many as possible', load: small },
+  'peak-bulk': {
+    description: 'as many as possible of 1 KB, without keys, in batches of 256 KiB',
+    load: { bytes: 1000, keyed: false, batchBytes: 256 << 10 },
+  },
+} as const satisfies Readonly<Record<string, Workload>>
+export type WorkloadName = keyof typeof workloads
+
+export interface ReplicatedParams {
+  readonly workloads: readonly string[]
+  readonly rounds: number
+  /** Of one round. A peak takes half as long, which limits the disk space. */
+  readonly seconds: number
+  /** For each workload below the peaks. Kafka gets three times as long. */
+  readonly warmSeconds: number
+}
+
+export interface Round {
+  readonly recordsPerSecond: number
+  readonly p50: number
+  readonly p99: number
+  /** Of all nodes, per record. It includes V8's compiler, but not the JVM's, which is `jitUs`. */
+  readonly cpuUs: number
+  readonly jitUs: number
+}
+
+export interface WorkloadResult {
+  readonly name: WorkloadName
+  readonly rounds: Readonly<Record<SideName, readonly Round[]>>
+}
+
+export interface ReplicatedResult {
+  readonly versions: string
+  readonly workloads: readonly WorkloadResult[]
+}
