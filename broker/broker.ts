@@ -244,6 +244,10 @@ export class Broker {
       machine,
       clock,
       onApplied: result => this.onApplied(result),
+      onWholeEntry: (lsn, bytes, parsed) => {
+        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches({ parsed })
+        if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
+      },
       onProgress: () => this.wakeReaders(),
       beforeSegment: end => this.beforeSegment(end),
       beforeLost: async (from, to) => {

@@ -148,8 +148,8 @@ export interface Loglet {
   ): Promise<readonly LogItem[]>
 
   /**
-   * The bytes that `readHeads` would return for a committed position, if it is an entry whose head is in memory, or
-   * `filler` for such a gap. Optional: it lets a reader at the tail avoid a promise for each entry.
+   * The entry at a committed position, whole or cut as by `readHeads`, if it is in memory; `filler` for such a gap.
+   * Optional: it lets a reader at the tail avoid a promise for each entry.
    */
   peekHead?(at: Position, offset: number): Uint8Array | 'filler' | undefined
 

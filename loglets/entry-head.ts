@@ -40,13 +40,14 @@ export function headOf(entry: Uint8Array, offset = 0): Uint8Array | undefined {
 }
 
 /**
- * A copy of the entry up to the end of its head, or of all of it if it has none. Undefined if that exceeds `bytesMax`,
- * or if the head fails its CRC.
+ * A copy of the entry up to the end of its head, or of all of it if it has none. An entry of up to `wholeBytesMax`
+ * is not cut either. Undefined if the copy would exceed `bytesMax`, or if the head fails its CRC.
  */
 export function copyHead(
   entry: Entry,
   offset: number,
   bytesMax: number,
+  wholeBytesMax = 0,
   allocate = (length: number): Uint8Array => new Uint8Array(length),
 ): Uint8Array | undefined {
   const total = entryBytes(entry)
@@ -54,7 +55,7 @@ export function copyHead(
   const [first] = entry
   const start = first && first.length >= prefixEnd ? first : Buffer.concat(entry, prefixEnd)
   const declared = headLength(start, offset)
-  const length = declared === undefined ? total : offset + declared
+  const length = declared === undefined || total <= wholeBytesMax ? total : offset + declared
   if (length > Math.min(total, bytesMax)) return undefined
   const copy = allocate(length)
   for (let i = 0, at = 0; at < length; i++) {

@@ -132,8 +132,7 @@ class Run {
     }
     return withCluster(this.context, { nodes, spec: 'native', link }, async cluster => {
       const { urls, admin } = cluster
-      const segments = async (): Promise<number> => (await admin.describeLog()).segments.length
-      const segmentsBefore = await segments()
+      const segmentsBefore = (await admin.describeLog()).segments.length
       const native = await this.withLoad(cluster, saturating(limits.native), async load => {
         const before = await this.measure(cluster, load)
         await admin.switchLog(hasFive ? fiveReplicasSpec : stripedSpec)
@@ -156,6 +155,9 @@ class Run {
         const withGroup = ratesOf(await this.measure(cluster, load))
         await load.consumeFrom(urls.slice(-1))
         const withConsumer = ratesOf(await this.measure(cluster, load))
+        const added = (await admin.describeLog()).segments.slice(segmentsBefore)
+        const failovers = added.filter(({ reason }) => reason !== 'operator')
+        for (const { reason } of failovers) this.context.tick(`reconfigured: ${reason}`)
         return {
           nodes,
           native: ratesOf(native).produced,
@@ -164,7 +166,7 @@ class Run {
           cores: sum(striped.nodes.map(usage => usage.cpuMs)) / 1000 / striped.seconds,
           withConsumer,
           withGroup,
-          failovers: (await segments()) - segmentsBefore - (hasFive ? 2 : 1),
+          failovers: failovers.length,
         }
       })
     })

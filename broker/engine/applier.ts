@@ -25,6 +25,8 @@ export interface ApplierOptions {
   readonly clock: Clock
   /** Called after each entry that took effect or opened a session. */
   readonly onApplied: (result: ApplyResult) => void
+  /** Called before another broker's entry is applied, if the log had it in memory with its records. */
+  readonly onWholeEntry?: (lsn: number, bytes: Uint8Array, entry: ParsedEntry) => void
   /** Called after a run of entries, to wake readers. */
   readonly onProgress: () => void
   /** Awaited before the first entry of a new segment is applied. */
@@ -161,7 +163,9 @@ export class Applier {
       if (head === 'filler') machine.skip(lsn, lsn + 1)
       else {
         peekedBytes += head.length
-        onApplied(machine.apply(lsn, parseEntry(head)))
+        const parsed = parseEntry(head)
+        if (parsed.bytes === head.length) this.options.onWholeEntry?.(lsn, head, parsed)
+        onApplied(machine.apply(lsn, parsed))
       }
     }
     this.progress()

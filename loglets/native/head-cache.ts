@@ -1,16 +1,18 @@
 // The heads (entry-head.ts) of a native loglet's most recent entries. A log server keeps them so that following the log
 // needs no disk read, and a client without a local replica so that it needs no request besides `log.wait`.
 //
-// It stores and returns copies: a view would keep a whole socket buffer alive. A small entry without a head is stored
-// whole. It does not know which positions are committed, so callers must limit their reads.
+// It stores and returns copies: a view would keep a whole socket buffer alive. Small entries are stored whole, so that
+// consumers at the tail get their records from memory too. It does not know which positions are committed, so callers
+// must limit their reads.
 
 import { type Entry, type EntryItem, position } from '../contract.ts'
-import { copyHead } from '../entry-head.ts'
+import { copyHead, headLength } from '../entry-head.ts'
 
 const cacheBytesMax = 2 << 20
 const positionsMax = 8192
 /** Longer heads are read from disk. */
 const headBytesMax = 256 << 10
+const wholeBytesMax = 4 << 10
 /** Small heads share buffers of this size, because allocating one costs more than the copy. */
 const slabBytes = 32 << 10
 
@@ -31,7 +33,7 @@ export class HeadCache {
   /** Ignores a head that is too long or fails its CRC. Evicts the lowest positions. */
   add(at: number, entry: Entry): void {
     if (at < this.first || this.heads.has(at)) return
-    const head = copyHead(entry, this.offset, headBytesMax, this.allocate)
+    const head = copyHead(entry, this.offset, headBytesMax, wholeBytesMax, this.allocate)
     if (head === undefined) return
     this.dropBelow(at + 1 - positionsMax)
     this.heads.set(at, head)
@@ -39,6 +41,7 @@ export class HeadCache {
     while (this.bytes > cacheBytesMax) this.dropBelow(this.first + 1)
   }
 
+  /** The head, or all of a small entry. */
   get(at: number): Uint8Array | undefined {
     const head = this.heads.get(at)
     return head && Buffer.from(head)
@@ -49,9 +52,11 @@ export class HeadCache {
     const items: EntryItem[] = []
     let bytes = 0
     for (let at = from; at < to && (at === from || bytes < maxBytes); at++) {
-      const head = this.get(at)
-      if (head === undefined) break
-      items.push({ kind: 'entry', position: position(at), bytes: head })
+      const cached = this.heads.get(at)
+      if (cached === undefined) break
+      const declared = headLength(cached, this.offset)
+      const head = declared === undefined ? cached : cached.subarray(0, this.offset + declared)
+      items.push({ kind: 'entry', position: position(at), bytes: Buffer.from(head) })
       bytes += head.length
     }
     return items

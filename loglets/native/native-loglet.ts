@@ -81,7 +81,8 @@ export class NativeLoglet implements Loglet {
     this.options = options
     const knownTail = (): number => this.committed
     const closing = this.closer.signal
-    this.context = { ...options, knownTail, closing, undecided: { since: undefined } }
+    const localReplica = (): Replica | undefined => this.localReplica
+    this.context = { ...options, knownTail, closing, localReplica, undecided: { since: undefined } }
     // One listener per request.
     setMaxListeners(0, closing)
     this.localStore = options.placement.servers.find(({ node }) => node === options.net.self)?.store

@@ -5,8 +5,10 @@ import { LogletUnavailableError } from '../contract.ts'
 import { majority } from '../majority.ts'
 import type { Message, Net } from '../ports/net.ts'
 import type { Clock, Random } from '../ports/ports.ts'
+import { stateMessage, verbs } from './messages.ts'
 import { type LogServerId, type NativePlacement } from './placement.ts'
 import type { ReadOrder } from './read-order.ts'
+import type { Replica } from './replica.ts'
 
 /** One client's state for one loglet, shared by the steps of the protocol. */
 export interface LogletContext {
@@ -19,6 +21,8 @@ export interface LogletContext {
   readonly timeouts: AdaptiveTimeouts
   /** Lower bound on the global tail that this client knows. */
   readonly knownTail: () => number
+  /** The replica in this process, if there is one and it is open. */
+  readonly localReplica?: () => Replica | undefined
   /** Aborted when the loglet is closed. */
   readonly closing: AbortSignal
   /** When this client first found that the end of the loglet cannot be determined; see sealed-end.ts. */
@@ -41,12 +45,18 @@ export interface QuorumOptions {
 
 /** A request to one server that no other can serve instead, so its timeout grows while the server is slow. */
 export function callRequired(
-  { id, net, knownTail, closing, timeouts }: LogletContext,
+  { id, net, knownTail, closing, timeouts, localReplica }: LogletContext,
   { node, store }: LogServerId,
   verb: string,
   fields: Message,
   { timeoutMs, signal = closing }: Pick<QuorumOptions, 'timeoutMs' | 'signal'>,
 ): Promise<Message> {
+  // Each linearizable read asks for the tail, which is in memory.
+  const replica = verb === verbs.tail && node === net.self ? localReplica?.() : undefined
+  if (replica !== undefined) {
+    replica.observeKnownTail(knownTail())
+    return Promise.resolve(stateMessage(replica.state))
+  }
   const request = { id, store, knownTail: knownTail(), ...fields }
   return timeouts.call(net, node, verb, request, { timeoutMs, signal })
 }

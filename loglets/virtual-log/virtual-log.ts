@@ -218,7 +218,7 @@ export class VirtualLog {
     return this.readItems(from, to, maxBytes, 0, signal)
   }
 
-  /** What {@link readHeads} would return for a readable position, if that is in memory. */
+  /** The entry at a readable position, whole or cut after its head, if it is in memory. */
   peekHead(at: Lsn): Uint8Array | 'filler' | undefined {
     return at < this.trimPoint ? undefined : this.view.last.peekHead(at)
   }

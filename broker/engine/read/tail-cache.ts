@@ -1,5 +1,5 @@
-// Caches the newest records for readers near the tail: this broker's entries, and the batches of other brokers that a
-// reader has fetched. Bounded in bytes; the oldest slab is evicted first.
+// Caches the newest records for readers near the tail: this broker's entries, small ones of other brokers, and the
+// batches that a reader has fetched. Bounded in bytes; the oldest slab is evicted first.
 //
 // Entries are copied into a ring of reusable slabs. Retaining the socket buffers instead would make the garbage
 // collector repeatedly trace 64 MiB of external memory (measured at 130 MB/s: 38 major GCs in 3 s, a sixth of the CPU
