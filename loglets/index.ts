@@ -49,6 +49,7 @@ export {
   type Scope,
   type Slice,
   type SliceResult,
+  type TailListener,
   type TailState,
 } from './contract.ts'
 export { headOf, headPrefixBytes, writeHeadPrefix } from './entry-head.ts'

@@ -53,7 +53,8 @@ function throughputText({ throughput }: Result, p: Params): string {
   return blocks(
     `**Throughput** in MB/s produced (and consumed), on emulated links of ${p.link} MB/s in each direction. The log is
     switched under load. The producers keep ${p.inFlightMs} ms of the link limit in flight, in large batches. Each of N
-    striped nodes with three replicas receives 3/N of the bytes, which sets that limit. Other reconfigurations: ${failovers}.`,
+    striped nodes with three replicas receives 3/N of the bytes, which sets that limit.
+    Other reconfigurations: ${failovers}.`,
     table(
       [
         'nodes',

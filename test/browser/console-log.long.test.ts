@@ -5,7 +5,7 @@ import { once } from 'node:events'
 import { join } from 'node:path'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { rootDirectory } from '../broker/cli/cli-process.ts'
-import { ThreeNodes } from '../broker/cluster/three-nodes.ts'
+import { LocalNodes, ThreeNodes } from '../broker/cluster/three-nodes.ts'
 import { SecureBroker } from '../broker/security/secure-broker.ts'
 import { until } from '../until.ts'
 import { withRelease } from '../upgrade/releases.ts'
@@ -60,6 +60,20 @@ describe.skipIf(isSkipped)(`the console's Log view (needs ${chromiumPath})`, () 
     await comparison.getByText(/^[1-9]\d* → [1-9]\d*$/).waitFor()
     const row = page.getByRole('row', { name: /striped:auto:native/ })
     expect(await row.getByText(/^nodes n\d, n\d, n\d \(sequencer n\d\)$/).count()).toBe(3)
+  })
+
+  it('suggests stripes to five nodes on `native`, until they have switched', async () => {
+    const { page } = browser
+    const nodes = await LocalNodes.prepare(['n1', 'n2', 'n3', 'n4', 'n5'])
+    onTestFinished(() => nodes.close())
+    await nodes.startAll(() => ({ loglet: 'native' }))
+    await open(nodes.running.get('n1')?.url)
+    const advice = page.getByText('5 nodes are no faster than 3')
+    await advice.getByRole('button', { name: 'striped:auto:native,replicas=5' }).click()
+    await page.getByRole('button', { name: 'Switch…' }).click()
+    await page.getByRole('button', { name: 'Switch to striped:auto:native,replicas=5' }).click()
+    await advice.waitFor({ state: 'detached' })
+    expect(await page.getByRole('row', { name: /striped:auto:native/ }).count()).toBe(1)
   })
 
   it('reconnects in a cluster, although its content security policy blocks the other nodes', async () => {

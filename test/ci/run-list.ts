@@ -19,7 +19,7 @@ export const runList: TestList = {
       'broker/applications':
         'leases/faults tables/table-model verifiable/proof zookeeper/differential',
       'broker/cli': 'admin/health',
-      'broker/cluster': 'decommission handover members repair/repair storage',
+      'broker/cluster': 'decommission five-nodes handover members repair/repair storage',
       'broker/engine': 'check-store checkpoint-crash',
       'broker/gateway': 'bad-input',
       'broker/kafka': 'groups-failover share/share-consumers',

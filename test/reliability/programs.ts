@@ -83,6 +83,7 @@ export const programs: readonly Program[] = [
     'chains',
     'metastore',
     'peers',
+    'peer-streams',
     'settings',
     'specs',
     'arguments',

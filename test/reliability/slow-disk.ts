@@ -11,9 +11,11 @@ export const hasStrace = spawnSync('strace', ['-V']).status === 0
 
 /** A prefix for the broker's command. */
 export const slowDisk = hasStrace
-  ? `strace -f -qq --seccomp-bpf -o /dev/null -e trace=${syncCalls} -e inject=${syncCalls}:delay_exit=${syncDelayMicroseconds}`.split(
-      ' ',
-    )
+  ? [
+      ...'strace -f -qq --seccomp-bpf -o /dev/null'.split(' '),
+      ...['-e', `trace=${syncCalls}`],
+      ...['-e', `inject=${syncCalls}:delay_exit=${syncDelayMicroseconds}`],
+    ]
   : []
 
 /** Flags that limit how much each fsync covers. */

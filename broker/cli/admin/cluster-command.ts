@@ -2,13 +2,13 @@
 
 import { setTimeout as sleep } from 'node:timers/promises'
 import { type Command, Option } from 'commander'
-import type { DrainStatus } from '../../../client/index.ts'
+import type { Admin, DrainStatus } from '../../../client/index.ts'
 import { describeLoss } from '../../../wire/text/node-removal.ts'
 import { pluralize } from '../../../wire/text/plural.ts'
 import { adviseStriping } from '../../../wire/text/striping-advice.ts'
 import { formatBytes } from '../../../wire/text/units.ts'
 import { withBroker } from '../base/broker-client.ts'
-import { warn } from '../base/failure.ts'
+import { failureOf, warn } from '../base/failure.ts'
 import { examples, type GlobalOptions, globalsOf } from '../base/options.ts'
 import { printStderr, writeJson, writeResult, writeText } from '../base/output.ts'
 import { formatTable } from '../base/table.ts'
@@ -65,17 +65,22 @@ function add(node: string, peerUrl: string, { url, format }: GlobalOptions): Pro
       await writeText(
         `${node} can now join: start it with --join and the same secret and cluster id\n`,
       )
-    const [{ nodes }, { segments }] = await Promise.all([
-      admin.describeCluster(),
-      admin.describeLog(),
-    ])
-    const advice = adviseStriping(segments.at(-1)?.spec, nodes)
-    if (advice !== undefined)
-      warn(
-        `${advice.reason}: once ${node} is up, run \`logloom log switch ${advice.spec}\``,
-        format,
-      )
+    const warning = await stripingWarning(admin, node)
+    if (warning !== undefined) warn(warning, format)
   })
+}
+
+/** Never rejects: the node has been added, whatever happens here. */
+async function stripingWarning(admin: Admin, node: string): Promise<string | undefined> {
+  try {
+    const [{ nodes }, log] = await Promise.all([admin.describeCluster(), admin.describeLog()])
+    const advice = adviseStriping(log.segments.at(-1)?.spec, nodes)
+    return (
+      advice && `${advice.reason}: once ${node} is up, run \`logloom log switch ${advice.spec}\``
+    )
+  } catch (error) {
+    return `could not check whether the log's spec suits the larger cluster: ${failureOf(error).message}`
+  }
 }
 
 async function remove(node: string, force: boolean, { url, format }: GlobalOptions): Promise<void> {

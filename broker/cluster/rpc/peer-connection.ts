@@ -1,4 +1,4 @@
-// One end of an authenticated connection between two nodes (protocol.md 9.2, 9.3). It does not interpret frames.
+// One end of an authenticated connection between two nodes (protocol.md 9.2 to 9.4). It does not interpret frames.
 //
 // Frames from one event loop iteration are sent in one write, and stream messages immediately. A peer that sends
 // nothing for `peerTimeoutMs` is disconnected, and the end is reported once and immediately, whatever the cause. Both
