@@ -102,8 +102,9 @@ function followerText({ follower }: Result): string {
   const ceiling = 500_000 / batchUs
   return blocks(
     `**The ceiling of one log**: each broker applies each batch. One of four brokers is written to at full speed, and
-    one without a log server follows: ${number(batchesPerSecond)} batches of one record per second, 
-    ${number(batchesPerPosition)} per log position. The ceilings are computed from the follower's CPU time, for half of its main thread.`,
+    one without a log server follows: ${number(batchesPerSecond)} batches of one record per second,
+    ${number(batchesPerPosition)} per log position. The ceilings are computed from the follower's CPU time, for half of
+    its main thread.`,
     table(
       ['main thread, µs per batch', 'batches/s', 'MB/s at 200 B', 'MB/s at 16 KiB'],
       [[batchUs, ceiling, (ceiling * 200) / 1e6, (ceiling * 16_384) / 1e6].map(number)],

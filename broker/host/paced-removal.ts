@@ -3,6 +3,7 @@
 //
 // A file is opened, unlinked as usual, and then truncated in the background. So it is gone when `remove` resolves, and
 // if the process ends, the operating system frees the rest. A disk that is short of space frees everything at once.
+// Unlike a plain unlink, this also shortens the file for another program that still has it open.
 
 import { type FileHandle, lstat, open, readdir } from 'node:fs/promises'
 import { dirname, join } from 'node:path'
@@ -34,11 +35,11 @@ export function withPacedRemoval(disk: Disk, root: string, clock: Clock): Disk {
   }
 
   const shrink = async (file: FileHandle, deletedAt: number): Promise<void> => {
-    if (clock.now() - deletedAt > waitMsMax) return
     const { nlink, size } = await file.stat()
     // A hard link, as in a backup, keeps the content.
-    if (nlink > 0 || !(await hasSpace())) return
+    if (nlink > 0) return
     for (let left = size - stepBytes; left > 0; left -= stepBytes) {
+      if (clock.now() - deletedAt > waitMsMax || !(await hasSpace())) return
       const start = clock.now()
       await file.truncate(left)
       await sleepUnref(clock, Math.min(pauseMsMax, (clock.now() - start) * pauseFactor))

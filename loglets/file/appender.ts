@@ -13,8 +13,9 @@
 //
 // A small group is written and synced in one call, which saves a round trip to the thread pool. For larger ones,
 // writing overlaps with syncing. A sync covers, and acks, exactly the groups that were written when it began. When the
-// disk is full, the group is refused and rolled back. Any other write error and every sync error is fatal: unsynced
-// data can no longer be trusted, so this process never acks anything again.
+// disk is full, the group is refused and rolled back, also in the combined call, which covers no other group. Any other
+// write error and every other sync error is fatal: unsynced data can no longer be trusted, so this process never acks
+// anything again.
 
 import { sleepUnless } from '../../wire/async/abortable.ts'
 import {

@@ -44,6 +44,8 @@ interface InFlight {
 /** Least timeout for an append whose sequencer does not respond or cannot reach a quorum. */
 const appendTimeoutMs = 2000
 const stallCheckMs = 250
+/** A stream without appends is closed after this long, so that sealed segments keep none. */
+const streamIdleMs = 10_000
 
 export class AppendClient {
   /** The sequencer has rejected an append because it knows of a seal. */
@@ -52,10 +54,13 @@ export class AppendClient {
   private readonly inFlight = new InFlightMap<InFlight>()
   private nextRequest = 0
   private stream: Stream | undefined
-  /** When the last result arrived on the stream, or the local sequencer's tail was last seen to move. */
-  private progressAt = 0
+  /**
+   * The sequencer's tail, and when it was last seen to move. Conflicts and refusals need no quorum: they don't count.
+   */
   private seenTail = 0
+  private progressAt = 0
   private cancelStallCheck: CancelTimer | undefined
+  private cancelIdleCheck: CancelTimer | undefined
 
   constructor(options: AppendClientOptions) {
     this.options = options
@@ -66,11 +71,8 @@ export class AppendClient {
       const { context, sequencer } = this.options
       const request = this.nextRequest++
       const sentAt = context.clock.now()
-      if (this.inFlight.size === 0) {
-        this.progressAt = sentAt
-        // Only now, because the stream could overtake requests in flight.
-        if (sequencer === undefined) this.stream ??= this.openStream()
-      }
+      // Only with nothing in flight, because the stream could overtake requests.
+      if (this.inFlight.size === 0 && sequencer === undefined) this.stream ??= this.openStream()
       this.inFlight.set(request, { entry, sentAt, resolve, reject })
       const message = { request, limit, entry }
       if (this.stream === undefined) {
@@ -91,6 +93,7 @@ export class AppendClient {
     this.stream = undefined
     this.cancelStallCheck?.()
     this.cancelStallCheck = undefined
+    this.cancelIdleCheck?.()
     const appends = this.inFlight.values()
     this.inFlight.clear()
     for (const { reject } of appends) reject(error)
@@ -110,11 +113,11 @@ export class AppendClient {
   }
 
   private openStream(): Stream | undefined {
-    const { id, net, placement, clock } = this.options.context
+    const { id, net, placement } = this.options.context
     const { incarnation, node } = placement.sequencer
     const onMessage = (bytes: Buffer): void => {
       const { knownTail, results } = decodeResults(bytes)
-      this.progressAt = clock.now()
+      this.observeTail(knownTail)
       for (const { request, outcome } of results) {
         const isError = outcome instanceof NativeError
         this.settle(request, isError ? decodeAppendError(outcome.code, outcome.message) : outcome)
@@ -122,7 +125,26 @@ export class AppendClient {
       this.options.onTail(knownTail)
     }
     const onEnd = (error: Error): void => this.reset(this.unavailableError(error))
-    return net.openStream(node, verbs.append, { id, incarnation }, { onMessage, onEnd })
+    const stream = net.openStream(node, verbs.append, { id, incarnation }, { onMessage, onEnd })
+    if (stream !== undefined) this.closeWhenIdle()
+    return stream
+  }
+
+  private closeWhenIdle(): void {
+    const { nextRequest } = this
+    const check = (): void => {
+      if (this.nextRequest > nextRequest || this.inFlight.size > 0) return this.closeWhenIdle()
+      this.stream?.close()
+      this.stream = undefined
+    }
+    const { clock } = this.options.context
+    this.cancelIdleCheck = runAfter(clock, streamIdleMs, check, { unref: true })
+  }
+
+  private observeTail(tail: number): void {
+    if (tail <= this.seenTail) return
+    this.seenTail = tail
+    this.progressAt = this.options.context.clock.now()
   }
 
   private async sendRequest(message: AppendMessage): Promise<Position | Conflict> {
@@ -156,14 +178,15 @@ export class AppendClient {
     const { context, sequencer } = this.options
     const { clock, id } = context
     if (this.cancelStallCheck !== undefined) return
-    this.seenTail = sequencer?.knownTail ?? 0
     this.cancelStallCheck = runAfter(clock, stallCheckMs, () => {
       this.cancelStallCheck = undefined
-      if (this.inFlight.size === 0) return
-      if ((sequencer?.knownTail ?? 0) !== this.seenTail) this.progressAt = clock.now()
+      const [oldest] = this.inFlight.values()
+      if (oldest === undefined) return
+      if (sequencer !== undefined) this.observeTail(sequencer.knownTail)
       const { timeoutMs } = this
-      if (clock.now() - this.progressAt < timeoutMs) return this.watchForStall()
-      const fault = sequencer === undefined ? 'has not responded' : 'has had no quorum'
+      const stalledMs = clock.now() - Math.max(this.progressAt, oldest.sentAt)
+      if (stalledMs < timeoutMs) return this.watchForStall()
+      const fault = sequencer === undefined ? 'has not committed' : 'has had no quorum'
       const message = `the sequencer of loglet ${id} ${fault} for ${timeoutMs} ms`
       this.reset(new LogletUnavailableError(message))
     })

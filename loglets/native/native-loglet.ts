@@ -52,6 +52,8 @@ const waitTimeoutMs = 2000
 const trimTimeoutMs = 2000
 const syncTimeoutMs = 2000
 const trimGraceMs = 50
+/** Later, another node may have repaired the loglet to a higher tail. */
+const sealReuseMs = 50
 const watchRetryMs = 100
 
 export class NativeLoglet implements Loglet {
@@ -70,8 +72,8 @@ export class NativeLoglet implements Loglet {
   private followed: Replica | undefined
   /** Heads that came with a wait, or from this client's appends. Set by `readHeads` while the loglet is open. */
   private heads: HeadCache | undefined
-  /** From `seal`. They save the `checkTail` that follows it a round trip. */
-  private sealResponses: readonly ServerResponse<ReplicaState>[] | undefined
+  /** The responses to `seal` save a round trip for a `checkTail` that follows it at once. */
+  private lastSeal: { at: number; responses: readonly ServerResponse<ReplicaState>[] } | undefined
   private trimmed = 0
   /** A quorum has reported its trim point. */
   private trimKnown = false
@@ -125,12 +127,12 @@ export class NativeLoglet implements Loglet {
   async checkTail(signal?: AbortSignal): Promise<TailState> {
     signal?.throwIfAborted()
     if (this.closed !== undefined) throw this.closedError('unknown')
-    const { context, sealResponses } = this
-    this.sealResponses = undefined
+    const { context, lastSeal } = this
+    this.lastSeal = undefined
     const state = await this.rethrowClosed(
-      sealResponses === undefined
-        ? findTail(context, signal, this.appends.isSequencerSealed)
-        : sealedEnd(context, sealResponses, signal),
+      lastSeal !== undefined && context.clock.now() - lastSeal.at < sealReuseMs
+        ? sealedEnd(context, lastSeal.responses, signal)
+        : findTail(context, signal, this.appends.isSequencerSealed),
     )
     if (state.sealed) {
       // Pending appends become unknown: no caller may see "sealed at T" while an ack can still arrive.
@@ -226,7 +228,8 @@ export class NativeLoglet implements Loglet {
 
   async seal(): Promise<void> {
     if (this.closed !== undefined) throw this.closedError('unknown')
-    this.sealResponses = await this.rethrowClosed(seal(this.context))
+    const responses = await this.rethrowClosed(seal(this.context))
+    this.lastSeal = { at: this.context.clock.now(), responses }
     this.options.sequencer?.onSealed()
   }
 

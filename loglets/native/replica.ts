@@ -238,11 +238,14 @@ export class Replica {
   /** Everything below `before` is committed, so this replica no longer needs the entries that it lacks there. */
   async trim(before: number): Promise<ReplicaState> {
     this.observeKnownTail(before)
+    if (this.writeError !== undefined) this.tryResetAfterError()
     this.stage(before, [], false)
     const status = await new Promise<StoreStatus | Error>(done => this.whenStored(before, done))
     if (status instanceof Error) throw status
     await this.loglet.prefixTrim(position(Math.min(before, this.local.tail)))
     await this.files.deleteTrimmed()
+    if (status === 'full')
+      throw new LogletRefusedError('no-space', `the disk is too full to trim to ${before}`)
     return this.state
   }
 

@@ -58,7 +58,7 @@ export class ServerStream implements LinkListener {
   acked = 0
   /** The server's disk is full. */
   full = false
-  /** The tail that the server's node was last told. */
+  /** The tail that was last sent to the server's node. */
   sentKnownTail = 0
   readonly server: LogServerId
   private readonly source: StreamSource
@@ -133,8 +133,8 @@ export class ServerStream implements LinkListener {
     const { source, inFlight, sentKnownTail } = this
     if (this.isPaused || inFlight.length >= messagesInFlightMax) return false
     if (Math.max(this.sent, source.base) < source.next) return true
-    // A notice spares the readers of the last entry the wait for the next append. Notices are not acked, so a server
-    // gets one only after progress of its own, which bounds their number.
+    // With a commit notice, readers need not wait for the next append. Only a session's first notice is acked, so a
+    // server gets one only after progress of its own, which bounds their number.
     return sentKnownTail < source.knownTail && (inFlight.length === 0 || sentKnownTail < this.acked)
   }
 

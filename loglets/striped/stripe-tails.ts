@@ -9,7 +9,7 @@ import { firstOpenStripe, globalOf, localBelow, openTail, stripeOf } from './str
 export type StripeHint = Pick<Loglet, 'assignedTail' | 'isSequencer'>
 
 const contentionWeight = 1 / 8
-/** The share of the other stripes that other writers must fill during an append, for its holes to close in time. */
+/** Concurrent appends per other stripe above which a writer uses its own stripe: others then fill its holes in time. */
 const ownStripeContention = 0.7
 
 export class StripeTails {
@@ -62,7 +62,7 @@ export class StripeTails {
   /**
    * The stripe for a new append. The one whose next position is lowest leaves no holes, but concurrent writers would
    * all pick it. So while about one writer per stripe is busy, each uses the stripe that it sequences itself, unless
-   * that is a whole row ahead. Without such a stripe and without current knowledge, busy writers go round-robin.
+   * that is already an entry ahead of the slowest. Other busy writers go round-robin if a stripe has no `assignedTail`.
    */
   choose(hints: readonly StripeHint[]): number {
     const { next } = this

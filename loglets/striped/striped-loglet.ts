@@ -95,7 +95,8 @@ export class StripedLoglet implements Loglet {
   private readonly tails: StripeTails
   private readonly pending = new PendingAcks()
   private readonly watch: TailWatch
-  private readonly watching: boolean[]
+  /** Each is aborted once its stripe is no longer followed. */
+  private readonly watching: (AbortController | undefined)[]
   private readonly closing = new AbortController()
   private drained: (() => void)[] = []
   private filling: Promise<void> | undefined
@@ -123,7 +124,7 @@ export class StripedLoglet implements Loglet {
     // One listener per stripe.
     setMaxListeners(0, this.closing.signal)
     this.tails = new StripeTails(states.map(committedTail))
-    this.watching = stripes.map(() => false)
+    this.watching = stripes.map(() => undefined)
     this.watch = new TailWatch(this.tails.tail)
     this.sealSeen = states.some(s => s.sealed)
   }
@@ -222,15 +223,11 @@ export class StripedLoglet implements Loglet {
   }
 
   waitTail(beyond: Position, signal?: AbortSignal): Promise<TailState> {
-    const waiting = this.watch.wait(beyond, signal)
-    if (this.watch.watched) this.watchStripes()
-    return waiting
+    return this.watchUntil(this.watch.wait(beyond, signal))
   }
 
   followTail(listener: TailListener, signal: AbortSignal): Promise<TailState> {
-    const sealed = this.watch.follow(listener, signal)
-    if (this.watch.watched) this.watchStripes()
-    return sealed
+    return this.watchUntil(this.watch.follow(listener, signal))
   }
 
   async prefixTrim(before: Position): Promise<Position> {
@@ -262,6 +259,7 @@ export class StripedLoglet implements Loglet {
   private async closeAll(): Promise<void> {
     const error = closedError('unknown')
     this.closing.abort(error)
+    for (const each of this.watching) each?.abort(error)
     const results = await Promise.allSettled(this.stripes.map(loglet => loglet.close()))
     this.pending.rejectAll(error)
     this.watch.end(error)
@@ -442,20 +440,33 @@ export class StripedLoglet implements Loglet {
     return lostFrom === undefined ? watch.state : { ...watch.state, lostFrom }
   }
 
+  private watchUntil(waiting: Promise<TailState>): Promise<TailState> {
+    if (this.watch.watched) this.watchStripes()
+    // The caller handles the rejection.
+    waiting.catch(() => this.unwatchIfIdle())
+    return waiting
+  }
+
+  /** The seal ends a stripe's `followTail`, but a segment whose servers are gone ends without one. */
+  private unwatchIfIdle(): void {
+    if (!this.watch.watched && this.pending.size === 0)
+      for (const each of this.watching) each?.abort()
+  }
+
   /** Follows each stripe while readers or acks wait for the tail: other handles may append and seal. */
   private watchStripes(): void {
     this.stripes.forEach((loglet, i) => {
-      if (this.watching[i] === true) return
-      this.watching[i] = true
-      void this.watchStripe(loglet, i)
+      if (this.watching[i]?.signal.aborted === false) return
+      this.watching[i] = new AbortController()
+      void this.watchStripe(loglet, i, this.watching[i])
     })
   }
 
   /** Never rejects. */
-  private async watchStripe(loglet: Loglet, i: number): Promise<void> {
+  private async watchStripe(loglet: Loglet, i: number, stop: AbortController): Promise<void> {
+    const { signal } = stop
     try {
-      while (this.watch.watched || this.pending.size > 0) {
-        const { signal } = this.closing
+      while (!signal.aborted && (this.watch.watched || this.pending.size > 0)) {
         const state = await (loglet.followTail?.(tail => this.observeTail(i, tail), signal) ??
           loglet.waitTail(position(this.tails.committedOn(i)), signal))
         this.observeTail(i, committedTail(state))
@@ -464,9 +475,9 @@ export class StripedLoglet implements Loglet {
         break
       }
     } catch (error) {
-      if (this.closed === undefined) this.watch.fail(asError(error))
+      if (!signal.aborted) this.watch.fail(asError(error))
     } finally {
-      this.watching[i] = false
+      stop.abort()
     }
   }
 

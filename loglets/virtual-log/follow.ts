@@ -2,7 +2,7 @@
 // same spec and a new id, if none appears (architecture.md 4.2; "roll forward" in the Delos paper).
 //
 // There is one follower per sealed segment, shared by all waiters. It polls the MetaStore, since another process may
-// have changed the chain, and is woken by changes that this process made or was told of.
+// have changed the chain, and is woken by changes that this process made or was notified of.
 
 import { backoffMs } from '../../wire/async/backoff.ts'
 import { type Chain, lastSegment } from '../chain.ts'

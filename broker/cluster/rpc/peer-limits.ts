@@ -21,7 +21,7 @@ export const replyBytesMax = 16 << 20
 /** One node's requests in progress; above this, no more are read. */
 export const servedBytesMax = 32 << 20
 export const servedCallsMax = 4096
-/** Open streams on one connection: two for each stripe of an open segment. */
+/** Open streams on one connection: two for each stripe of an open or recently sealed segment. */
 export const streamsMax = 4096
 /** How long buffered replies may make no progress. */
 export const outputStallMsMax = 10_000

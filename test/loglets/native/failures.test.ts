@@ -156,6 +156,20 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('does not report a trim that a full disk prevented, and completes it later', async () => {
+    const { cluster, clients } = await threeNodes()
+    const { disk, net } = cluster.at(2)
+    disk.faults.spaceLeft = 0
+    for (let n = 0; n < 3; n++) await client(clients, 0).append(entry(n))
+    cluster.net.cut('n1')
+    const trim = () =>
+      net.call('n3', verbs.trim, { id, store: 'disk', before: 3 }, { timeoutMs: 1000 })
+    await expect(trim()).rejects.toThrow('too full')
+    delete disk.faults.spaceLeft
+    expect(await trim()).toMatchObject({ trimmed: 3 })
+    await cluster.close()
+  })
+
   it('cannot be created again once it was removed', async () => {
     const { cluster, placement, clients } = await threeNodes()
     await client(clients, 0).append(entry(0))

@@ -1,7 +1,8 @@
 // Several writers on one striped native loglet: how many fillers their appends cost, and how they spread.
 
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { type Loglet, position } from '../../../loglets/contract.ts'
+import { NativeLoglet } from '../../../loglets/native/native-loglet.ts'
 import { Process, World } from '../../simulation/world.ts'
 import { ports } from '../fixture.ts'
 import { TestCluster } from './cluster.ts'
@@ -100,4 +101,19 @@ describe('writers on the same stripes', () => {
     expect(content.filter(item => item === 1)).toHaveLength(entries)
     expect(content.length).toBeLessThan(1.2 * entries)
   })
+})
+
+it('stops following its stripes when the last reader leaves, and follows them again for the next', async () => {
+  const cluster = await TestCluster.of(nodes)
+  const [writer, reader] = (await writersOn(cluster)) as [Loglet, Loglet]
+  const follow = vi.spyOn(NativeLoglet.prototype, 'followTail')
+  onTestFinished(() => follow.mockRestore())
+  const leaving = new AbortController()
+  const waiting = reader.waitTail(position(0), leaving.signal)
+  leaving.abort(new Error('left'))
+  await expect(waiting).rejects.toThrow('left')
+  expect(follow.mock.calls.map(([, signal]) => signal.aborted)).toEqual(Array(nodes).fill(true))
+  const next = reader.waitTail(position(0))
+  await writer.append(entryOf(100, 1))
+  expect(await next).toEqual({ tail: 1, sealed: false })
 })
