@@ -35,14 +35,18 @@ export function withPacedRemoval(disk: Disk, root: string, clock: Clock): Disk {
   }
 
   const shrink = async (file: FileHandle, deletedAt: number): Promise<void> => {
-    const { nlink, size } = await file.stat()
-    // A hard link, as in a backup, keeps the content.
-    if (nlink > 0) return
-    for (let left = size - stepBytes; left > 0; left -= stepBytes) {
-      if (clock.now() - deletedAt > waitMsMax || !(await hasSpace())) return
-      const start = clock.now()
-      await file.truncate(left)
-      await sleepUnref(clock, Math.min(pauseMsMax, (clock.now() - start) * pauseFactor))
+    try {
+      const { nlink, size } = await file.stat()
+      // A hard link, as in a backup, keeps the content.
+      if (nlink > 0) return
+      for (let left = size - stepBytes; left > 0; left -= stepBytes) {
+        if (clock.now() - deletedAt > waitMsMax || !(await hasSpace())) return
+        const start = clock.now()
+        await file.truncate(left)
+        await sleepUnref(clock, Math.min(pauseMsMax, (clock.now() - start) * pauseFactor))
+      }
+    } finally {
+      await release(file)
     }
   }
 
@@ -62,10 +66,7 @@ export function withPacedRemoval(disk: Disk, root: string, clock: Clock): Disk {
     }
     const deletedAt = clock.now()
     // If a step fails, closing the file frees the rest.
-    for (const file of files)
-      void Promise.allSettled([
-        queue.run(() => shrink(file, deletedAt).finally(() => release(file))),
-      ])
+    for (const file of files) void Promise.allSettled([queue.run(() => shrink(file, deletedAt))])
   }
 
   return { ...disk, remove }

@@ -245,7 +245,7 @@ export class Appender {
   private async writeAll(): Promise<void> {
     try {
       // The appends of this tick form one group.
-      await undefined
+      await Promise.resolve()
       while (this.queue.length > 0 && this.failure === undefined) {
         // Do not roll after a seal: recovery expects the seal in the newest file.
         const { segmentBytes, fileBytesMax } = this.options

@@ -13,8 +13,8 @@ export const hasStrace = spawnSync('strace', ['-V']).status === 0
 export const slowDisk = hasStrace
   ? [
       ...'strace -f -qq --seccomp-bpf -o /dev/null'.split(' '),
-      ...['-e', `trace=${syncCalls}`],
-      ...['-e', `inject=${syncCalls}:delay_exit=${syncDelayMicroseconds}`],
+      `--trace=${syncCalls}`,
+      `--inject=${syncCalls}:delay_exit=${syncDelayMicroseconds}`,
     ]
   : []
 
