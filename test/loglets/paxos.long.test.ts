@@ -74,6 +74,7 @@ describe('a Paxos metastore on three nodes', () => {
     await at(ours, 0).store.write(text('ours'), 0)
     for (let version = 0; version < 5; version++)
       await at(others, 0).store.write(text('theirs'), version)
+    await at(others, 2).acceptor.flush()
     // The third node comes back with its disk from the other cluster.
     at(ours, 2).restart({ disk: at(others, 2).disk, store: 'n3-disk' })
     expect(await at(ours, 0).store.write(text('two'), 1)).toEqual({ ok: true, version: 2 })

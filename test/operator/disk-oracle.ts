@@ -7,6 +7,7 @@
 import { nativeLeaves } from '../../broker/cluster/repair/leaves.ts'
 import { replicaLagMsMax } from '../../broker/cluster/repair/replica-tracker.ts'
 import { type Chain, decodeChain } from '../../loglets/chain.ts'
+import { majority } from '../../loglets/majority.ts'
 import { readFile } from '../../loglets/metastore/atomic-file.ts'
 import type { Disk } from '../../loglets/ports/ports.ts'
 import { storedEntries } from '../loglets/native/stored-positions.ts'
@@ -78,13 +79,32 @@ async function findCopies(disks: DiskCheck['disks']): Promise<ReadonlyMap<string
   return copies
 }
 
+interface StoredRecord {
+  readonly value: string | null
+  readonly members: readonly unknown[]
+}
+
+/** A decision is stored after a delay, so a record that a majority accepted in one ballot counts too. */
 async function readChain(disks: DiskCheck['disks']): Promise<Chain | undefined> {
+  const votes = new Map<string, number>()
   let latest: Chain | undefined
-  for (const disk of disks.values()) {
-    const text = Buffer.from((await readFile(disk, 'metastore/paxos/acceptor')) ?? []).toString()
-    const { decided } = JSON.parse(text || '{}') as { decided?: { value: string | null } }
-    const chain = decided?.value ? decodeChain(Buffer.from(decided.value, 'base64')) : undefined
+  const consider = ({ value }: StoredRecord): void => {
+    const chain = value ? decodeChain(Buffer.from(value, 'base64')) : undefined
     if ((chain?.version ?? 0) > (latest?.version ?? 0)) latest = chain
+  }
+  for (const disk of disks.values()) {
+    const file = await readFile(disk, 'metastore/paxos/acceptor')
+    if (file === undefined) continue
+    const { decided, accepted } = JSON.parse(Buffer.from(file).toString()) as {
+      decided: StoredRecord
+      accepted: { record: StoredRecord } | null
+    }
+    consider(decided)
+    if (accepted === null) continue
+    const vote = JSON.stringify(accepted)
+    const count = (votes.get(vote) ?? 0) + 1
+    votes.set(vote, count)
+    if (count >= majority(decided.members.length)) consider(accepted.record)
   }
   return latest
 }
