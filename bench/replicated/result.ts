@@ -18,6 +18,8 @@ export const loglets = {
 } as const
 
 export const partitions = 12
+/** The JVM is warm once its compiler takes less than this share of the other CPU time. */
+export const warmJitShare = 0.1
 
 export interface Workload {
   readonly description: string
@@ -27,10 +29,10 @@ export interface Workload {
 const small = { bytes: 200, keyed: true }
 const noLinger = { settings: { 'linger.ms': 0 } }
 
-/** The peaks come last, so that their writeback does not disturb the latencies. */
+/** The first warms the JVM fastest. The peaks come last, so that their writeback does not disturb the latencies. */
 export const workloads = {
-  single: { description: 'one record at a time', load: { ...small, ...noLinger, step: 1 } },
   'rate-20k': { description: '20,000 records/s', load: { ...small, rate: 20_000 } },
+  single: { description: 'one record at a time', load: { ...small, ...noLinger, step: 1 } },
   'end-to-end': {
     description: '500 records/s, timed until a consumer has them',
     load: { ...small, ...noLinger, rate: 500, consume: true },
@@ -48,8 +50,10 @@ export interface ReplicatedParams {
   readonly rounds: number
   /** Of one round. A peak takes half as long, which limits the disk space. */
   readonly seconds: number
-  /** For each workload below the peaks. Kafka gets three times as long. */
+  /** Of one warm-up, for a workload below the peaks. */
   readonly warmSeconds: number
+  /** Kafka repeats its warm-up until it is warm, at most so often. */
+  readonly warmUpsMax: number
 }
 
 export interface Round {

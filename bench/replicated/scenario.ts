@@ -26,6 +26,7 @@ import {
   type Workload,
   type WorkloadName,
   type WorkloadResult,
+  warmJitShare,
   workloads,
 } from './result.ts'
 import { goalsTable, replicatedSection } from './section.ts'
@@ -35,7 +36,8 @@ interface Side {
   readonly topic: string
   readonly pids: readonly number[]
   readonly java: JavaCall
-  readonly warmUpFactor: number
+  /** Of `warmSeconds`. */
+  readonly warmUpShare: number
   /** Called before its loads. */
   enter(): Promise<void>
 }
@@ -49,6 +51,7 @@ const short: ReplicatedParams = {
   rounds: 5,
   seconds: 2,
   warmSeconds: 15,
+  warmUpsMax: 12,
 }
 
 export const replicated = scenario<ReplicatedParams, ReplicatedResult>({
@@ -56,11 +59,11 @@ export const replicated = scenario<ReplicatedParams, ReplicatedResult>({
   group: 'java',
   title: 'Three nodes',
   params: {
-    tiny: { ...short, rounds: 1, seconds: 0.1, warmSeconds: 0.05 },
+    tiny: { ...short, rounds: 1, seconds: 0.1, warmSeconds: 0.05, warmUpsMax: 1 },
     short,
     full: { ...short, rounds: 9, warmSeconds: 60 },
   },
-  seconds: p => 30 + p.workloads.length * (3 * p.warmSeconds + 5 * p.rounds * (p.seconds + 0.8)),
+  seconds: p => 30 + p.workloads.length * (4 * p.warmSeconds + 5 * p.rounds * (p.seconds + 0.8)),
   run,
   section: replicatedSection,
   printout: (result, p) => blocks(replicatedSection(result, p).body, goalsTable(result)),
@@ -83,8 +86,11 @@ async function run(p: ReplicatedParams, context: BenchContext): Promise<Replicat
     const isPeak = load.rate === undefined && load.step === undefined
     const seconds = isPeak ? p.seconds / 2 : p.seconds
     for (const side of sides) {
-      const warmSeconds = isPeak ? p.seconds : p.warmSeconds
-      await measure(side, load, Math.max(seconds, warmSeconds * side.warmUpFactor))
+      const warmSeconds = Math.max(seconds, (isPeak ? p.seconds : p.warmSeconds) * side.warmUpShare)
+      for (let n = 0; n < (isPeak ? 2 : p.warmUpsMax); n++) {
+        const { cpuUs, jitUs } = await measure(side, load, warmSeconds)
+        if (jitUs < warmJitShare * cpuUs) break
+      }
     }
     const rounds = await alternate(context, p.rounds, sides, side => measure(side, load, seconds))
     const bySide = Object.fromEntries(sides.map((side, i) => [side.name, rounds[i]]))
@@ -124,8 +130,8 @@ async function kafkaSides(
   const java = client.callsTo(servers.map(({ bootstrap }) => bootstrap).join())
   const common = { java, pids: servers.map(({ pid }) => pid), enter: async () => {} }
   const sides: readonly Side[] = [
-    { ...common, name: 'kafka', topic: 'load', warmUpFactor: 3 },
-    { ...common, name: 'kafka-synced', topic: 'flushed', warmUpFactor: 0 },
+    { ...common, name: 'kafka', topic: 'load', warmUpShare: 1 },
+    { ...common, name: 'kafka-synced', topic: 'flushed', warmUpShare: 0.2 },
   ]
   for (const { topic } of sides)
     await java('create', { topic, partitions, flush: topic !== 'load' })
@@ -148,7 +154,7 @@ async function ownSides(client: JavaClient, context: BenchContext): Promise<read
     topic,
     pids,
     java,
-    warmUpFactor: name === 'synced' ? 1 : 0.3,
+    warmUpShare: name === 'synced' ? 1 : 0.5,
     enter: async () => {
       await sdk.admin().switchLog(loglet)
       const replicas = (await sdk.admin().describeLog()).segments.at(-1)?.nodes ?? []

@@ -13,6 +13,7 @@ import {
   type SideName,
   sides,
   type WorkloadName,
+  warmJitShare,
   workloads,
 } from './result.ts'
 
@@ -41,8 +42,9 @@ export function replicatedSection(result: ReplicatedResult, p: ReplicatedParams)
       \`end-to-end\` set \`linger.ms=0\`.`,
       `By default Kafka waits for all in-sync replicas and does not sync; *synced* sets \`flush.messages=1\`. Logloom
       waits until a majority has synced; *unsynced* is \`${loglets.unsynced}\`, and *striped* \`${loglets.striped}\`.
-      CPU is that of all nodes per record, with V8's compiler but without the JVM's. The last column adds that: where it
-      is high, Kafka was still warming up, after ${3 * p.warmSeconds} s for each load below the peaks.`,
+      CPU is that of all nodes per record, with V8's compiler but without the JVM's. The last column adds that. Below
+      the peaks, Kafka first runs each load until this is under ${100 * warmJitShare}%, for at most
+      ${p.warmUpsMax * p.warmSeconds} s.`,
       table(['load', 'broker', 'records/s', 'p50 ms', 'p99 ms', 'CPU µs', 'JIT'], rows),
     ),
     headlines: [

@@ -35,8 +35,10 @@ export interface AppendLoad {
 /** Below this size, the fixed cost of an entry outweighs the gain of spreading its bytes over stripes. */
 const stripeUnitBytes = 32 << 10
 /** Each stripe gets two entries, if they are at least this large. */
-const fastStripeUnitBytes = 128 << 10
-/** Beyond that, splitting the backlog may raise the rate to one entry in this time. */
+const fastStripeUnitBytes = 256 << 10
+/** A busy CPU alone can cause this latency, and more entries would then add to it. */
+const fastAppendMs = 50
+/** On slower stripes, the backlog is split into one entry for each such time of further latency. */
 const entryIntervalMs = 8
 /** Time between partial entries on stripes, and in an extended window. */
 export const pacingMs = 5
@@ -67,7 +69,8 @@ function withinWindow(
   if (appending >= window) return undefined
   if (stripes === 1) return entryBytesMax
   const spreadEntries = Math.min(2 * stripes, backlogBytes / fastStripeUnitBytes)
-  const entries = Math.min(window, Math.max(1, spreadEntries, appendMs / entryIntervalMs))
+  const slowEntries = (appendMs - fastAppendMs) / entryIntervalMs
+  const entries = Math.min(window, Math.max(1, spreadEntries, slowEntries))
   const bytes = Math.min(entryBytesMax, Math.max(stripeUnitBytes, backlogBytes / entries))
   const isDue = appending === 0 || (appending < appendsInFlightMax && sinceSentMs >= pacingMs)
   return isDue || queueBytes >= bytes ? bytes : undefined
