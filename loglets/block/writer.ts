@@ -293,13 +293,27 @@ export class Writer {
     const isDeleted = markers.isRemoved || sent.block < (markers.trim?.resumePoint.block ?? 0)
     if (created && (isDeleted || markers.isGone)) {
       // An empty listing is not enough reason to delete a block that other brokers may have read.
-      if (isDeleted) await store.remove([key])
+      if (isDeleted) void this.deleteLater(key)
       throw new LogletUnavailableError(
         `block ${sent.block} of loglet ${id} was written after its range was trimmed or removed`,
       )
     }
     sent.state = created ? 'created' : 'exists'
     this.advance()
+  }
+
+  /**
+   * The marker may be new, and the block one that others have read. Until the grace period of `markers.ts` is over, a
+   * slower process would take its absence for the tail.
+   */
+  private async deleteLater(key: string): Promise<void> {
+    const { store, markers, clock, closing } = this.options
+    try {
+      await clock.sleep(markers.graceMs, closing)
+      await store.remove([key])
+    } catch {
+      // No reader accepts the block, and the next trim deletes it.
+    }
   }
 
   /** Reports the leading run of created blocks to `blocks`. */

@@ -1,6 +1,6 @@
 // The number and concurrency of a block loglet's store requests.
 
-import { afterEach, beforeEach, expect, it } from 'vitest'
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
 import { BlockLogletProvider } from '../../../loglets/block/block-provider.ts'
 import { type Loglet, position } from '../../../loglets/contract.ts'
 import { nodeClock, nodeRandom } from '../../../loglets/ports/node-clock.ts'
@@ -248,6 +248,22 @@ it('acks nothing in a removed loglet, even if an old marker arrives late', async
   for (const mark of marks) await store.create(mark, [])
   await expect(sleeper.append([Uint8Array.of(2)])).rejects.toMatchObject({ outcome: 'unknown' })
   await expect(provider().open(id, params)).rejects.toMatchObject({ code: 'LOGLET_LOST' })
+})
+
+// Found by the simulation: the writer deleted its block at once, and a slower process took the hole for the tail.
+it('keeps a block for the grace period if it is trimmed before its writer has the response', async () => {
+  const writer = keep(await provider(60_000).create(id, params))
+  const trimmer = keep(await provider(60_000).open(id, params))
+  const slower = keep(await provider(60_000).open(id, params))
+  const storeBlock = store.create.bind(store)
+  vi.spyOn(store, 'create').mockImplementationOnce(async (key, bytes) => {
+    const created = await storeBlock(key, bytes)
+    await trimmer.prefixTrim(position(1))
+    await writer.prefixTrim(position(0))
+    return created
+  })
+  await expect(writer.append([Uint8Array.of(1)])).rejects.toMatchObject({ outcome: 'unknown' })
+  expect(await slower.append([Uint8Array.of(2)])).toBe(1)
 })
 
 it('does not download the blocks before the position that a new reader waits for', async () => {
