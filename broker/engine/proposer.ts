@@ -560,7 +560,7 @@ export class Proposer {
         if (error.cause instanceof LogletSealedError) await log.waitWritable(error.segmentIndex)
         else if (isUnavailable(error))
           await this.options.onUnavailable(error.segmentIndex, error.cause)
-        else if (error.outcome === 'refused' && !this.hasHadSession)
+        else if (error.outcome === 'refused' && !this.hasHadSession && !isBacklog(error.cause))
           throw toProtocolError(error.cause)
         else await clock.sleep(retryMs)
       }
@@ -598,6 +598,10 @@ function rejectRefused(entry: InFlightEntry): void {
   if (entry.rejection === undefined) return
   entry.isRejected = true
   for (const p of entry.proposals) p.reject(entry.rejection)
+}
+
+function isBacklog(cause: unknown): boolean {
+  return cause instanceof LogletRefusedError && cause.reason === 'backlog'
 }
 
 function toProtocolError(cause: unknown): LogloomError {

@@ -1,13 +1,14 @@
 // Bugs that the simulation found, as dedicated tests: a seed's run changes with the scenario, but these do not.
 
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { Broker } from '../../broker/broker.ts'
 import { MemoryStore } from '../../broker/state/store/memory-store.ts'
+import { LogletRefusedError } from '../../loglets/contract.ts'
 import { FileLogletProvider } from '../../loglets/file/file-provider.ts'
 import { MemoryMetaStore } from '../../loglets/metastore/memory.ts'
 import { nodeClock } from '../../loglets/ports/node-clock.ts'
 import { LogletRegistry } from '../../loglets/registry.ts'
-import { VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
+import { AppendError, VirtualLog } from '../../loglets/virtual-log/virtual-log.ts'
 import { ports } from '../loglets/fixture.ts'
 import { intervalScenario } from './broker-scenario.ts'
 import { brokersIntervalScenario } from './brokers-scenario.ts'
@@ -43,17 +44,19 @@ it('keeps what was acked into a segment file whose name was not synced when its 
   await third.close()
 })
 
-// Found by the tables scenario: the client got INTERNAL.
-it('rejects a trim with STORAGE_FULL if its checkpoint does not fit on the disk', async () => {
-  const [logDisk, disk] = [new SimDisk(), new SimDisk()]
+async function openLog(): Promise<VirtualLog> {
+  const logDisk = new SimDisk()
   await logDisk.mkdir('loglets')
   const registry = new LogletRegistry([provider(logDisk)])
-  const log = await VirtualLog.open({
+  return VirtualLog.open({
     ...ports,
     registry,
     metaStore: new MemoryMetaStore(),
     initialSpec: 'file',
   })
+}
+
+async function openBroker(log: VirtualLog, disk = new SimDisk()): Promise<Broker> {
   const broker = await Broker.open({
     ...ports,
     defer: setImmediate,
@@ -65,6 +68,22 @@ it('rejects a trim with STORAGE_FULL if its checkpoint does not fit on the disk'
     onFatal: error => expect.unreachable(error.message),
   })
   onTestFinished(() => broker.close())
+  return broker
+}
+
+// Found by the records scenario: the start failed with THROTTLED.
+it('starts a broker although the sequencer has a backlog', async () => {
+  const log = await openLog()
+  const refusal = new AppendError(0, new LogletRefusedError('backlog', 'too many appends wait'))
+  const append = vi.spyOn(log, 'append').mockRejectedValueOnce(refusal)
+  expect((await openBroker(log)).applied).toBe(1)
+  expect(append).toHaveBeenCalledTimes(2)
+})
+
+// Found by the tables scenario: the client got INTERNAL.
+it('rejects a trim with STORAGE_FULL if its checkpoint does not fit on the disk', async () => {
+  const disk = new SimDisk()
+  const broker = await openBroker(await openLog(), disk)
   disk.faults.spaceLeft = 0
   await expect(broker.trimLog(1, true)).rejects.toMatchObject({ code: 'STORAGE_FULL' })
   delete disk.faults.spaceLeft
