@@ -3,6 +3,7 @@
 //
 // A link is pipelined, its acks are cumulative, and its first failure ends it.
 
+import { setMaxListeners } from 'node:events'
 import { type Net, NetError, type Stream, type StreamListener } from '../ports/net.ts'
 import { NativeError, verbs } from './messages.ts'
 import type { LogServerId } from './placement.ts'
@@ -87,6 +88,8 @@ export function openRequestLink(
 ): ReplicaLink {
   const closing = new AbortController()
   const { signal } = closing
+  // One listener per request.
+  setMaxListeners(0, signal)
   const fail = (error: Error): void => {
     if (signal.aborted) return
     closing.abort()

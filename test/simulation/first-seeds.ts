@@ -12,7 +12,7 @@ export type SeedTable = Readonly<Record<string, FirstSeeds>>
 /** Run by determinism.long.test.ts. */
 export const otherSeeds: SeedTable = {
   log: {
-    seeds: 40,
+    seeds: 60,
     states: [
       'crash: torn',
       'crash: process only',
@@ -34,7 +34,7 @@ export const otherSeeds: SeedTable = {
     ],
   },
   moves: {
-    seeds: 40,
+    seeds: 65,
     states: [
       'moved true',
       'moved false',
