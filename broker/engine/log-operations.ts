@@ -351,5 +351,7 @@ export function operatorError(error: unknown): unknown {
   }
   if (error instanceof LogletRefusedError ? error.reason === 'no-space' : isDiskFull(error))
     return new LogloomError('STORAGE_FULL', (error as Error).message, {}, { cause: error })
+  if (error instanceof LogletRefusedError && error.reason === 'backlog')
+    return new LogloomError('LOG_UNAVAILABLE', error.message, {}, { cause: error })
   return asUnavailable(error) ?? error
 }
