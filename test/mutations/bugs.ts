@@ -42,10 +42,10 @@ export const plantedBugs: readonly PlantedBug[] = [
     scenario: 'log',
   },
   {
-    name: 'file: no sync at all',
+    name: 'file: no sync after a plain write',
     file: 'loglets/file/appender.ts',
     find: `        await this.file.datasync()`,
-    replace: ``,
+    replace: `        await Promise.resolve()`,
     scenario: 'log',
   },
   {
@@ -349,6 +349,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     replace: `      if (this.sealing && at >= this.local.tail) return 'sealed'
 `,
     scenario: 'cluster',
+    test: 'test/loglets/native/replica.test.ts',
   },
   {
     name: 'native: a log server accepts an entry out of order',
@@ -438,6 +439,7 @@ export const plantedBugs: readonly PlantedBug[] = [
     find: `.filter(({ value }) => value.tail < tail)`,
     replace: `.filter(({ value }) => value.tail < 0)`,
     scenario: 'cluster',
+    test: 'test/loglets/native/failures.test.ts',
   },
   {
     name: 'native: the open tail is the highest one',

@@ -49,6 +49,22 @@ describe('a native loglet on three log servers', () => {
     await cluster.close()
   })
 
+  it('copies an entry that one server has to a quorum, before it reports a sealed tail after it', async () => {
+    const { cluster, clients } = await threeNodes()
+    await client(clients, 0).append(entry(1))
+    cluster.net.cut('n1')
+    const late = client(clients, 0).append(entry(2))
+    await client(clients, 1).seal()
+    cluster.net.heal('n1')
+    await expect(late).rejects.toThrow(LogletSealedError)
+    cluster.net.cut('n3')
+    expect(await client(clients, 0).checkTail()).toEqual({ tail: 2, sealed: true })
+    cluster.net.heal('n3')
+    cluster.net.cut('n1')
+    expect(await client(clients, 2).checkTail()).toEqual({ tail: 2, sealed: true })
+    await cluster.close()
+  })
+
   it.each([0, 1])(
     'finishes a seal that has stopped the sequencer but is on no quorum (client %i)',
     async i => {

@@ -37,6 +37,22 @@ it('returns the right bytes for each slice while entries are being stored', asyn
   await replica.close()
 })
 
+it('refuses a duplicate after the seal, since its ack could complete a quorum', async () => {
+  const disk = new SimDisk()
+  await disk.mkdir('loglets')
+  const files = new FileLogletProvider({ disk, root: 'loglets', clock: nodeClock })
+  const loglet = await files.create('000000-abcdef', { kind: 'file', options: {} })
+  const replica = await Replica.open(loglet, 'inc')
+  const request = { incarnation: 'inc', at: 0, entries: [[Uint8Array.of(1)]], repair: false }
+  expect([await storeIn(replica, request), await storeIn(replica, request)]).toEqual([
+    'stored',
+    'stored',
+  ])
+  await replica.seal()
+  expect(await storeIn(replica, request)).toBe('sealed')
+  await replica.close()
+})
+
 it('stays sealed through two restarts after a repair', async () => {
   const id = '000000-abcdef'
   const params = { kind: 'file', options: {} }
