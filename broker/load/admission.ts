@@ -216,6 +216,9 @@ export class Admission {
   private retryAfterMs(): number {
     const rate = Math.max(this.rate ?? 0, windowBytesMin, this.saturatingBytes())
     const ms = ((this.admittedBytes + this.recentlyRejectedBytes) * 1000) / rate
-    return Math.ceil(Math.min(retryAfterMsMax, Math.max(retryAfterMsMin, ms)))
+    // The first measurements may all fall within one slow sync, so they predict no longer than they took.
+    const { length } = this.rates
+    const msMax = length > 0 && length < ratesKept ? length * sampleMs : retryAfterMsMax
+    return Math.ceil(Math.min(msMax, Math.max(retryAfterMsMin, ms)))
   }
 }

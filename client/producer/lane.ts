@@ -78,8 +78,10 @@ export class Lane {
   #retries = 0
   #cancelRetry: (() => void) | undefined
   #lastError: LogloomError | undefined
-  /** The longest `retryAfterMs` received since the last attempt. */
-  #retryAfterMs = 0
+  /**
+   * When the last `retryAfterMs` ends. It counts from its arrival, since it includes the writes that were in flight.
+   */
+  #retryAtMs = Number.NEGATIVE_INFINITY
   #closedBy: LogloomError | undefined
   /** Deferred failure callbacks. They may reenter `pump`, so they run only once the lane's state is consistent. */
   #pendingFailures: (() => void)[] = []
@@ -274,7 +276,8 @@ export class Lane {
 
   #onError(entry: Entry, error: LogloomError): void {
     this.#lastError = error
-    this.#retryAfterMs = Math.max(this.#retryAfterMs, retryAfterOf(error))
+    const retryAtMs = this.#connection.clock.nowMs() + retryAfterOf(error)
+    this.#retryAtMs = Math.max(this.#retryAtMs, retryAtMs)
     // Attempts that timed out here may still be running on the broker and count toward its in-flight limit.
     const isOverLimit = error.code === 'LIMIT_EXCEEDED' && this.#window.some(other => other.inDoubt)
     switch (isOverLimit ? 'retry' : classifyFailure(error, entry.inDoubt)) {
@@ -320,8 +323,7 @@ export class Lane {
     if (this.#cancelRetry || this.#closedBy) return
     // Without a link, pump() is called on reconnect.
     if (!this.#connection.link) return
-    const retryAfterMs = this.#retryAfterMs
-    this.#retryAfterMs = 0
+    const retryAfterMs = Math.max(0, this.#retryAtMs - this.#connection.clock.nowMs())
     this.#pumpAfter(this.#connection.retries.delayMs(this.#retries++, retryAfterMs))
   }
 

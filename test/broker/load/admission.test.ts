@@ -222,6 +222,16 @@ describe('a rejection', () => {
     expect(retryAfter()).toBeLessThanOrEqual(5000)
   })
 
+  it('gives a short retry delay while the only measurement fell within one slow sync', () => {
+    const world = new World()
+    const account = new Account('a')
+    for (let i = 0; i < 64; i++) world.offer(account)
+    for (let t = 0; t < seconds(0.4); t++) world.tick(0, () => {})
+    expect(world.admission.admit(account, write)?.details['retryAfterMs']).toBe(200)
+    for (let t = 0; t < seconds(1); t++) world.tick(0, () => {})
+    expect(world.admission.admit(account, write)?.details['retryAfterMs']).toBeGreaterThan(4000)
+  })
+
   it('also occurs above the soft memory limit, and is counted separately', () => {
     const world = new World()
     const account = new Account('a')
