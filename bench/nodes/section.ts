@@ -59,10 +59,10 @@ function throughputText({ throughput }: Result, p: Params): string {
       [
         'nodes',
         '`native`',
-        'stripes, 5 replicas',
-        'stripes, 3 replicas',
+        '5-replica stripes',
+        '3-replica stripes',
         'link limit',
-        'cores used',
+        'cores',
         'with a group',
         'with one consumer',
       ],

@@ -48,7 +48,7 @@ const short: Params = {
   seconds: 2,
   warmSeconds: 4,
   disk: 12,
-  stripes: [0, 2, 3, 6],
+  stripes: [0, 3, 6],
   slowDisk: 2,
   slowStripes: [0, 6],
   inFlightMs: 400,
@@ -61,7 +61,7 @@ export const disaggregated = scenario<Params, Result>({
   params: {
     tiny: { ...short, rounds: 1, seconds: 0.2, warmSeconds: 0.1, stripes: [0, 2], slowStripes: [] },
     short,
-    full: { ...short, rounds: 15, seconds: 10 },
+    full: { ...short, rounds: 15, seconds: 10, stripes: [0, 2, 3, 6] },
   },
   seconds: p => setupsOf(p).length * (6 + 3 * p.warmSeconds + p.rounds * 2 * (p.seconds + 0.6)),
   run: async (p, context) => {
