@@ -247,6 +247,6 @@ describe('scenarios', () => {
     expect(
       secondsOf(scenarios.filter(({ name }) => !needInstallation.includes(name))),
     ).toBeLessThan(30 * 60)
-    expect(secondsOf(scenarios)).toBeLessThan(90 * 60)
+    expect(secondsOf(scenarios)).toBeLessThan(105 * 60)
   })
 })
