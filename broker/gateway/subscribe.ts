@@ -120,7 +120,7 @@ export async function subscribeMany(
   caller.pushes.pumpSoon(set)
   return { sub: set.id }
 
-  /** Never rejects. @returns a function that starts the member, or reports its error */
+  /** Never rejects. @returns a function that starts the member, unless it has failed */
   async function resolveMember(
     member: Member,
     wanted: SubscribeManyRequest['partitions'][number],
@@ -140,7 +140,8 @@ export async function subscribeMany(
         }
       }
     } catch (error) {
-      return () => fail(error)
+      fail(error)
+      return () => {}
     }
   }
 }
