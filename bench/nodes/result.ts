@@ -1,5 +1,7 @@
 // The parameters and results of `scale-nodes`.
 
+import { largeClusterNodes } from '../../wire/text/striping-advice.ts'
+
 export interface Params {
   /** The parts to run: `traffic`, `throughput`, `latency`, `follower`. */
   readonly parts: readonly string[]
@@ -86,7 +88,6 @@ export interface Result {
 }
 
 export const stripedSpec = 'striped:auto:native'
-export const fiveReplicasSpec = `${stripedSpec},replicas=5`
 
 /**
  * MB/s that the links allow. The one sequencer of `native` sends each byte to the other replicas. With a stripe per
@@ -96,6 +97,6 @@ export function linkLimits(
   nodes: number,
   link: number,
 ): Record<'native' | 'striped' | 'stripedFive', number> {
-  const native = link / (nodes < 5 ? 2 : 4)
+  const native = link / (nodes < largeClusterNodes ? 2 : 4)
   return { native, striped: (link * nodes) / 3, stripedFive: (link * nodes) / 5 }
 }

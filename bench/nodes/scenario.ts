@@ -1,6 +1,7 @@
 // What more nodes add to one log: each node's traffic, throughput on limited links, and the costs: latency at light
 // load, and the apply work that every broker repeats.
 
+import { largeClusterNodes, largeClusterSpec } from '../../wire/text/striping-advice.ts'
 import type { BenchContext } from '../context.ts'
 import { batchesPerRequest, smallBatchFill } from '../scale/small-batches.ts'
 import { scenario } from '../scenario.ts'
@@ -8,7 +9,6 @@ import { Load, type LoadStats, type Producers, shapes } from './load.ts'
 import { type MeteredCluster, type NodeUsage, withCluster } from './metered-cluster.ts'
 import {
   type FollowerRow,
-  fiveReplicasSpec,
   type LatencyRow,
   linkLimits,
   type Params,
@@ -125,7 +125,7 @@ class Run {
   private throughput(nodes: number): Promise<ThroughputRow> {
     const { link, inFlightMs, warmSeconds } = this.p
     const limits = linkLimits(nodes, link)
-    const hasFive = nodes >= 5
+    const hasFive = nodes >= largeClusterNodes
     const saturating = (limit: number): Omit<Producers, 'urls'> => {
       const inFlight = Math.ceil((limit * 1000 * inFlightMs) / nodes / largeBytes)
       return { ...wide, shape: shapes.large, pace: { inFlight } }
@@ -135,7 +135,7 @@ class Run {
       const segmentsBefore = (await admin.describeLog()).segments.length
       const native = await this.withLoad(cluster, saturating(limits.native), async load => {
         const before = await this.measure(cluster, load)
-        await admin.switchLog(hasFive ? fiveReplicasSpec : stripedSpec)
+        await admin.switchLog(hasFive ? largeClusterSpec : stripedSpec)
         await load.run(2 * warmSeconds)
         return before
       })
@@ -180,7 +180,7 @@ class Run {
       for (const rate of this.p.lightRates) {
         const options = { ...wide, shape: shapes.single, pace: { perSecond: rate } }
         await this.withLoad(cluster, options, async load => {
-          for (const spec of ['native', stripedSpec, fiveReplicasSpec]) {
+          for (const spec of ['native', stripedSpec, largeClusterSpec]) {
             await admin.switchLog(spec)
             await load.run(this.p.warmSeconds)
             const { tail } = await admin.describeLog()
