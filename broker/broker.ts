@@ -245,7 +245,7 @@ export class Broker {
       clock,
       onApplied: result => this.onApplied(result),
       onWholeEntry: (lsn, bytes, parsed) => {
-        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches({ parsed })
+        const isWanted = this.listeners.size > 0 && !hasOnlyOldBatches(parsed)
         if (isWanted) this.cache.put(lsn, [bytes], bytes.length)
       },
       onProgress: () => this.wakeReaders(),
@@ -1156,7 +1156,7 @@ export class Broker {
   private onCommitted(lsn: number, entry: EncodedEntry, ms: number, segmentIndex: number): void {
     this.onLogAvailable()
     // Relocated and restored batches must not evict data that tail readers need.
-    if (!hasOnlyOldBatches(entry)) this.cache.put(lsn, entry.buffers, entry.bytes)
+    if (!hasOnlyOldBatches(entry.parsed)) this.cache.put(lsn, entry.buffers, entry.bytes)
     const { observe, log } = this.options
     if (observe?.appended !== undefined) {
       const spec = log.chain.segments.find(s => s.index === segmentIndex)?.spec ?? 'unknown'

@@ -17,7 +17,7 @@ import type { StateMachine } from '../state/state-machine.ts'
 import { notOwner } from './not-owner.ts'
 import { isDiskFull } from './persister.ts'
 import { type MovedSegment, type MoveOptions, SegmentMoves } from './segment-moves.ts'
-import { asUnavailable } from './unavailable.ts'
+import { asUnavailable, isBacklog } from './unavailable.ts'
 
 export interface SegmentDescription {
   readonly index: number
@@ -351,7 +351,7 @@ export function operatorError(error: unknown): unknown {
   }
   if (error instanceof LogletRefusedError ? error.reason === 'no-space' : isDiskFull(error))
     return new LogloomError('STORAGE_FULL', (error as Error).message, {}, { cause: error })
-  if (error instanceof LogletRefusedError && error.reason === 'backlog')
+  if (isBacklog(error))
     return new LogloomError('LOG_UNAVAILABLE', error.message, {}, { cause: error })
   return asUnavailable(error) ?? error
 }

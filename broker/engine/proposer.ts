@@ -26,6 +26,7 @@ import type { AppliedEntry } from '../state/state-machine.ts'
 import { type AppendLimits, isPaced, nextEntryBytes, pacingMs } from './append-window.ts'
 import { isUnavailable } from './healer.ts'
 import { ResultQueue } from './result-queue.ts'
+import { isBacklog } from './unavailable.ts'
 
 export interface ProposerOptions extends AppendLimits {
   readonly log: VirtualLog
@@ -598,10 +599,6 @@ function rejectRefused(entry: InFlightEntry): void {
   if (entry.rejection === undefined) return
   entry.isRejected = true
   for (const p of entry.proposals) p.reject(entry.rejection)
-}
-
-function isBacklog(cause: unknown): boolean {
-  return cause instanceof LogletRefusedError && cause.reason === 'backlog'
 }
 
 function toProtocolError(cause: unknown): LogloomError {

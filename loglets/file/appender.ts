@@ -233,12 +233,8 @@ export class Appender {
     return new Promise((resolve, reject) => {
       this.queue.push({ type, entry, bytes, at, resolve, reject })
       this.queueBytes += bytes + entryOverheadBytes
-      this.writing ??= this.startWriting()
+      this.writing ??= this.writeAll()
     })
-  }
-
-  private startWriting(): Promise<void> {
-    return this.writeAll()
   }
 
   /** Writes the queue, group by group, even while a sync runs. */
@@ -549,7 +545,7 @@ export class Appender {
           this.fail(error)
         })
         await this.writing
-        this.writing = this.queue.length > 0 ? this.startWriting() : undefined
+        this.writing = this.queue.length > 0 ? this.writeAll() : undefined
         if (this.writing === undefined) break
       }
     } catch {

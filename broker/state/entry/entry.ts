@@ -178,7 +178,7 @@ function parseHeader(view: DataView, hasHead: boolean): EntryHeader {
 }
 
 /** Whether the entry holds only relocated or restored batches. */
-export function hasOnlyOldBatches({ parsed: { commands } }: Pick<EncodedEntry, 'parsed'>): boolean {
+export function hasOnlyOldBatches({ commands }: ParsedEntry): boolean {
   return commands.every(({ command: { type } }) => type === 'relocate' || type === 'restoreBatches')
 }
 
